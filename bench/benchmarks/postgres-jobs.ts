@@ -13,8 +13,11 @@ const TRANSACTIONS_IN_FLIGHT = 20
 const WORK_MS = 20
 const LONG_WORK_MS = 1_000
 const WARM_UP_MS = 1_000
-const SIZES = { backlog: 30_000, samples: 31, longSamples: 5 }
-const QUICK_SIZES = { backlog: 1_000, samples: 3, longSamples: 1 }
+const JOBS_PER_KEY = 5
+const SIZES = { backlog: 30_000, keys: 1_000, samples: 31, longSamples: 5 }
+const QUICK_SIZES = { backlog: 1_000, keys: 100, samples: 3, longSamples: 1 }
+
+export const KEYED_LOAD = 'drain keys of limit 1, 4 worker processes'
 
 /** One cell of the comparison. */
 export interface Figure {
@@ -31,7 +34,9 @@ export type JobScope = 'all' | 'summary'
 export async function measureJobs(target: JobTarget, settings: Settings, scope: JobScope): Promise<Figure[]> {
   const isAll = scope === 'all'
   const { library, url } = target
-  const { backlog, samples, longSamples } = settings.mode === 'quick' ? QUICK_SIZES : SIZES
+  // BullMQ cannot add a job in the application's transaction, and only its commercial edition has keys.
+  const hasKeysAndTransactions = library !== 'BullMQ on PostgreSQL'
+  const { backlog, keys, samples, longSamples } = settings.mode === 'quick' ? QUICK_SIZES : SIZES
   const rounds = settings.rounds ?? LENGTHS[settings.mode].rounds
   const length = {
     warmUpMs: WARM_UP_MS,
@@ -67,7 +72,13 @@ export async function measureJobs(target: JobTarget, settings: Settings, scope: 
       )
     }
   })
+  if (hasKeysAndTransactions) {
+    const drainKeys = async () => (await loads.backlog(JOBS_PER_KEY * keys, workers, keys)).drainedPerSecond
+    await drainKeys()
+    await repeat(async () => record(KEYED_LOAD, 'jobs/s', await drainKeys()))
+  }
   await repeat(async () => {
+    if (!hasKeysAndTransactions) return
     const name = "from commit to the job's start"
     record(
       `${name}, 20 ms transaction`,
@@ -82,7 +93,7 @@ export async function measureJobs(target: JobTarget, settings: Settings, scope: 
     )
   })
   await repeat(async () => {
-    if (!isAll) return
+    if (!isAll || !hasKeysAndTransactions) return
     const load = { ...length, inFlight: TRANSACTIONS_IN_FLIGHT }
     const { perSecond, unrelatedMs } = await loads.transactions(load, WORK_MS)
     record(

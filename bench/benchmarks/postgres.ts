@@ -9,7 +9,7 @@ import { type Case, measureSubjects, type Subject } from './measure-subjects.ts'
 import { type Figure, type JobScope, measureJobs } from './postgres-jobs.ts'
 import { SAGA_CASES } from './sagas.ts'
 
-const JOB_LIBRARIES: readonly JobLibrary[] = ['Dure', 'graphile-worker', 'pg-boss']
+const JOB_LIBRARIES: readonly JobLibrary[] = ['Dure', 'graphile-worker', 'pg-boss', 'BullMQ on PostgreSQL']
 
 const CASES: readonly Case[] = [
   { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false },

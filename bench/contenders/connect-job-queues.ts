@@ -8,6 +8,8 @@ export async function connectJobQueues({ library, url, httpAddresses }: JobTarge
       return (await import('./dure/dure-queues.ts')).openDureQueues({ library, url, httpAddresses })
     case 'BullMQ':
       return (await import('./redis/bullmq-jobs.ts')).connectBullmqQueues(url)
+    case 'BullMQ on PostgreSQL':
+      return (await import('./postgres/bullmq-queues.ts')).connectBullmqOnPostgres(url)
     case 'graphile-worker':
       return (await import('./postgres/graphile-queues.ts')).connectGraphileWorker(url)
     case 'pg-boss':

@@ -4,7 +4,13 @@ export const JOB = { to: 'user@example.com', template: 'welcome' }
 /** The queue of the clients that add or complete one job for each call. */
 export const SINGLE_JOBS_QUEUE = 'single'
 
-export type JobLibrary = 'Dure' | 'graphile-worker' | 'pg-boss' | 'Dure on a cluster' | 'BullMQ'
+export type JobLibrary =
+  | 'Dure'
+  | 'graphile-worker'
+  | 'pg-boss'
+  | 'Dure on a cluster'
+  | 'BullMQ'
+  | 'BullMQ on PostgreSQL'
 
 export interface JobTarget {
   readonly library: JobLibrary
@@ -14,8 +20,14 @@ export interface JobTarget {
   readonly httpAddresses?: readonly string[]
 }
 
-/** What a queue is tuned for, where a library has to choose. */
-export type Tuning = 'throughput' | 'latency' | FixedTuning
+/** The key of a job, if it has one. */
+export const tenantOf = (data: object): string | undefined => Reflect.get(data, 'tenant')
+
+/** What a queue is tuned for, where a library has to choose. With `ordered`, one job of each key runs at a time. */
+export type Tuning = 'throughput' | 'latency' | 'ordered' | FixedTuning
+
+/** The jobs that a worker process fetches or runs at once, with the tuning `ordered`. */
+export const ORDERED_BATCH_SIZE = 100
 
 /** The same number of jobs in flight per process for every library. */
 export interface FixedTuning {
@@ -33,7 +45,7 @@ export interface JobQueues extends AsyncDisposable {
   create(queue: string, tuning: Tuning): Promise<void>
   add(queue: string, data: object): Promise<unknown>
   addMany(queue: string, all: readonly object[]): Promise<unknown>
-  /** Adds a job in the open transaction of `client`. Only for libraries on PostgreSQL. */
+  /** Adds a job in the open transaction of `client`. BullMQ has no such call. */
   addInTransaction(client: pg.Client, queue: string, data: object): Promise<unknown>
   /** Disposing of the worker waits until the completions of its jobs are stored. */
   work(queue: string, tuning: Tuning, handler: () => void | Promise<void>): Promise<AsyncDisposable>

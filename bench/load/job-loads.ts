@@ -32,13 +32,17 @@ export class JobLoads {
     return (await measureCalls(() => this.#queues.add(queue, JOB), load, [])).perSecond
   }
 
-  /** Fills a queue with bulk calls, then drains it. The drain lasts from the first handler call until all completions are stored. */
-  async backlog(jobs: number, workers: readonly LoadGenerator[]) {
-    const queue = await this.#newQueue('throughput')
+  /**
+   * Fills a queue with bulk calls, then drains it. The drain lasts from the first handler call until all completions are stored.
+   * With `keys`, the jobs take that many keys in turn, and one job of each key runs at a time.
+   */
+  async backlog(jobs: number, workers: readonly LoadGenerator[], keys?: number) {
+    const tuning = keys === undefined ? 'throughput' : 'ordered'
+    const queue = await this.#newQueue(tuning)
+    const all = Array.from({ length: jobs }, (_, n) => (keys ? { ...JOB, tenant: `t${n % keys}` } : JOB))
     const fillFromMs = machineTimeMs()
-    for (let left = jobs; left > 0; left -= JOBS_PER_BULK_CALL) {
-      await this.#queues.addMany(queue, new Array(Math.min(left, JOBS_PER_BULK_CALL)).fill(JOB))
-    }
+    for (let from = 0; from < jobs; from += JOBS_PER_BULK_CALL)
+      await this.#queues.addMany(queue, all.slice(from, from + JOBS_PER_BULK_CALL))
     const addedPerSecond = (1_000 * jobs) / (machineTimeMs() - fillFromMs)
     // Autovacuum would do this for a real backlog. Without it, queries are planned for an empty table.
     await execute(this.#url, 'vacuum analyze')
@@ -49,7 +53,7 @@ export class JobLoads {
       const count = started.reduce((sum, { count }) => sum + count, 0)
       return { count, firstMs: Math.min(...started.map(({ firstMs }) => firstMs)) }
     }
-    await Promise.all(workers.map((worker) => worker.startWorker(queue, 'throughput')))
+    await Promise.all(workers.map((worker) => worker.startWorker(queue, tuning)))
     const deadlineMs = machineTimeMs() + DRAIN_MS_MAX
     while ((await progress()).count < jobs && machineTimeMs() < deadlineMs) await pause(PROGRESS_INTERVAL_MS)
     await Promise.all(workers.map((worker) => worker.stopWorker()))

@@ -2,7 +2,7 @@ import { type MeasuredCase, measureSubjects } from '../benchmarks/measure-subjec
 import { measureJobLibraries, measureLocksAndSagas } from '../benchmarks/postgres.ts'
 import { BACKLOG_LOADS, measureBacklog } from '../benchmarks/postgres-backlog.ts'
 import { CLIENT_LOADS, clientLoadName, measureClients } from '../benchmarks/postgres-clients.ts'
-import type { Figure } from '../benchmarks/postgres-jobs.ts'
+import { type Figure, KEYED_LOAD } from '../benchmarks/postgres-jobs.ts'
 import { startQueues } from '../benchmarks/queue.ts'
 import { measureSagaSizes, type SizeFigures } from '../benchmarks/saga-sizes.ts'
 import { drainWith } from '../benchmarks/workers.ts'
@@ -11,7 +11,15 @@ import { definePart, type Part, shortened } from './part.ts'
 import type { RowDefinition } from './row.ts'
 
 const JOB_PEERS = ['graphile-worker', 'pg-boss']
+/** The peers of the loads that need neither keys nor the application's transaction. */
+const PLAIN_JOB_PEERS = [...JOB_PEERS, 'BullMQ on PostgreSQL']
 const CLIENT_PROCESSES = [32, 8]
+/** The target ratios of `CLIENT_LOADS`, by the number of processes. */
+const CLIENT_TARGETS: Readonly<Record<string, Readonly<Record<number, number>>>> = {
+  jobs: { 8: 1, 32: 1 },
+  'jobs confirmed in SQL': { 8: 0.6, 32: 0.5 },
+  sagas: { 8: 1.3, 32: 1.4 },
+}
 
 const QUEUE_CASES = [
   { name: 'Embedded: enqueue, 1 in flight', work: 'add', inFlight: 1, isContended: false },
@@ -76,14 +84,21 @@ export const JOB_PARTS = {
         'summary',
       ),
     rows: [
-      ...onPostgres('enqueue, 50 in flight', 'add one job per call, 50 in flight', JOB_PEERS),
-      ...onPostgres('enqueue in bulk', 'add jobs in bulk', JOB_PEERS),
-      ...onPostgres('drain a backlog, 4 processes', 'drain a backlog, 4 worker processes', JOB_PEERS),
+      ...onPostgres('enqueue, 50 in flight', 'add one job per call, 50 in flight', PLAIN_JOB_PEERS),
+      ...onPostgres('enqueue in bulk', 'add jobs in bulk', PLAIN_JOB_PEERS, {
+        targets: { 'graphile-worker': 1, 'pg-boss': 2 },
+      }),
+      ...onPostgres('drain a backlog, 4 processes', 'drain a backlog, 4 worker processes', PLAIN_JOB_PEERS, {
+        targets: { 'pg-boss': 1.1 },
+      }),
+      ...onPostgres('drain keys of limit 1, 4 processes', KEYED_LOAD, JOB_PEERS, {
+        targets: { 'pg-boss': 0.4 },
+      }),
       ...onPostgres(
         'job start latency, median',
         "from commit to the job's start, 20 ms transaction",
         JOB_PEERS,
-        'ms',
+        { unit: 'ms', targets: { 'pg-boss': 1.1 } },
       ),
     ],
   }),
@@ -94,7 +109,7 @@ export const JOB_PARTS = {
       { load: BACKLOG_LOADS.clear, peer: 'pg-boss', unit: 'ms' as const, target: { ratio: 3 } },
       { load: BACKLOG_LOADS.idle, peer: 'pg-boss', unit: '' as const, target: { figure: 5.6 } },
     ].flatMap(({ load, peer, unit, target }) =>
-      onPostgres(load, load, [peer], unit).map((row) => ({ ...row, target })),
+      onPostgres(load, load, [peer], { unit }).map((row) => ({ ...row, target })),
     ),
   }),
   'postgres-locks-sagas': definePart<readonly Figure[]>({
@@ -107,11 +122,18 @@ export const JOB_PARTS = {
   'postgres-clients': definePart<readonly Figure[]>({
     measure: (settings) => measureClients(CLIENT_PROCESSES, settings),
     rows: CLIENT_LOADS.flatMap(({ name, peer }) =>
-      CLIENT_PROCESSES.map((processes) => clientLoadName(name, processes)).flatMap((load) =>
-        onPostgres(load, load, [peer]),
-      ),
+      CLIENT_PROCESSES.flatMap((processes) => {
+        const load = clientLoadName(name, processes)
+        return onPostgres(load, load, [peer], { targets: { [peer]: CLIENT_TARGETS[name]?.[processes] } })
+      }),
     ),
   }),
+}
+
+interface RowOptions {
+  readonly unit?: RowDefinition['unit']
+  /** The target ratio against each peer that has one. */
+  readonly targets?: Readonly<Record<string, number | undefined>>
 }
 
 /** One row for each peer. `measured` is the name of the load in its benchmark. */
@@ -119,12 +141,13 @@ function onPostgres(
   title: string,
   measured: string,
   peers: readonly string[],
-  unit: RowDefinition['unit'] = '/s',
+  { unit = '/s', targets = {} }: RowOptions = {},
 ): Part<readonly Figure[]>['rows'] {
   return peers.map((peer) => ({
     load: `PostgreSQL: ${title}`,
     peer,
     unit,
+    ...(targets[peer] !== undefined && { target: { ratio: targets[peer] } }),
     figures: (figures) => {
       const of = (name: string) =>
         figures.find(({ load, library }) => load === measured && library === name)?.value

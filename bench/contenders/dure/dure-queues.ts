@@ -1,7 +1,7 @@
 import { open } from '../../../src/app/open.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import { postgres } from '../../../src/engines/postgres/postgres.ts'
-import type { JobQueues, JobTarget } from '../job-queues.ts'
+import { type JobQueues, type JobTarget, ORDERED_BATCH_SIZE, tenantOf } from '../job-queues.ts'
 import { startHttpWorker } from './http-worker.ts'
 
 /** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
@@ -11,8 +11,7 @@ export async function openDureQueues({ library, url, httpAddresses = [] }: JobTa
   const dure = await open(library === 'Dure' ? { engine: postgres({ url }) } : { connect: url.split(',') })
   const queues = new Map<string, Queue<object>>()
   const queueOf = (name: string): Queue<object> => {
-    if (!queues.has(name))
-      queues.set(name, dure.queue<object>(name, { key: (data) => Reflect.get(data, 'tenant') }))
+    if (!queues.has(name)) queues.set(name, dure.queue<object>(name, { key: tenantOf }))
     return queues.get(name)!
   }
   return {
@@ -21,6 +20,10 @@ export async function openDureQueues({ library, url, httpAddresses = [] }: JobTa
     addMany: (queue, all) => queueOf(queue).addMany(all),
     addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
     async work(queue, tuning, handler) {
+      if (tuning === 'ordered') {
+        const ordered = dure.queue<object>(queue, { key: tenantOf, perKey: { concurrency: 1 } })
+        return ordered.work(handler, { concurrency: ORDERED_BATCH_SIZE })
+      }
       if (typeof tuning === 'string') return queueOf(queue).work(handler, { concurrency: CONCURRENCY })
       const { concurrency, keepMs, overHttp } = tuning
       if (!overHttp) return dure.queue(queue, { keepMs }).work(handler, { concurrency })

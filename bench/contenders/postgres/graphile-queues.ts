@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import type { JobQueues, Tuning } from '../job-queues.ts'
+import { type JobQueues, ORDERED_BATCH_SIZE, type Tuning, tenantOf } from '../job-queues.ts'
 
 /** The part of graphile-worker that is used here: the project is type-checked without its types. */
 interface GraphileWorker {
@@ -23,6 +23,7 @@ const SETTINGS = {
 }
 
 function settingsFor(tuning: Tuning): object {
+  if (tuning === 'ordered') return { ...SETTINGS, localQueue: { size: ORDERED_BATCH_SIZE } }
   if (typeof tuning === 'string') return SETTINGS
   const { concurrency: concurrentJobs, jobMs } = tuning
   // The default pool of 10 connections lets twelve processes fit into one server.
@@ -42,7 +43,8 @@ export async function connectGraphileWorker(url: string): Promise<JobQueues> {
   return {
     create: async () => {},
     add: (queue, data) => utils.addJob(queue, data),
-    addMany: (identifier, all) => utils.addJobs(all.map((payload) => ({ identifier, payload }))),
+    addMany: (identifier, all) =>
+      utils.addJobs(all.map((payload) => ({ identifier, payload, queueName: tenantOf(payload) }))),
     addInTransaction: (client, queue, data) =>
       client.query({
         name: 'add_job',

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import type pg from 'pg'
-import type { JobQueues, Tuning } from '../job-queues.ts'
+import { type JobQueues, ORDERED_BATCH_SIZE, type Tuning, tenantOf } from '../job-queues.ts'
 
 /** The part of pg-boss that is used here: the project is type-checked without its types. */
 interface PgBoss {
@@ -24,6 +24,7 @@ const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
   // Without the burst option, a worker sleeps for the polling interval after each batch.
   throughput: { ...POLLING, batchSize: 1_000, localConcurrency: 2, burstWhenBatchFull: true },
   latency: POLLING,
+  ordered: { ...POLLING, batchSize: ORDERED_BATCH_SIZE, burstWhenBatchFull: true, groupConcurrency: 1 },
 }
 
 export async function startPgBoss(options: object): Promise<PgBoss> {
@@ -48,7 +49,10 @@ export async function connectPgBoss(url: string): Promise<JobQueues> {
     addMany: (queue, all) =>
       boss.insert(
         queue,
-        all.map((data) => ({ data })),
+        all.map((data) => {
+          const id = tenantOf(data)
+          return id === undefined ? { data } : { data, group: { id } }
+        }),
       ),
     addInTransaction: (client, queue, data) => boss.send(queue, data, inTransaction(client)),
     async work(queue, tuning, handler) {
