@@ -34,9 +34,10 @@ Benchmarks
   policies      deadline, bulkhead, retries and breaker around a function, against cockatiel
   spans         CPU time of a span, and the memory of a node that collects 2,000 a second
   traces        the example shop's order rate, with and without tracing
-  postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, advisory locks and DBOS
+  postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, BullMQ, advisory locks and DBOS
   postgres-backlog  CPU time of count() and clear(), and idle statements, against plain SQL and pg-boss
   postgres-clients  1, 8 and 32 client processes on PostgreSQL with a 3 ms flush, against pg-boss and DBOS (needs cc)
+  postgres-servers  the jobs of 100 tenants on one and on four PostgreSQL servers: the busiest server's share
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
   events        events published at fixed rates and handled by a group, against Kafka
   replica-reads how five nodes share eventual reads, and the CPU time of getMany against Redis' MGET
