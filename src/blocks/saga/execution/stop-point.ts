@@ -40,6 +40,10 @@ export class StopPoint {
     this.#steps = steps
     this.#awaited = new Set(awaited.map(([name]) => name))
     const beside = new Set(frontier?.beside)
+    // A worker that closed during a step has stored no frontier, so any open step may have been in flight.
+    const isCutOff = frontier === undefined && next.some((name) => !steps.has(name))
+    for (const [, { order, end, kind }] of isCutOff ? own : [])
+      if (end === undefined && kind !== 'sleep') beside.add(order)
     this.#beside = new Set(own.filter(([, { order }]) => beside.has(order)).map(([name]) => name))
     this.#ahead = own
       .map(([name, { order }]) => ({ name, order }))
