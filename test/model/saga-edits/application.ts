@@ -32,6 +32,8 @@ class SagaEditsApplication implements Application<Operation> {
   #isRolling = false
   #finishingSinceMs: number | undefined
   #checker: Process | undefined
+  /** The runs whose changes the final phase has accepted. */
+  readonly #accepted = new Set<Run>()
 
   constructor(world: World, setup: Setup) {
     this.#world = world
@@ -81,7 +83,8 @@ class SagaEditsApplication implements Application<Operation> {
       case 'send':
         return this.#send(run, state)
       case 'retry':
-        return this.#retry(run, state, operation.from, operation.acceptChanges)
+        // Consent would also keep what a cleanup has reversed.
+        return this.#retry(run, state, operation.from, operation.acceptChanges && !state.cleanupSteps)
       case 'restart':
         return this.#restart(run)
       case 'cancel':
@@ -110,8 +113,13 @@ class SagaEditsApplication implements Application<Operation> {
       if (state.state !== 'stuck' || Date.now() < this.#finishingSinceMs + REPLAYED_AFTER_MS) continue
       if (cleanupSteps !== undefined) await this.#retry(run, state, 0, false)
       else if (!isHeldByCode(error) || run.prediction?.isCompatible) continue
-      else if (MISSING_UNDO.test(error)) await this.#stop(run)
-      else await this.#retry(run, state, undefined, true)
+      // Consent cannot bring back an `undo` that the code has removed, or that it no longer reaches because it throws.
+      else if (MISSING_UNDO.test(error) || (this.#accepted.has(run) && error.includes('the replay failed')))
+        await this.#stop(run)
+      else {
+        this.#accepted.add(run)
+        await this.#retry(run, state, undefined, true)
+      }
     }
     return history.runs.filter(({ reply }) => isPending(reply)).map(({ id }) => id)
   }

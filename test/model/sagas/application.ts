@@ -1,6 +1,5 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import type { RetrySagaOptions } from '../../../src/blocks/saga/saga-run.ts'
 import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { absent } from '../../../src/ports/key-value/version.ts'
@@ -73,7 +72,7 @@ class SagasApplication implements Application<Operation> {
       case 'cancel':
         return this.#cancel(run, operation.inTransaction)
       case 'retry':
-        return this.#retry(run, operation.options)
+        return this.#retry(run, operation.options.from)
       case 'retry many':
         return this.#sagaOf(this.#world.observer, run.start.saga).retryMany({
           ...operation.options,
@@ -165,11 +164,11 @@ class SagasApplication implements Application<Operation> {
     run.reply = follow(this.#world, run.name, run.handle.result())
   }
 
-  async #retry(run: Run, { from: step, acceptChanges }: RetrySagaOptions): Promise<void> {
+  async #retry(run: Run, step: string | undefined): Promise<void> {
     const hasStep = (await run.handle.state())?.steps.some(({ name }) => name === step)
     const from = hasStep && (await this.#isHeld(run)) ? step : undefined
     const line = this.#world.log(`${run.name} is retried from ${from ?? 'its failure'}`)
-    if (!(await run.handle.retry({ from, acceptChanges })) || from === undefined) return
+    if (!(await run.handle.retry({ from })) || from === undefined) return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
   }
@@ -199,7 +198,7 @@ class SagasApplication implements Application<Operation> {
     if (!isHeld && !(mayHoldChild && (await collect(child.list({ state: 'stuck' }))).length > 0)) return
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
-    else if (isHeld) await this.#retry(run, { from: run.repairs === 2 ? '0' : undefined })
+    else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
     else await child.retryMany({ state: 'stuck' })
   }
 

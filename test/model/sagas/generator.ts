@@ -24,18 +24,16 @@ import { type JobBehaviour, oneKey, perKey, queueOptions, threeKeys, workOptions
 export const failAtOnce = () => 'fail' as const
 const hold = () => 'stuck' as const
 
-const sagaOptions = options<Omit<SagaOptions<number>, 'perKey'>>({
+const sagaOptions = options<Omit<SagaOptions<number>, 'perKey' | 'undoOn'>>({
   version: [2],
   onError: [hold],
-  undoOn: [[]],
   schema: [anySchema()],
   keepMs: [600_000, 600_000, 10 * DAY_MS],
   key: [oneKey, threeKeys],
 })
 
 /** Whether a saga with these options holds a run that fails. No error of this model is listed in `undoOn`. */
-export const holds = ({ onError, undoOn }: Drawn<typeof sagaOptions>): boolean =>
-  (onError ?? undoOn) !== undefined
+export const holds = ({ onError, undoOn }: Setup['parent']): boolean => (onError ?? undoOn) !== undefined
 
 export const setup = record({
   parent: sagaOptions,
@@ -48,7 +46,12 @@ export const setup = record({
   queue: queueOptions,
   queuePerKey: perKey,
   queueWork: workOptions,
-})
+  undoOn: options<Record<'parent' | 'child', readonly []>>({ parent: [[]], child: [[]] }, 4),
+}).map(({ undoOn, parent, child, ...rest }) => ({
+  parent: { ...parent, undoOn: undoOn.parent },
+  child: { ...child, undoOn: undoOn.child },
+  ...rest,
+}))
 
 /** The behaviour of the compensation, if there is one. */
 const undo = fc.option(options<Behaviour>({ ...behaviours, failures: [1] }, 5), { nil: undefined })
@@ -125,9 +128,9 @@ export const operation = fc.oneof(
   variant(3, 'cancel', { run: reference, inTransaction: fc.boolean() }),
   variant(2, 'retry', {
     run: reference,
-    options: options<Omit<RetrySagaOptions, keyof CallOptions>>({
+    // `saga-edits` draws `acceptChanges`, because the code of this model needs no consent.
+    options: options<Omit<RetrySagaOptions, keyof CallOptions | 'acceptChanges'>>({
       from: ['0', '1', '0.1'],
-      acceptChanges: [true],
     }),
   }),
   variant(1, 'retry many', {
