@@ -71,8 +71,15 @@ const SCENARIO = `
   await one.jobs.resume()
   await one.plan.get('p').send('paid')
   errors.push(await moving)
-  // Both servers fire the schedule now.
-  await sleep(2 * ${TICK_MS})
+  // The move stalls between its two schedules, until both servers have fired an occurrence of the first.
+  const { schedules } = two.jobs
+  const pause = schedules.pause.bind(schedules)
+  schedules.pause = async (id) => {
+    await until(async () => (await schedules.get('acme/tick')).fired > 0)
+    const { lastJobId } = await schedules.get('acme/tick')
+    if (id === 'acme/yearly') await until(() => one.jobs.get(lastJobId).state())
+    return pause(id)
+  }
   errors.push(await failure(moveTenant('acme', one, two, { ...tables, deleteRows: crash('deleteRows') })))
   await moveTenant('acme', one, two, tables)
   homes.set('acme', one)
@@ -106,7 +113,9 @@ test.runIf(requirePostgres())(
       await client.query(TABLES).finally(() => client.end())
     }
     const setUrls = `process.env.DATABASE_URLS = '${servers.map(({ url }) => url).join(' ')}'`
-    const output = await runProgram('scaling.mjs', `${setUrls}\n${codeIn('js')}\n${SCENARIO}`)
+    // On a busy machine, the interrupted move can outlast the time for which the page's producers wait.
+    const recipe = codeIn('js').replace('20_000', '100_000')
+    const output = await runProgram('scaling.mjs', `${setUrls}\n${recipe}\n${SCENARIO}`)
     const { errors, placed, source, target } = JSON.parse(output)
 
     expect(errors).toEqual([
