@@ -4,7 +4,7 @@ import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { absent } from '../../../src/ports/key-value/version.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { DAY_MS, pick } from '../harness/draw.ts'
+import { DAY_MS, HOUR_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
@@ -49,12 +49,16 @@ class SagasApplication implements Application<Operation> {
     this.#history = { world, setup, runs: [], programs: [], actions: [], effects: new Map() }
   }
 
-  /** A run is retried every minute while the code cannot replay it, so days of that are not idle. */
+  /**
+   * A run is retried every minute while the code cannot replay it, so days of that are not idle. Neither are the 23 hours
+   * for which `undoOn` retries a run, so only one run at a time gets that far.
+   */
   get waitMsMax(): number {
     const { workers, finalRelease } = this.#world
-    return workers.some(({ state, release }) => state === 'up' && release !== finalRelease)
-      ? 600_000
-      : Infinity
+    if (workers.some(({ state, release }) => state === 'up' && release !== finalRelease)) return 600_000
+    const { setup, runs } = this.#history
+    const open = runs.filter(({ reply, isDuplicate }) => !isDuplicate && isPending(reply))
+    return (setup.parent.undoOn ?? setup.child.undoOn) && open.length > 1 ? HOUR_MS : Infinity
   }
 
   start(process: Process): Promise<void> {
