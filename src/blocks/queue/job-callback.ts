@@ -113,5 +113,5 @@ async function finalOf(
   // A pending result is lost if its worker died before storing it. Check the session first and the row second: a worker
   // stores the result before closing its session, so the opposite order could report a stored result as lost.
   if ((await isAlive(outcome.pending.session)) || (await store.get(key)).version !== version) return undefined
-  return { key, callback, outcome: { lost: RESULT_LOST_WITH_WORKER } }
+  return { key, callback, outcome: { lost: RESULT_LOST_WITH_WORKER, token: outcome.pending.token } }
 }

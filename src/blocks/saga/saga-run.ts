@@ -229,7 +229,7 @@ export class SagaRun<Result = unknown> {
 
   /**
    * Starts a compensated saga again, with its stored input. Steps that were compensated get new keys, and the others keep
-   * theirs. Returns false if it is not `undone`.
+   * theirs, also in children and fan-outs. It logs `restart-repeats` if it cannot. Returns false if it is not `undone`.
    *
    * Errors: `invalid` for a child saga, which its parent repeats.
    */

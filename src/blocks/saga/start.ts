@@ -55,6 +55,7 @@ interface NewSaga {
   /** The key of a child that gets none from its saga's `key` function. */
   readonly inheritedKey?: (() => string | undefined) | undefined
   readonly undoOn?: readonly string[] | undefined
+  readonly keptKeys?: RunRecord['keptKeys']
 }
 
 /** The contents of the commit that starts a saga. */
@@ -71,7 +72,7 @@ export interface SagaStart extends Creation {
 
 export async function newSaga(
   { context, name, version, schema, keys }: SagaType,
-  { id: givenId, input, key: explicitKey, parent, inheritedKey, undoOn }: NewSaga,
+  { id: givenId, input, key: explicitKey, parent, inheritedKey, undoOn, keptKeys }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(givenId)
   const moment = nextMoment(context.runtime)
@@ -104,6 +105,7 @@ export async function newSaga(
     ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
     ...(parent && { parent, owner: parent }),
     ...(undoOn && { undoOn }),
+    ...(keptKeys && { keptKeys }),
     ...(trace && { trace }),
   }
   return startOf(name, id, run, encoded)

@@ -3,6 +3,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
+import { keptOf } from '../storage/derived-ids.ts'
 import { encodeResult, type Journal } from '../storage/journal.ts'
 import type { Failure, StepEnd, StepRecord } from '../storage/saga-rows.ts'
 import {
@@ -61,9 +62,12 @@ export async function attemptStep(
     end,
     endedAt: clock.wallMs(),
   })
+  const kept = keptOf(journal, 'ends', name)
+  if (kept !== undefined) return { ...ended(kept), hasConfirmation: true }
   const confirmation = new StepConfirmation(journal, name, (result) => ({
     ...ended({ result: encodeResult(result, `the result of the step ${name}`) }),
     isConfirmed: true,
+    hasConfirmation: true,
   }))
   const call = {
     keys,
@@ -125,12 +129,16 @@ export async function attemptStep(
         `result-not-confirmed saga ${saga}`,
       )
     const end = (isLate && returned) || confirmed || returned || logFailure(unstorable, { isFinal: true })
-    const next = { ...ended(end), keyUses: isFirst ? keys.uses : undefined }
+    const next = {
+      ...ended(end),
+      keyUses: isFirst ? keys.uses : undefined,
+      hasConfirmation: confirmed && (true as const),
+    }
     return 'failed' in end ? keys.withUseTime(next) : next
   }
   if (confirmed !== undefined) {
     logAfterConfirmation(context, journal.claimed, name, called.error)
-    return ended(confirmed)
+    return { ...ended(confirmed), hasConfirmation: true }
   }
   const { error, step } = called
   journal.claimed.signal.throwIfAborted()

@@ -7,7 +7,7 @@ import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { SagaHandle } from '../start.ts'
 import { newSaga, type SagaType, startOf, startSaga } from '../start.ts'
-import { childId } from '../storage/derived-ids.ts'
+import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { compensationOf } from './check-steps.ts'
@@ -56,8 +56,17 @@ async function startChild(
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   const parent = parentOf(journal, step)
   const inheritedKey = () => keyForChild(scheduler, call)
+  const earlierChild = keptOf(journal, 'children', step)
+  const keptKeys = earlierChild?.saga === kind.name ? earlierChild.kept : undefined
   const creating = Promise.allSettled([
-    newSaga(kind, { id: childId(parent), input, parent, inheritedKey, undoOn: scheduler.undoOn?.names }),
+    newSaga(kind, {
+      id: childId(parent),
+      input,
+      parent,
+      inheritedKey,
+      undoOn: scheduler.undoOn?.names,
+      keptKeys,
+    }),
   ])
   if (scheduler.isReplayOnly) return never()
   if (scheduler.isDryRun) return scheduler.begin(call, existing, fields)

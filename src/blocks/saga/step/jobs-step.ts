@@ -7,6 +7,7 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
@@ -19,6 +20,7 @@ import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { JobsOptions, Step } from '../steps.ts'
+import { hashOfInputs, keptOf } from '../storage/derived-ids.ts'
 import {
   callbackOf,
   cancelOpenJobs,
@@ -207,6 +209,7 @@ async function addJobs(
     added: 0,
     allSettled,
     hasUndo: options.undo !== undefined,
+    ...idsAfterRestart(scheduler, name, source.name, inputs),
   }
   if (jobs.count !== inputs.length || jobs.queue !== source.name)
     refuseArgument(
@@ -247,6 +250,26 @@ async function addJobs(
     await scheduler.write(() => journal.write(name, record, operations))
   }
   return record
+}
+
+/** After a restart, jobs that were not compensated get their ids again. An id must not pass to another input. */
+function idsAfterRestart(
+  { journal, context }: StepScheduler,
+  step: string,
+  queue: string,
+  inputs: readonly unknown[],
+): Partial<JobsRecord> {
+  const inputsHash = hashOfInputs(inputs)
+  const kept = keptOf(journal, 'jobs', step)
+  if (kept === undefined) return { inputsHash }
+  if (kept.queue === queue && kept.count === inputs.length && (kept.inputsHash ?? inputsHash) === inputsHash)
+    return { inputsHash, token: kept.token, retries: kept.retries + 1 }
+  const where = `saga ${journal.claimed.saga}/${journal.claimed.id}`
+  logOf(context).warn(
+    { event: 'restart-repeats', where, step },
+    `${where}: the step ${step} has other inputs than before the restart, so its jobs get new ids, and may repeat uncompensated effects`,
+  )
+  return { inputsHash }
 }
 
 function openFanOut(

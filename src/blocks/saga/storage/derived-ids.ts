@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { escapeColons } from '../../../foundation/resource-name.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
+import type { KeptKeys, KeyVersion } from './kept-keys.ts'
 import { ID_BYTES_MAX, type Parent, type Progress, roundOf } from './saga-rows.ts'
 
 /** The maximum length of a step's idempotency key. It is the limit that Dure sets for all idempotency keys. */
@@ -21,17 +22,41 @@ const withGeneration = (name: string, generation = 0, round = 0): string =>
   `${name}${generation === 0 ? '' : `#${generation}`}${round === 0 ? '' : `~${round}`}`
 
 /** The idempotency key of a step: the same on every attempt and in the compensation. */
-export const stepKey = (saga: string, id: string, step: string, progress: Progress): string =>
-  fitKey(`${withGeneration(escapeColons(saga), ...keyVersionOf(progress, step))}/${id}/${step}`)
+export function stepKey(saga: string, id: string, step: string, progress: Progress): string {
+  const [generation, round, keyId = id] = keyVersionOf(progress, step)
+  return fitKey(`${withGeneration(escapeColons(saga), generation, round)}/${keyId}/${step}`)
+}
 
-/** The generation and the round in a step's key. After a restart, a step that was not compensated keeps those it had. */
-function keyVersionOf(progress: Progress, step: string): readonly [generation: number, round?: number] {
+/** After a restart, a step that was not compensated keeps the version that its key had. */
+function keyVersionOf(progress: Progress, step: string): KeyVersion {
+  const kept = keptFor(progress, step)
+  if (kept === undefined) return [progress.run.generation ?? 0, roundOf(progress, step) ?? 0]
+  const { steps, base, baseId } = kept
+  return steps[hashOf(step)] ?? (baseId === undefined ? [base] : [base, 0, baseId])
+}
+
+/** What a restart has kept, unless a retry repeats this step on purpose. */
+function keptFor(progress: Progress, step: string): KeptKeys | undefined {
   const { generation = 0, keptKeys } = progress.run
-  const round = roundOf(progress, step)
-  if (round) return [generation, round]
-  return keptKeys?.generation === generation
-    ? (keptKeys.steps[hashOf(step)] ?? [keptKeys.base])
-    : [generation]
+  return keptKeys?.generation === generation && !roundOf(progress, step) ? keptKeys : undefined
+}
+
+/** The outcome, the job ids or the child's keys that a restart has kept for a step. */
+export const keptOf = <Part extends 'ends' | 'jobs' | 'children'>(
+  progress: Progress,
+  part: Part,
+  step: string,
+) => keptFor(progress, step)?.[part]?.[hashOf(step)] as NonNullable<KeptKeys[Part]>[string] | undefined
+
+/** Identifies the inputs of a fan-out. Undefined if JSON cannot represent them, which a queue's schema may allow. */
+export function hashOfInputs(inputs: readonly unknown[]): string | undefined {
+  const hash = createHash('sha256')
+  try {
+    for (const input of inputs) hash.update(`${JSON.stringify(input)}\n`)
+  } catch {
+    return undefined
+  }
+  return hash.digest('base64url').slice(0, 22)
 }
 
 /** The id of the child saga that a step starts. */

@@ -78,6 +78,10 @@ const outcomesRange = (fanOut: FanOutId): KeyRange => ({
   to: rowKey(fanOut.saga, 'fan', fanOut.id, `b${firstToken(fanOut)}/`),
 })
 
+/** Exists once a job of the step has ended with `tx.confirm`. It outlasts the outcomes, until the journal is deleted. */
+export const confirmedKey = (fanOut: FanOutId): Uint8Array =>
+  rowKey(fanOut.saga, 'fan', fanOut.id, `b!${firstToken(fanOut)}`)
+
 export const jobIdOf = (fanOut: FanOutId, index: number | ''): string =>
   `${jobIdPrefix(firstToken(fanOut))}-${index}`
 

@@ -1,25 +1,24 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { hashOf } from '../../queue/keys/group-rows.ts'
+import { logOf } from '../../core/monitor.ts'
 import { deliverIncoming } from './incoming.ts'
+import { RemainingEffects, readSteps } from './remaining-effects.ts'
 import {
   describeCleanup,
   type Frontier,
   isCancelled,
   isStopped,
-  logRange,
   markRepaired,
   nextOrderOf,
-  REPAIR_MARKER,
   type RunRecord,
-  readStep,
   rootOf,
   rowKey,
   type StepRecord,
-  stepOf,
 } from './saga-rows.ts'
 import { beingRemoved, type RunCall, resumed, updateSaga } from './update-saga.ts'
+
+const STEPS_NAMED_MAX = 5
 
 /** Resumes a stuck saga. Its worker then changes the journal (`worker/repair.ts`). Returns false if it is not stuck. */
 export async function retrySaga(
@@ -52,7 +51,7 @@ export async function retrySaga(
     }
     if (update.run.phase === 'undoing')
       refuseArgument(`the saga ${saga}/${id} is stuck in its compensation`, 'retry it without `from`')
-    const steps = await readSteps(context, saga, id, call)
+    const steps = await readSteps(context.store, { saga, id }, call)
     if (!steps.has(from))
       refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const records = [...steps.values()].sort((left, right) => right.order - left.order)
@@ -73,49 +72,28 @@ export async function retrySaga(
   return isRetried ?? false
 }
 
-async function readSteps(
-  { store }: BlockContext,
-  saga: string,
-  id: string,
-  { signal, timeoutMs }: RunCall,
-): Promise<Map<string, StepRecord>> {
-  const steps = new Map<string, StepRecord>()
-  for await (const row of store.range(logRange(saga, id), { signal, timeoutMs })) {
-    const name = stepOf(row.key)
-    if (name !== '' && name !== REPAIR_MARKER) steps.set(name, readStep(row, `the step ${name}`))
-  }
-  return steps
-}
-
 /** The run's frontier, with an operator's consent that the function does not get back to it. */
 async function waived(
   context: BlockContext,
   { saga, id, run }: { readonly saga: string; readonly id: string; readonly run: RunRecord },
   call: RunCall,
 ): Promise<Frontier> {
-  const nextOrder = nextOrderOf(await readSteps(context, saga, id, call))
+  const nextOrder = nextOrderOf(await readSteps(context.store, { saga, id }, call))
   return { generation: run.generation, orders: [], nextOrder, isWaived: true }
-}
-
-/**
- * The keys of the next generation. A step gets a new key if its effect is known to be gone: it was compensated, or failed
- * with a business error. Any other step may have had its effect, even one without a record.
- */
-function keysAfterRestart(run: RunRecord, steps: ReadonlyMap<string, StepRecord>): RunRecord['keptKeys'] {
-  const { generation = 0 } = run
-  const before = run.keptKeys?.generation === generation ? run.keptKeys : { base: generation, steps: {} }
-  const next = { ...before.steps }
-  for (const [name, { undo, round, end = {} }] of steps) {
-    const isGone = undo === 'done' || ('failed' in end && end.failed.listedAs !== undefined)
-    if (isGone || round) next[hashOf(name)] = isGone ? [generation + 1] : [generation, round]
-  }
-  return { generation: generation + 1, base: before.base, steps: next }
 }
 
 const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
   child !== undefined && 'failed' in end && end.failed.code === 'stopped'
 
-/** Starts a compensated saga again, as a new generation. Returns false if it is not `undone`. */
+function describeRepeats(steps: readonly string[]): string {
+  const more = steps.length > STEPS_NAMED_MAX ? ` and ${steps.length - STEPS_NAMED_MAX} more steps` : ''
+  return `may repeat uncompensated effects of ${steps.slice(0, STEPS_NAMED_MAX).join(', ')}${more}`
+}
+
+/**
+ * Starts a compensated saga again, as a new generation. Returns false if it is not `undone`. If that may repeat an
+ * effect, it warns, or with `isBulk` throws `invalid`.
+ */
 export async function restartSaga(
   context: BlockContext,
   saga: string,
@@ -124,6 +102,7 @@ export async function restartSaga(
 ): Promise<boolean> {
   // What transactions have sent so far is meant for the generation that has ended.
   await deliverIncoming(context, saga, { id, signal: call.signal, timeoutMs: call.timeoutMs })
+  let unprotected: readonly string[] = []
   const isRestarted = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
     const parent = run.owner ?? run.parent
@@ -132,9 +111,17 @@ export async function restartSaga(
     if (parent !== undefined)
       refuseArgument(`the saga ${saga}/${id} is a child`, `retry or restart ${parent.saga}/${parent.id}`)
     if (isClaimed) throw beingRemoved(saga, id)
-    const steps = await readSteps(context, saga, id, call)
-    // A new child would repeat the effects of a stopped one, which were not compensated.
+    const steps = await readSteps(context.store, { saga, id }, call)
+    // A new child would continue the work that an operator has stopped.
     if (isBulk && [...steps.values()].some(hasStoppedChild)) return [undefined, false]
+    const effects = new RemainingEffects(context.store, call)
+    const keptKeys = await effects.keep({ saga, id, run }, steps)
+    unprotected = effects.unprotected
+    if (isBulk && unprotected.length > 0)
+      refuseArgument(
+        `the saga ${saga}/${id} was not restarted, because that ${describeRepeats(unprotected)}`,
+        'check these steps, and restart the run by its id',
+      )
     const next: RunRecord = {
       ...rest,
       phase: 'running',
@@ -145,10 +132,17 @@ export async function restartSaga(
       repaired: undefined,
       holds: undefined,
       listedAs: undefined,
-      keptKeys: keysAfterRestart(run, steps),
+      keptKeys,
     }
     const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
     return [{ run: next, inbox: { messages: [], keys: [] }, more }, true]
   })
+  if (isRestarted && unprotected.length > 0) {
+    const where = `saga ${saga}/${id}`
+    logOf(context).warn(
+      { event: 'restart-repeats', where },
+      `${where}: the restart ${describeRepeats(unprotected)}`,
+    )
+  }
   return isRestarted ?? false
 }

@@ -8,6 +8,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
+import type { KeptKeys } from './kept-keys.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
@@ -114,17 +115,8 @@ export interface RunRecord {
   readonly undoOn?: readonly string[] | undefined
   /** Set while a held run retries by itself: since when, how often it was held, and the `order` at which it fails. */
   readonly holds?: { readonly sinceMs: number; readonly count: number; readonly at: number } | undefined
-  /**
-   * After a restart to `generation`: the generation and round of the keys of the steps in `steps`, by `hashOf` their name.
-   * Other steps keep the keys of the generation `base`.
-   */
-  readonly keptKeys?:
-    | {
-        readonly generation: number
-        readonly base: number
-        readonly steps: Readonly<Record<string, readonly [generation: number, round?: number]>>
-      }
-    | undefined
+  /** Set by a restart of the run or of an ancestor. */
+  readonly keptKeys?: KeptKeys | undefined
   /**
    * Set while the run waits in the memory of a worker that keeps its claim. `dueAt` stays, because it locates the queue
    * row. Its copy here shows whether an earlier release has moved the run since.
@@ -186,6 +178,8 @@ export interface StepRecord {
   readonly round?: number | undefined
   /** Set by `tx.confirm`, until a worker has given the step its place in the order of completions. */
   readonly isConfirmed?: true | undefined
+  /** Whether `tx.confirm` has ended the step. Earlier releases do not record it. */
+  readonly hasConfirmation?: true | undefined
   readonly beganAt: number
   /** Whether it began before the replay was back where the run had stopped, as one that new code inserts does. */
   readonly isAdded?: boolean | undefined
@@ -259,7 +253,9 @@ export interface JobsRecord {
   readonly allSettled: boolean
   /** Whether the step began with an `undo`. Earlier releases do not record it. */
   readonly hasUndo?: boolean
-  /** How many times `run.retry` has added the unsuccessful jobs again. */
+  /** Lets a restart recognize the same inputs. */
+  readonly inputsHash?: string | undefined
+  /** How many times `run.retry` or a restart has added jobs with these ids again. */
   readonly retries?: number
   /**
    * Where the jobs' outcomes are stored once all jobs have ended. `journal`: in the step's result. `rows`: in the

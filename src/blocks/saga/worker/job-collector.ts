@@ -1,4 +1,4 @@
-import { text } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
@@ -8,6 +8,7 @@ import type { OnTrouble } from '../../core/trouble.ts'
 import { type Callback, callbackRange, readCallbacks } from '../../queue/job-callback.ts'
 import {
   callbackPrefix,
+  confirmedKey,
   type FanOutId,
   type FanOutState,
   type IndexedEnd,
@@ -186,6 +187,8 @@ export class JobCollector {
     // Results are kept even if the step fails, so that `run.retry` repeats only the other jobs.
     const kept = ends.filter(([, end]) => next.allSettled || !('failed' in end))
     const outcomes = kept.length === 0 ? [] : [putOutcomes(fanOut, kept)]
+    if (callbacks.some(({ outcome }) => outcome.token !== undefined))
+      outcomes.push({ kind: 'put', key: confirmedKey(fanOut), value: utf8('{}') })
     const result = await store.commit({
       comparisons: [found.row],
       operations: [putState(fanOut, next), ...outcomes, ...removals],

@@ -1,0 +1,26 @@
+/** The parts of a step's key that vary. `id` is that of an earlier child, if the key was inherited from it. */
+export type KeyVersion = readonly [generation: number, round?: number, id?: string]
+
+/** The ids of a fan-out's jobs. They are reused for the same queue and inputs. */
+export interface KeptJobs {
+  readonly queue: string
+  readonly count: number
+  readonly inputsHash: string | undefined
+  readonly token: string
+  readonly retries: number
+}
+
+/** What a restart passes to `generation`, so that it repeats no effect. Steps are indexed by `hashOf` their name. */
+export interface KeptKeys {
+  readonly generation: number
+  /** The generation in the keys of the steps that `steps` does not list. */
+  readonly base: number
+  /** In a child: the id in those keys. */
+  readonly baseId?: string | undefined
+  readonly steps: Readonly<Record<string, KeyVersion>>
+  /** The outcomes of confirmed steps. No key deduplicates such a step, so it does not run again. */
+  readonly ends?: Readonly<Record<string, { readonly result?: unknown }>>
+  readonly jobs?: Readonly<Record<string, KeptJobs>>
+  /** What the new child of each step inherits from the old one. */
+  readonly children?: Readonly<Record<string, { readonly saga: string; readonly kept: KeptKeys }>>
+}
