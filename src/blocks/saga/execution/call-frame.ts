@@ -57,6 +57,10 @@ export interface PendingCall {
   isDecoding?: boolean
   /** Whether a race that began later has this call as a branch. */
   isShared?: boolean
+  /** Whether its promise is all that its branch returns, so that no code of the branch waits for it. */
+  isBranch?: boolean
+  /** Whether the function made the call after its run had ended or was suspended. */
+  readonly isLate: boolean
 }
 
 export const frames = new AsyncLocalStorage<CallFrame>()

@@ -3,9 +3,9 @@ import { frames } from './call-frame.ts'
 
 /**
  * The runs of saga functions that need the V8 promise hook, which marks their rejected promises as handled. The hook
- * slows down all promises of the process, so it is installed only while this set is not empty.
+ * slows down all promises of the process, so it is installed only while there are any. Each has a count of its requests.
  */
-const owners = new Set<object>()
+const owners = new Map<object, number>()
 const derived = new WeakSet<object>()
 let removeHook: (() => void) | undefined
 
@@ -19,10 +19,12 @@ let removeHook: (() => void) | undefined
  * still gets the rejection.
  */
 export function allowLateAwaits(owner: object): () => void {
-  owners.add(owner)
+  owners.set(owner, (owners.get(owner) ?? 0) + 1)
   removeHook ??= installHook()
   return () => {
-    owners.delete(owner)
+    const left = owners.get(owner)! - 1
+    if (left > 0) owners.set(owner, left)
+    else owners.delete(owner)
     if (owners.size > 0) return
     removeHook?.()
     removeHook = undefined

@@ -1,7 +1,7 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import { type BlockContext, pause, unlessAborted } from '../../core/block-context.ts'
+import { type BlockContext, housekeepingTimers, pause, unlessAborted } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { asHandler } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -20,6 +20,8 @@ const UNWIND_MS = 5_000
  * that a saga function that catches every error in a loop cannot spin.
  */
 const REJECTIONS_MAX = 100
+/** The same limit for `unwind`. It is higher, because each call in the queue of a semaphore counts. */
+const UNWOUND_MAX = 1_000
 
 interface Options extends LockEvents {
   /** Whether `dure.lock` runs its function without taking the lock. */
@@ -51,6 +53,7 @@ export class StepCalls {
   #hasEnded = false
   #hasReturned = false
   #isDiscarded = false
+  #unwinding: { readonly isSuspended: boolean; rejections: number } | undefined
 
   constructor(context: BlockContext, saga: string, options: Options) {
     this.#options = options
@@ -90,11 +93,12 @@ export class StepCalls {
     const found = frames.getStore()
     const frame: CallFrame = found?.owner === this ? found : { owner: this }
     const { promise, resolve, reject } = withResolvers<Result>()
-    const call: PendingCall = { name, frame, reject, isRunning: false }
+    const call: PendingCall = { name, frame, reject, isRunning: false, isLate: this.#hasEnded }
     promise.catch(awaitedLater)
     this.#byPromise.set(promise, call)
     this.#pending.add(call)
     if (this.#hasReturned) this.#warnOfAbandoned(call)
+    if (this.#unwindCall(call)) return promise
     const running = frame.handler?.isCompensation
       ? Promise.reject(insideCompensation(name, frame.handler.step))
       : run(call)
@@ -147,6 +151,41 @@ export class StepCalls {
     this.#rejectPending(new Error('this replay was discarded, and the run itself is not affected'))
   }
 
+  /**
+   * Makes a function whose run is over return what it holds, such as the permit of a semaphore. Calls that it has made
+   * since the end, or makes later, reject. So do the calls of losing branches, except at a suspension.
+   */
+  unwind({ isSuspended }: { readonly isSuspended: boolean }): void {
+    this.#unwinding ??= { isSuspended, rejections: 0 }
+    for (const call of [...this.#pending]) this.#unwindCall(call)
+  }
+
+  #unwindCall(call: PendingCall): boolean {
+    const { name, frame, isLate, isBranch } = call
+    const unwinding = this.#unwinding
+    if (unwinding === undefined || frame.handler !== undefined || unwinding.rejections >= UNWOUND_MAX)
+      return false
+    const isLoser = hasLost(frame.branch)
+    if (!isLate && (unwinding.isSuspended || !isLoser || isBranch)) return false
+    if (unwinding.isSuspended && !isLoser)
+      this.warnOnce(
+        'step-refused',
+        name,
+        `the step ${name} was called after its run had been suspended, and runs only when a timer or a message resumes the run: take a permit, or do other slow work, inside the step's handler`,
+      )
+    // A `finally` block that awaits something passes the rejection on later, perhaps to a promise that is never awaited.
+    if (unwinding.rejections++ === 0 || isLate)
+      housekeepingTimers(this.#context.runtime, UNWIND_MS).timer(UNWIND_MS, allowLateAwaits(this))
+    this.#reject(
+      call,
+      new DureError(
+        'aborted',
+        `the step ${name} was aborted, because this execution of the saga function is over`,
+      ),
+    )
+    return true
+  }
+
   /** Returns whether any call was pending. */
   #rejectPending(reason: unknown): boolean {
     const interruption = { reason, rejections: 0 }
@@ -191,7 +230,7 @@ export class StepCalls {
     )
   }
 
-  /** Ends this run of the saga function. Step calls that are still pending will neither resolve nor reject. */
+  /** Ends this run of the saga function. Step calls that are still pending will not resolve. */
   end(): void {
     this.#hasEnded = true
     this.locks.endRun()

@@ -55,6 +55,7 @@ function runBranch(
   const value = frames.run({ ...frame, branch }, async () => {
     const returned = run()
     const earlier = scheduler.calls.callOf(returned)
+    if (earlier?.frame.branch === branch) earlier.isBranch = true
     if (earlier === undefined || earlier.frame.branch === branch) return returned
     // This branch just returns the promise of a step that was started outside the branch, such as a sleep that several
     // races share as their deadline. Wait for that step, and use its end time as this branch's finish time.

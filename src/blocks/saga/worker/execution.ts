@@ -48,6 +48,7 @@ export class Execution implements Steps {
   readonly #encodeInput: ExecutionOptions['encodeInput']
   readonly #patches: Patches
   #continuation: Continuation | undefined
+  #outcome: Outcome | undefined
 
   constructor(context: BlockContext, journal: Journal, options: ExecutionOptions) {
     this.id = journal.claimed.id
@@ -91,6 +92,7 @@ export class Execution implements Steps {
     if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)
     if (outcome.kind === 'returned' && isLive) this.#scheduler.calls.returned((step) => this.isAsleep(step))
     this.#scheduler.calls.end()
+    this.#outcome = outcome
     if (outcome.kind !== 'returned' || this.#continuation === undefined) return outcome
     return { kind: 'returned', result: this.#continuation }
   }
@@ -144,6 +146,19 @@ export class Execution implements Steps {
   discard(): void {
     this.stop()
     this.#scheduler.calls.discard()
+    this.#scheduler.calls.unwind({ isSuspended: false })
+  }
+
+  /**
+   * Makes the function return what it holds, once the worker has no more use for it or its compensations. After a
+   * shutdown or a lost claim it is left alone, because it was interrupted at an arbitrary point.
+   */
+  unwind(): void {
+    const { calls, isReplayOnly } = this.#scheduler
+    const outcome = this.#outcome
+    if (outcome?.kind === 'returned' || outcome?.kind === 'threw') calls.unwind({ isSuspended: false })
+    else if (isReplayOnly) this.discard()
+    else if (outcome?.kind === 'waits' && !outcome.isStopped) calls.unwind({ isSuspended: true })
   }
 
   /** Whether the function has yet to get back to where an earlier run was. */

@@ -60,6 +60,8 @@ export class SagaRunner {
   readonly #journals = new JournalCache()
   /** The journals of the claimed sagas, by id. */
   readonly #open = new Map<string, Journal>()
+  /** The executions whose compensations may still be needed. */
+  readonly #executions = new WeakMap<Journal, Execution[]>()
   #isStopped = false
 
   /** It also processes the sagas that have ended, until `closed` fires. */
@@ -128,7 +130,7 @@ export class SagaRunner {
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
       if (attempt > LOST_CLAIMS_MAX) while (!(await this.#stuck.awaitOperator(journal, reason)));
       // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.
-      else while (!(await this.#runOnce(journal)));
+      else while (!(await this.#runOnce(journal).finally(() => this.#unwind(journal!))));
     } catch (error) {
       if (journal?.stopSignal.aborted && error === journal.stopSignal.reason)
         return await journal.releaseStopped()
@@ -139,6 +141,10 @@ export class SagaRunner {
     } finally {
       if (this.#open.get(claimed.id) === journal) this.#open.delete(claimed.id)
     }
+  }
+
+  #unwind(journal: Journal): void {
+    for (const execution of this.#executions.get(journal)?.splice(0) ?? []) execution.unwind()
   }
 
   async #runOnce(journal: Journal): Promise<boolean> {
@@ -268,6 +274,7 @@ export class SagaRunner {
   async #execute(execution: Execution, journal: Journal, resident?: ResidentRun): Promise<Outcome> {
     const { id } = journal.claimed
     this.running.set(id, execution)
+    this.#executions.set(journal, [...(this.#executions.get(journal) ?? []), execution])
     if (this.#isStopped) execution.stop()
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () => resident?.isWaiting === true)
     try {
