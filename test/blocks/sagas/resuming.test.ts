@@ -46,3 +46,19 @@ test('a run that is suspended for less than a millisecond is not replayed until 
   expect((await run.state())?.state).toBe('done')
   expect(replays).toBeLessThan(5)
 })
+
+test('a run is suspended when a short sleep has ended and a long wait remains', async () => {
+  await using dure = await testDure()
+  let replays = 0
+  const saga = dure.saga('approval', async (steps) => {
+    replays++
+    await Promise.all([steps.sleep('a moment', 2_000), steps.receive('approved')])
+  })
+  await saga.work()
+  const run = await saga.start(undefined, { id: 'a' })
+  await dure.advance(600_000)
+  expect(await run.state()).toMatchObject({ state: 'waiting', waitsFor: ['approved'] })
+  await run.send('approved', null)
+  await dure.advance(1_000)
+  expect([(await run.state())?.state, replays]).toEqual(['done', 2])
+})

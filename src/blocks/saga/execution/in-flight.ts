@@ -189,6 +189,8 @@ export class InFlight {
         this.#waits.get(name)?.timer.cancel()
         this.#waits.delete(name)
         resolve()
+        // The end of a sleep writes nothing, and the waits that remain may be too long to stay in memory.
+        this.settle()
       }
       const timer = this.#runtime.timer(Math.max(0, untilMs - this.#runtime.clock.wallMs()), end)
       this.#waits.set(name, { ...options, name, untilMs, timer, end })
