@@ -199,7 +199,8 @@ export class ClaimLoop {
 
   /** Ends the wait for a change of the queue. */
   wake(): void {
-    this.#waiting.abort()
+    // Each call of `abort` would create an error.
+    if (!this.#waiting.signal.aborted) this.#waiting.abort()
   }
 
   /**
