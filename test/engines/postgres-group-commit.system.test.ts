@@ -269,6 +269,50 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     expect(sent('.send(')).toBeLessThan(260)
   })
 
+  test("a waiting worker's claim applies a job that a transaction has staged, and not one that it has rolled back", async () => {
+    const url = await createDatabase(server.url)
+    const [[producer, consumer], tx] = [await openClients(url, 2), await connect(url)]
+    const started: number[] = []
+    await using _worker = await consumer!.queue<number>('q').work(({ data }) => void started.push(data))
+    await expect.poll(() => countOf(tx, "dure.watcher where position('halt' in from_key) > 0"), POLL).toBe(1)
+    const sent = spyOnStatements()
+    for (const [data, end] of ['commit', 'rollback', 'commit'].entries()) {
+      await tx.query('begin')
+      await producer!.queue<number>('q').add(data, { tx })
+      await tx.query(end)
+      await expect.poll(() => started.length, POLL).toBe(data === 2 ? 2 : 1)
+    }
+    expect([started, sent('.wake_worker(') > 0]).toEqual([[0, 2], true])
+  })
+
+  test('a staged job is applied if the client that was told of it has died', async () => {
+    const url = await createDatabase(server.url)
+    const [[producer], tx] = [await openClients(url, 1), await connect(url)]
+    await tx.query(
+      `insert into dure.watcher values ('dead', 1, '+queue\\000q\\000', '+', ',', now() + '1 hour')`,
+    )
+    await tx.query('begin')
+    await producer!.queue('q').add(1, { tx })
+    await tx.query('commit')
+    await expect.poll(() => countOf(tx, 'dure.staged'), POLL).toBe(0)
+  })
+
+  test('addMany sends many commits in one statement, and keeps the order of each key', async () => {
+    const [dure] = await openClients(await createDatabase(server.url), 1)
+    const queue = dure!.queue<number>('q', { key: (n) => `${n % 100}`, perKey: { concurrency: 1 } })
+    const all = Array.from({ length: 600 }, (_, n) => n)
+    const sent = spyOnStatements()
+    await queue.addMany(all)
+    expect(sent('.send(')).toBeLessThan(3)
+    const started: number[] = []
+    await using _worker = await queue.work(({ data }) => void started.push(data), { concurrency: 100 })
+    await expect.poll(() => started.length, POLL).toBe(all.length)
+    const byKey = (left: number, right: number) => (left % 100) - (right % 100)
+    expect(started.toSorted(byKey)).toEqual(all.toSorted(byKey))
+    // The scans for the oldest job of each key share statements.
+    expect(sent('is_range_staged')).toBeLessThan(50)
+  })
+
   test('jobs behind a delayed one stop waking an idle worker, and a due job still does', async () => {
     const [producer, consumer] = await openClients(await createDatabase(server.url), 2)
     const started = vi.fn()
