@@ -12,11 +12,11 @@ const TABLES = `${codeIn('sql')}
   create table invoices (tenant text, id int, position serial);`
 /** The ids in jobs that no order has added. */
 const [TICK, DELAYED, CHARGE] = [-1, -2, -3]
-const TICK_MS = 500
+const TICK_MS = 1_000
 
 const SCENARIO = `
   const [one, two] = servers
-  const until = async (isMet) => { while (!(await isMet())) await sleep(50) }
+  const until = async (isMet) => { while (!(await isMet())) await sleep(100) }
   const rowsOf = async (server, table, tenant) => (await server.pool.query(
     \`select id from \${table} where tenant = $1 order by \${table === 'orders' ? 'id' : 'position'}\`, [tenant])).rows.map(({ id }) => id)
   const tables = {
@@ -55,19 +55,24 @@ const SCENARIO = `
   await inTenant('acme', (tx, home) => home.plan.start('acme', { id: 'p', tx }))
 
   const placed = { acme: 0, globex: 0 }
-  let isProducing = true
+  let [isProducing, isPaused] = [true, false]
   const producing = Object.keys(placed).map(async (tenant) => {
-    for (; isProducing; await sleep(100)) await placeOrder(tenant, placed[tenant]).then(() => placed[tenant]++)
+    // A slow machine must not build up a long backlog, so only the paused queue has one.
+    for (; isProducing; await sleep(150))
+      if (isPaused || (await (homes.get(tenant) ?? one).jobs.count()).waiting < 3)
+        await placeOrder(tenant, placed[tenant]).then(() => placed[tenant]++)
   })
   const progress = (tenant, from = placed[tenant]) => until(() => placed[tenant] >= from + 3)
 
   errors.push(await failure(moveTenant('acme', one, two, { ...tables, waitMs: 0 })))
   // The move begins with a backlog, which the next orders must not overtake.
   await one.jobs.pause()
+  isPaused = true
   await progress('acme')
   const moving = failure(moveTenant('acme', one, two, { ...tables, copyRows: crash('copyRows'), waitMs: 60_000 }))
   await until(async () => (await one.pool.query("select from tenants where state = 'draining'")).rowCount)
   await progress('globex')
+  isPaused = false
   await one.jobs.resume()
   await one.plan.get('p').send('paid')
   errors.push(await moving)
