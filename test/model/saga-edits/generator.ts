@@ -62,7 +62,6 @@ export const operation = fc.oneof(
   variant(1, 'stop', { run: reference }),
 )
 
-export type Leaf = Drawn<typeof leaf>
 export type Statement = Drawn<typeof statement>
 export type Edit = Drawn<typeof edit>
 export type Setup = Drawn<typeof setup>
