@@ -86,7 +86,13 @@ export {
 } from '../blocks/keyspace/keyspace-watch.ts'
 export type { ListedEntry, ListOptions } from '../blocks/keyspace/list-options.ts'
 export type { QueryIndex, QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
-export type { SchemaIssue, SchemaResult, StandardSchema } from '../blocks/keyspace/standard-schema.ts'
+export type {
+  KnownInput,
+  SchemaIssue,
+  SchemaResult,
+  SchemaWithInput,
+  StandardSchema,
+} from '../blocks/keyspace/standard-schema.ts'
 export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'
 export type { ValueChanges } from '../blocks/keyspace/value-changes.ts'
 export { bytesCodec, jsonCodec, type ValueCodec } from '../blocks/keyspace/value-codec.ts'
@@ -110,7 +116,7 @@ export type { FailedAttempt } from '../blocks/queue/job-rows.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
 export type { PurgedJobs, PurgeOptions } from '../blocks/queue/purge-jobs.ts'
 export { type AddedJob, Queue } from '../blocks/queue/queue.ts'
-export type { AddManyOptions, AddOptions, QueueOptions } from '../blocks/queue/queue-options.ts'
+export type { AddManyOptions, AddOptions, PerJob, QueueOptions } from '../blocks/queue/queue-options.ts'
 export type { RemoteJobs } from '../blocks/queue/remote/remote-jobs.ts'
 export type {
   JobFailure,

@@ -27,7 +27,7 @@ export interface QueueOptions<Data, SchemaInput = never> extends KeyOptions<Data
 export interface AddOptions extends JobOptions, CallOptions {}
 
 /** A function of a job's data that returns one of its options, or undefined for the default. */
-type PerJob<Data, Name extends keyof JobOptions> = (data: Data) => JobOptions[Name]
+export type PerJob<Data, Name extends keyof JobOptions> = (data: Data) => JobOptions[Name]
 
 /** A string as `uniqueKey` is refused only at run time, so that programs which spread `JobOptions` here still compile. */
 type JobOptionsOfMany<Data> = {
