@@ -51,14 +51,13 @@ class SagasApplication implements Application<Operation> {
 
   /**
    * A run is retried every minute while the code cannot replay it, so days of that are not idle. Neither are the 23 hours
-   * for which `undoOn` retries a run, so only one run at a time gets that far.
+   * for which `undoOn` retries a run.
    */
   get waitMsMax(): number {
     const { workers, finalRelease } = this.#world
     if (workers.some(({ state, release }) => state === 'up' && release !== finalRelease)) return 600_000
-    const { setup, runs } = this.#history
-    const open = runs.filter(({ reply, isDuplicate }) => !isDuplicate && isPending(reply))
-    return (setup.parent.undoOn ?? setup.child.undoOn) && open.length > 1 ? HOUR_MS : Infinity
+    const { parent, child } = this.#history.setup
+    return (parent.undoOn ?? child.undoOn) ? HOUR_MS : Infinity
   }
 
   start(process: Process): Promise<void> {
