@@ -75,13 +75,17 @@ async function problemOf(
   if ((stuck?.phase ?? phase) === 'undoing')
     return findMissingCompensation(journal, (await replayCompensations(replayer, journal)).compensations)
   return dryRun(replayer, journal, (execution, outcome) => {
-    const { replayFailure: failure, addedStep, compensations } = execution
+    const { replayFailure: failure, addedStep, missingWait, compensations } = execution
     if (failure?.change !== undefined && execution.wouldRunAddedStep) {
       const reason = `the new step ${addedStep} would run, although this run is already at the step ${failure.step}: if it must not, put it behind steps.patched`
       return { step: addedStep, reason }
     }
     if (failure !== undefined)
       return { step: addedStep ?? failure.step, reason: describeReplayFailure(failure) }
+    if (outcome?.kind === 'waits' && missingWait !== undefined) {
+      const reason = `the function waits without having called the step ${missingWait}, at which this run stands`
+      return { step: missingWait, reason }
+    }
     if (outcome !== undefined) return findMissingCompensation(journal, compensations)
     const reason = `the function awaited something other than a step for ${REPLAY_MS} ms, so the run could not be checked`
     return { step: [...compensations.keys()].at(-1), reason }

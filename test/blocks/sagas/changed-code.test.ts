@@ -227,3 +227,12 @@ test('a retry does not let steps.patched lead a run around its failed step', asy
   await dure.advance(MINUTE)
   expect([await stateOf(run), [...keys]]).toEqual(['done', ['order/a/pay']])
 })
+
+test('checkReplay finds a run that waits for two steps, one of which the new code lacks', async () => {
+  const { dure, deploy, define } = await releases()
+  const saga = await deploy((steps) => Promise.all([steps.receive('payment'), steps.receive('approval')]))
+  await saga.start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  const { problems } = await define((steps) => steps.receive('payment')).checkReplay()
+  expect(problems).toMatchObject([{ id: 'a', step: 'approval' }])
+})

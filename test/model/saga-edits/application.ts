@@ -181,7 +181,13 @@ class SagaEditsApplication implements Application<Operation> {
     for (const { id, reason } of problems) world.log(`checkReplay lists ${id}: ${reason}`)
     for (const [run, { steps }] of await this.#readStates()) {
       const { journal } = run
-      const isCompatible = (edit?.isPatched ?? true) && !steps.some(isPatch) && fitsOriginal(setup, journal)
+      // The original code begins no statement while a step of an earlier one is still running.
+      const last = Math.max(...journal.map(positionOf))
+      const wasOvertaken = steps.some(
+        ({ name, state }) => state === 'running' && !name.includes('race') && positionOf(name) < last,
+      )
+      const isCompatible =
+        (edit?.isPatched ?? true) && !steps.some(isPatch) && !wasOvertaken && fitsOriginal(setup, journal)
       run.prediction = { problem: problems.find(({ id }) => id === run.id)?.reason, journal, isCompatible }
       predictions.push({ ...run })
     }

@@ -75,6 +75,8 @@ export class StepScheduler {
   readonly handledFailures = new Set<string>()
   /** If the saga has failed or was cancelled: the time after which no sleep ends. */
   readonly stoppedAtMs: number | undefined
+  /** In a dry run: the latest time that the journal shows. It cannot wait for a clock that is behind that of a worker. */
+  readonly reachedAtMs: number
   #order: number
   /** Whether this run has begun or continued a step, instead of only replaying it. */
   #hasAdvanced = false
@@ -146,9 +148,10 @@ export class StepScheduler {
     this.mailbox = new Mailbox(journal, () => this.nowMs())
     this.#order = nextOrderOf(journal.steps)
     const stoppedAt = journal.run.phase === 'undoing' ? journal.run.stoppedAt : journal.inbox.cancelledAt
+    const latestMs = (): number => Math.max(0, ...[...journal.steps.values()].map(({ beganAt }) => beganAt))
     // A step may have begun later, before its worker noticed the cancellation or by a clock that was ahead.
-    this.stoppedAtMs =
-      stoppedAt && Math.max(stoppedAt, ...[...journal.steps.values()].map(({ beganAt }) => beganAt))
+    this.stoppedAtMs = stoppedAt && Math.max(stoppedAt, latestMs())
+    this.reachedAtMs = isDryRun ? latestMs() : 0
   }
 
   /**

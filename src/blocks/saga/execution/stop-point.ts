@@ -85,6 +85,11 @@ export class StopPoint {
     return [...this.#uncalled, ...this.#awaited, ...this.#next][0]
   }
 
+  /** A step that the run is waiting for, and that the function has not called. */
+  get missingWait(): string | undefined {
+    return [...this.#uncalled].find((name) => name !== this.#optional)
+  }
+
   called(name: string): void {
     const record = this.#steps.get(name)
     while (record !== undefined && !record.isAdded && (this.#ahead.at(-1)?.order ?? Infinity) <= record.order)

@@ -49,5 +49,8 @@ function hasSlept(
   // New code may have put this sleep before steps that need compensation.
   const maySkip = scheduler.isReplayOnly && (scheduler.skipsAdded || kind === undefined)
   if (maySkip && !scheduler.hasAllCompensations) return true
-  return !isRacing(branch) && untilMs <= (scheduler.stoppedAtMs ?? scheduler.nowMs())
+  return (
+    !isRacing(branch) &&
+    untilMs <= (scheduler.stoppedAtMs ?? Math.max(scheduler.nowMs(), scheduler.reachedAtMs))
+  )
 }

@@ -127,6 +127,11 @@ export class Execution implements Steps {
     return [...this.#scheduler.deferred.keys()].find(({ frame }) => !hasLost(frame.branch))?.name
   }
 
+  /** See `StopPoint.missingWait`. */
+  get missingWait(): string | undefined {
+    return this.#scheduler.isInPast ? this.#scheduler.stopPoint.missingWait : undefined
+  }
+
   /** Whether a dry run has stopped only at plain steps in the run's past, which a worker would run. */
   get wouldRunAddedStep(): boolean {
     const kinds = new Set(this.#scheduler.deferred.values())
