@@ -285,6 +285,29 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     expect([started, sent('.wake_worker(') > 0]).toEqual([[0, 2], true])
   })
 
+  test('the most urgent job of a transaction starts first', async () => {
+    const url = await createDatabase(server.url)
+    const [[producer, consumer], tx] = [await openClients(url, 2), await connect(url)]
+    const started: number[] = []
+    await using _worker = await consumer!.queue<number>('q').work(({ data }) => void started.push(data))
+    await expect.poll(() => countOf(tx, "dure.watcher where position('halt' in from_key) > 0"), POLL).toBe(1)
+    const sent = spyOnStatements()
+    await tx.query('begin')
+    for (const priority of [5, 0]) await producer!.queue<number>('q').add(priority, { priority, tx })
+    await tx.query('commit')
+    await expect.poll(() => started, POLL).toEqual([5, 0])
+    expect(sent('.wake_worker(')).toBe(0)
+  })
+
+  test('addMany stores no large job after a commit that has failed', async () => {
+    const url = await createDatabase(server.url)
+    const [[dure], sql] = [await openClients(url, 1), await connect(url)]
+    await sql.query(`alter table dure.entry add check (position('first' in value) = 0)`)
+    const all = Array.from({ length: 1_000 }, (_, n) => (n === 0 ? 'first' : 'x'.repeat(4_000)))
+    await expect(dure!.queue('q').addMany(all)).rejects.toMatchObject({ outcome: 'failed' })
+    expect(await dure!.queue('q').count()).toMatchObject({ waiting: 0 })
+  })
+
   test('a staged job is applied if the client that was told of it has died', async () => {
     const url = await createDatabase(server.url)
     const [[producer], tx] = [await openClients(url, 1), await connect(url)]

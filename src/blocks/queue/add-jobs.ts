@@ -13,6 +13,8 @@ import type { NewJob } from './new-jobs.ts'
 import { findKeyOwner } from './unique-keys.ts'
 
 const COMMITS_IN_FLIGHT = 16
+/** Commits in flight together must fit into one request, so that they end together, and within the timeout of each. */
+const BYTES_IN_FLIGHT = 256 << 10
 
 /** The jobs that were not added, each with the id of the job that has its key. */
 export type Duplicates = ReadonlyMap<NewJob, string>
@@ -43,12 +45,22 @@ export async function addJobs(
     const isPipelined =
       keepsCommitOrder(ref.context.store) && jobs.every(({ unused }) => unused === undefined)
     if (!isPipelined) for (const batch of batches) await add(batch)
-    else while (batches.length > 0) await allEnded(batches.splice(0, COMMITS_IN_FLIGHT).map(add))
+    else while (batches.length > 0) await allEnded(batches.splice(0, countToSend(batches)).map(add))
   } catch (error) {
     throw addedCount === 0 ? error : partlyAdded(error, addedCount, jobs.length)
   }
   for (const [job, first] of repeats) duplicates.set(job, duplicates.get(first) ?? first.id)
   return duplicates
+}
+
+function countToSend(batches: readonly (readonly NewJob[])[]): number {
+  let sizeBytes = 0
+  const end = batches.findIndex((batch, at) => {
+    for (const { operations } of batch)
+      for (const operation of operations) sizeBytes += operation.kind === 'put' ? operation.value.length : 0
+    return at === COMMITS_IN_FLIGHT || (at > 0 && sizeBytes > BYTES_IN_FLIGHT)
+  })
+  return end === -1 ? batches.length : end
 }
 
 /** Waits for all commits. If some fail, an error with an unknown outcome takes precedence. */

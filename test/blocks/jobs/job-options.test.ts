@@ -179,3 +179,14 @@ test.for([0, null])('attempts of %s stand for those of the worker', async (attem
   await dure.advance(60_000)
   expect(runs).toBe(2)
 })
+
+test('a job that middleware has wrapped keeps its signal and its claim', async () => {
+  const { dure } = await start()
+  const queue = dure.queue<number, boolean>('mails')
+  await queue.work(async (job) => {
+    const wrapped: typeof job = Object.create(new Proxy(job, {}))
+    await dure.transact((tx) => tx.confirm(wrapped, { result: wrapped.signal === { ...job }.signal }))
+    return false
+  })
+  expect(await (await queue.add(1)).result()).toBe(true)
+})

@@ -44,85 +44,93 @@ export interface JobSettings {
   readonly isBatched: boolean
 }
 
-/** The job that a handler receives. Its signal, claim and confirmation are created on demand, because few handlers use them. */
-export class HandlerJob<Data> implements Job<Data> {
-  /** Makes the signal survive a spread. All jobs share the getter, and so their hidden class. */
-  static readonly #ownSignal: PropertyDescriptor = {
-    enumerable: true,
-    get(this: HandlerJob<unknown>): AbortSignal {
-      return this.#attempt.run.signal
-    },
-  }
-
-  declare readonly signal: AbortSignal
-  readonly token: number
-  readonly id: string
-  readonly name: string
-  readonly key: string | undefined
-  readonly addedAtMs: number
-  readonly attempt: number
-  readonly isLastAttempt: boolean
-  data = undefined as Data
-  progress: unknown = undefined
-  readonly #attempt: Attempt
-  readonly #settings: JobSettings
+/** The claim of a job. Its rows and its confirmation are created on demand, because few handlers use them. */
+class JobClaim implements ClaimState {
+  readonly attempt: Attempt
+  readonly settings: JobSettings
 
   constructor(attempt: Attempt, settings: JobSettings) {
-    const { claimed } = attempt
-    this.#attempt = attempt
-    this.#settings = settings
-    this.token = claimed.version
-    this.id = claimed.id
-    this.name = claimed.name ?? settings.ref.queue
-    this.key = claimed.group
-    this.addedAtMs = claimed.addedAt
-    this.attempt = isExhausted(claimed, settings.attempts) ? claimed.begun - 1 : claimed.begun
-    this.isLastAttempt = isLastAttempt(claimed, settings.attempts)
-    Object.defineProperty(this, 'signal', HandlerJob.#ownSignal)
+    this.attempt = attempt
+    this.settings = settings
   }
 
-  // The two methods are properties, so that a handler may destructure its job.
-  readonly report = (progress: unknown): Promise<void> => {
-    const attempt = this.#attempt
-    const { ref, isBatched } = this.#settings
-    const { id, key, version } = attempt.claimed
-    attempt.progress ??= new ProgressWriter(ref.context, {
-      queue: ref.queue,
-      id,
-      claim: { key, version },
-      ttlMs: isBatched ? BATCH_PROGRESS_TTL_MS : undefined,
-      isConfirmed: async () =>
-        (attempt.confirmed ?? (await readConfirmed(ref, attempt.claimed))) !== undefined,
-    })
-    if (attempt.hasEnded) attempt.progress.end()
-    return attempt.progress.report(progress)
+  get store(): ClaimState['store'] {
+    return this.settings.ref.context.store
   }
 
-  readonly snooze = (delayMs: number): never => {
-    checkDelay('the argument of job.snooze', delayMs)
-    this.#attempt.snooze = new Snooze(delayMs)
-    throw this.#attempt.snooze
+  get rows(): ClaimState['rows'] {
+    const { key, version } = this.attempt.claimed
+    return [{ key, version }]
   }
 
-  get [internal](): ClaimState {
-    const { key, version } = this.#attempt.claimed
-    const { store } = this.#settings.ref.context
-    return { store, rows: [{ key, version }], confirmation: () => this.#confirmation() }
+  get confirmation(): () => Confirmation {
+    return () => confirmationOf(this)
   }
+}
 
-  #confirmation(result?: EncodedOutcome): Confirmation {
-    const attempt = this.#attempt
-    const { ref, isBatched } = this.#settings
-    const { id, version: token } = attempt.claimed
-    return {
-      get operations() {
-        return confirmation(ref, isBatched ? attempt.claimed : latest(attempt), result)
-      },
-      confirmed: () => (attempt.confirmed = result ? 'with-result' : 'without-result'),
-      joinedSql: () => (attempt.hasJoinedSql = true),
-      withResult: (own) => this.#confirmation(confirmedResult({ id, token, result: own })),
-    }
+function confirmationOf(claim: JobClaim, result?: EncodedOutcome): Confirmation {
+  const { attempt, settings } = claim
+  const { id, version: token } = attempt.claimed
+  return {
+    get operations() {
+      return confirmation(settings.ref, settings.isBatched ? attempt.claimed : latest(attempt), result)
+    },
+    confirmed: () => (attempt.confirmed = result ? 'with-result' : 'without-result'),
+    joinedSql: () => (attempt.hasJoinedSql = true),
+    withResult: (own) => confirmationOf(claim, confirmedResult({ id, token, result: own })),
   }
+}
+
+function report({ attempt, settings: { ref, isBatched } }: JobClaim, progress: unknown): Promise<void> {
+  const { id, key, version } = attempt.claimed
+  attempt.progress ??= new ProgressWriter(ref.context, {
+    queue: ref.queue,
+    id,
+    claim: { key, version },
+    ttlMs: isBatched ? BATCH_PROGRESS_TTL_MS : undefined,
+    isConfirmed: async () => (attempt.confirmed ?? (await readConfirmed(ref, attempt.claimed))) !== undefined,
+  })
+  if (attempt.hasEnded) attempt.progress.end()
+  return attempt.progress.report(progress)
+}
+
+function snooze(attempt: Attempt, delayMs: number): never {
+  checkDelay('the argument of job.snooze', delayMs)
+  attempt.snooze = new Snooze(delayMs)
+  throw attempt.snooze
+}
+
+/** Creates the signal on demand, and survives a spread. All jobs share this getter, and so their hidden class. */
+const SIGNAL: PropertyDescriptor = {
+  enumerable: true,
+  get(this: { readonly [internal]: JobClaim }): AbortSignal {
+    return this[internal].attempt.run.signal
+  },
+}
+
+/** The job that a handler receives. The worker fills in its data and its progress. */
+export function handlerJob<Data>(
+  attempt: Attempt,
+  settings: JobSettings,
+): Job<Data> & { data: Data; progress: unknown } {
+  const { claimed } = attempt
+  const claim = new JobClaim(attempt, settings)
+  const job: Omit<Job<Data>, 'signal'> = {
+    token: claimed.version,
+    id: claimed.id,
+    name: claimed.name ?? settings.ref.queue,
+    key: claimed.group,
+    addedAtMs: claimed.addedAt,
+    attempt: isExhausted(claimed, settings.attempts) ? claimed.begun - 1 : claimed.begun,
+    isLastAttempt: isLastAttempt(claimed, settings.attempts),
+    data: undefined as Data,
+    progress: undefined,
+    report: (progress) => report(claim, progress),
+    snooze: (delayMs) => snooze(attempt, delayMs),
+  }
+  // The claim is not enumerable, so that a copy such as `{ ...job }` is not accepted as one.
+  Object.defineProperty(job, internal, { value: claim })
+  return Object.defineProperty(job, 'signal', SIGNAL) as Job<Data> & { progress: unknown }
 }
 
 /** The claimed job with the progress that its handler has last reported. */

@@ -1,6 +1,6 @@
 import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
-import { JOB_NOTIFICATION, STAGED_NOTIFICATION } from './clients.ts'
+import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { freeStaleKeySql } from './stale-unique-key.ts'
 
@@ -231,8 +231,7 @@ begin
 
   -- No client follows this transaction. The notification is delivered at its COMMIT, and asks for a drain.
   if wake_workers is not false then
-    perform case when key is null then pg_notify(channel, '${JOB_NOTIFICATION}' || encode(watched_key, 'hex')) end,
-      pg_notify(channel, '${STAGED_NOTIFICATION}') from (
+    perform pg_notify(channel, '${STAGED_NOTIFICATION}') from (
       select channel from ${schema}.watcher
       where prefix = queue_prefix and due > now_at and watched_key >= from_key and (to_key is null or watched_key < to_key)
       group by channel order by max(due) desc limit ${NOTIFIED_CLIENTS}

@@ -11,10 +11,12 @@ const CALL_MS = 1_000
 /** How long to stop asking after no worker was waiting. */
 const PAUSE_MS = 1_000
 
-/** Returns the key of the job's row, if these writes begin by adding a job without a key. */
+/** Returns the key of the job's row, if these writes only add one job without a key. Among several, a worker must look for the most urgent. */
 export function newJobOf({ commits, fence }: StagedCommits): Uint8Array | undefined {
   const first = commits[0]?.operations[0]
-  return fence === undefined && first?.kind === 'put' && JOB_ROW.test(text(first.key)) ? first.key : undefined
+  return fence === undefined && commits.length === 1 && first?.kind === 'put' && JOB_ROW.test(text(first.key))
+    ? first.key
+    : undefined
 }
 
 /**
