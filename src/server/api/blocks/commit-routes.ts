@@ -65,12 +65,10 @@ const commitRequest = z.strictObject({
 type CommitRequest = z.output<typeof commitRequest>
 
 const commitResult = z.object({
-  job_ids: z
-    .array(z.string().nullable())
-    .meta({
-      description:
-        'The id of each job, or null if it has `debounce` or `unique_key`, because an existing job may stand in for it.',
-    }),
+  job_ids: z.array(z.string().nullable()).meta({
+    description:
+      'The id of each job, or null if it has `debounce` or `unique_key`, because an existing job may stand in for it.',
+  }),
 })
 
 const keyspaceOf = (dure: Dure, name: string): Keyspace<Uint8Array> =>
