@@ -84,7 +84,10 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
 test('no start page has other commands', async () => {
   const commandsIn = async (paths: readonly string[]) =>
     new Set((await Promise.all(paths.map(readPage))).flatMap(commandsOf))
-  expect(await commandsIn(listPages('docs/start'))).toEqual(await commandsIn([LOCAL_CLUSTER, QUICK_START]))
+  // without-native-code.system.test.ts runs this one.
+  const install = 'npm install --omit=optional ./dure-<version>.tgz pg'
+  const tested = await commandsIn([LOCAL_CLUSTER, QUICK_START])
+  expect(await commandsIn(listPages('docs/start'))).toEqual(tested.add(install))
 })
 
 /** The commands in `sh` blocks, and after the `$` prompts of transcripts, without their comments. */
