@@ -68,9 +68,9 @@ test('no process is left when the store refuses to say what waits', async () => 
   const program = `require('fs').mkdirSync(${JSON.stringify(directory)} + '/' + process.pid); setInterval(() => {}, 1e6)`
   const words = ['queue', 'run', 'mails', '--', process.execPath, '-e', program]
   const store = new ReferenceStore(new ReferenceModel())
-  const { range } = store
-  store.range = (...asked) => {
-    if (readdirSync(directory).length === 0) return range.apply(store, asked)
+  const { count } = store
+  store.count = (...asked) => {
+    if (readdirSync(directory).length === 0) return count.apply(store, asked)
     throw new DureError('forbidden', 'shop may not list jobs')
   }
   const { stderr } = await runInProcess(['--connect', '127.0.0.1:7001', ...words], { store: () => store })

@@ -105,10 +105,11 @@ async function finishSagas({ premiere }: Studio, effects: readonly string[]): Pr
   await expect(premiere.get('cancelled').result({ waitMs })).rejects.toMatchObject({ code: 'undone' })
   expect(effects.toSorted()).toEqual([
     'premiere#1/undone/cut',
-    'premiere#1/undone/show',
     'premiere/confirming/show',
     'premiere/held/show',
     'premiere/notified/show',
+    // The restart keeps this key, because the step has no undo.
+    'premiere/undone/show',
     'premiere~1/rewound/cut',
     'premiere~1/rewound/show',
     'undo premiere/cancelled/cut',
