@@ -309,7 +309,6 @@ export const programs: readonly string[] = [
   'test/suites/real-world-guard.ts',
   'test/suites/run-directory.ts',
   'test/programs/quiet-logger.ts',
-  'test/proof/write-runs.ts',
   'test/soak/main.ts',
   'test/soak/worker.ts',
   'test/suites/run-tier.ts',
