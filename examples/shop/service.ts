@@ -54,7 +54,8 @@ if (process.send) process.send({ url })
 else console.log(`the ${name} service is at ${url}`)
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve))
+// First callers stop sending, then the requests in flight finish, and then the workers.
 await registration[Symbol.asyncDispose]()
-server.close()
+await new Promise((resolve) => server.close(resolve))
 await dure.close()
 process.exit()

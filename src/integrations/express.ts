@@ -121,6 +121,8 @@ export function participant<Body = unknown>(
       () => jsonBody(request),
     ).then(({ status, text }) => {
       response.statusCode = status
+      // The text may quote the request, so a browser must not take it for HTML.
+      if (!response.headersSent) response.setHeader('content-type', 'text/plain; charset=utf-8')
       response.end(text)
     })
   }

@@ -151,3 +151,63 @@ test('a source that has been read is rejected, and the blob remains', async () =
   }
   expect((await blobs.put('empty', Readable.from([]))).sizeBytes).toBe(0)
 })
+
+const twoPieces = () => Readable.from([first, second])
+
+test.for([twoPieces, () => Readable.toWeb(twoPieces()), () => [first, second].values()])(
+  'of two puts of one source, the first stores all of it, and the second is refused (%#)',
+  async (create) => {
+    await using dure = await quietDure()
+    const blobs = dure.blobs('files')
+    const source = create()
+    const [a, b] = await Promise.allSettled(['a', 'b'].map((key) => blobs.put(key, source)))
+    expect(a).toMatchObject({ value: { sizeBytes: first.length + second.length } })
+    expect([b, await blobs.get('b')]).toMatchObject([{ reason: { code: 'invalid' } }, undefined])
+  },
+)
+
+test.for(['before', 'during'])(
+  'a stream from which something else reads %s the put is refused',
+  async (when) => {
+    await using dure = await quietDure()
+    const blobs = dure.blobs('files')
+    const source = new Readable({ objectMode: true, read() {} })
+    const steal = () => source.push(first) && source.read()
+    if (when === 'before') steal()
+    const put = blobs.put('a', source)
+    if (when === 'during') steal()
+    source.push(second)
+    source.push(null)
+    await expect(put).rejects.toThrow('another reader')
+    expect(await blobs.get('a')).toBeUndefined()
+  },
+)
+
+test('a data listener takes nothing from a stream, so it may observe a put', async () => {
+  await using dure = await quietDure()
+  let seenBytes = 0
+  const source = twoPieces().on('data', (piece) => (seenBytes += piece.length))
+  const { sizeBytes } = await dure.blobs('files').put('a', source)
+  expect([sizeBytes, seenBytes]).toEqual(Array(2).fill(first.length + second.length))
+})
+
+test('a dry run of prune returns the keys, and deletes nothing', async () => {
+  await using dure = await quietDure()
+  const blobs = dure.blobs('files')
+  for (const key of ['b', 'a', 'c']) await blobs.put(key, utf8(key))
+  expect(await blobs.prune({ keepLast: 1, dryRun: true })).toEqual(['b', 'a'])
+  expect(await blobs.prune({ keepLast: 1, dryRun: false })).toEqual(['b', 'a'])
+})
+
+test('a blob with outdated metadata is listed without it', async () => {
+  const logger = recordingLogger()
+  await using dure = await testDure({ logger })
+  await dure.blobs('files').put('a', utf8('a'), { metadata: { loss: 'low' } })
+  const blobs = dure.blobs('files', { schema: z.object({ loss: z.number() }) })
+  await blobs.put('b', utf8('b'), { metadata: { loss: 1 } })
+  const listed: unknown[] = []
+  for await (const { key, metadata } of blobs.list()) listed.push(key, metadata)
+  expect(listed).toEqual(['a', undefined, 'b', { loss: 1 }])
+  expect(logger.events()).toEqual(['blob-metadata-unreadable'])
+  await expect(blobs.get('a')).rejects.toMatchObject({ code: 'corrupt' })
+})

@@ -47,7 +47,7 @@ test.for(Object.keys(workers))(
       const tenant = new AsyncLocalStorage<string>()
       const seen = new Set<unknown>()
       const { dure } = start()
-      const request = new CallContext(runtime.clock, { deadlineMs: 0, isRetried: true })
+      const request = new CallContext(runtime.clock, { deadlineMs: 0 })
       await tenant.run('acme', () =>
         request.run(async () => {
           const feed = await workers[kind]!(dure, () => void seen.add(tenant.getStore()).add(currentCall()))

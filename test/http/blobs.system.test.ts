@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type ClientRequest, request, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -96,6 +96,20 @@ function beginRequest(method: string, url: string, first: Buffer | string): Clie
   return outgoing
 }
 
+/** Like Python's urllib, fails unless the server takes the whole request. */
+async function sendThenRead(url: string): Promise<string> {
+  const { host, hostname, port, pathname, search } = new URL(url)
+  const body = Buffer.alloc(30_000_000)
+  const socket = connect(Number(port), hostname).pause()
+  socket.write(
+    `PUT ${pathname}${search} HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\ncontent-length: ${body.length}\r\n\r\n`,
+  )
+  await new Promise((resolve, reject) =>
+    socket.on('error', reject).write(body, (error) => (error ? reject(error) : resolve(undefined))),
+  )
+  return text(Buffer.concat(await socket.toArray()))
+}
+
 describe.for(Object.entries(servers))('%s', ([name, start]) => {
   test('stores a body above the JSON limit, and serves it as a download', async () => {
     const { get, put } = await setUp(start)
@@ -127,6 +141,11 @@ describe.for(Object.entries(servers))('%s', ([name, start]) => {
     expect(await (await put('a', content)).json()).toMatchObject({
       resumed_bytes: expect.toSatisfy((bytes) => bytes > 0),
     })
+  })
+
+  test('a client that sends its whole body before it reads gets the refusal', async () => {
+    const { url } = await setUp(start)
+    expect(await sendThenRead(`${url}/keys/a?metadata=Infinity`)).toMatch(/^HTTP.1.1 400 .*is not JSON/s)
   })
 
   test('a damaged chunk cuts the download, or gives an error status if it is the first', async () => {
@@ -162,6 +181,30 @@ test.for(['node', 'dashboard'] as const)(
     expect((await uploaded)[0].headers.etag).toBe(etag)
   },
 )
+
+test('an upload whose metadata exceeds the URL gets its status', async () => {
+  const { url } = await setUp(servers.node)
+  expect(await sendThenRead(`${url}/keys/a?metadata=${'1'.repeat(20_000)}`)).toMatch(/^HTTP.1.1 431 /)
+})
+
+test('a request for a dry run deletes nothing', async () => {
+  const { get, put, url, origin } = await setUp(servers.node)
+  await put('a', 'x')
+  const body = JSON.stringify({ keep_last: 0, dry_run: true })
+  const headers = { 'content-type': 'application/json' }
+  expect(await (await fetch(`${url}/prune`, { method: 'POST', body, headers })).json()).toEqual({
+    deleted: ['a'],
+  })
+  for (const target of [
+    `${url}/keys/a?dry_run=true`,
+    `${origin}/v1/keys/a?dryRun`,
+    `${origin}/v1/leases/1?dry-run=1`,
+  ]) {
+    const response = await fetch(target, { method: 'DELETE' })
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('dry_run')])
+  }
+  expect((await get('a')).status).toBe(200)
+})
 
 test('ranges and conditions', async () => {
   const { get, put } = await setUp(servers.node)
@@ -230,7 +273,8 @@ test.for<Start>([
 })
 
 test('authorize gets the key', async () => {
-  const { get } = await setUp(servers.Hono)
+  const { get, url } = await setUp(servers.Hono)
+  expect(await sendThenRead(`${url}/keys/private/a`)).toMatch(/^HTTP.1.1 403 /)
   for (const key of ['private/a', 'private%2Fa']) expect((await get(key)).status).toBe(403)
 })
 

@@ -15,7 +15,7 @@ export interface ServiceProcessOptions {
 }
 
 const PROGRAM = join(import.meta.dirname, '../service.ts')
-const GRACE_MS = 1_500
+const GRACE_MS = 2_500
 const TAIL_LINES = 20
 
 /** Runs a service in its own process. */

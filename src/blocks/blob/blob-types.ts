@@ -55,6 +55,8 @@ export interface BlobPruneOptions extends CallOptions {
   readonly prefix?: string | undefined
   /** How many of the most recently stored blobs to keep. */
   readonly keepLast: number
+  /** Deletes nothing, and returns the keys that would be deleted. */
+  readonly dryRun?: boolean | undefined
 }
 
 export interface BlobReadOptions extends CallOptions {

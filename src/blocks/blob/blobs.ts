@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { compareBytes, concatBytes } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName, NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import { BLOB_KEYSPACE_PREFIX, blobKeyspace } from '../../ports/key-value/blob-keys.ts'
 import type {
@@ -17,6 +18,8 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -152,14 +155,18 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
     }
   }
 
-  /** Lists the blobs in key order. A long list is not read from one snapshot. */
+  /**
+   * Lists the blobs in key order. A long list is not read from one snapshot. A blob whose metadata fails the schema is
+   * listed without it, and a warning is logged.
+   */
   async *list(options: BlobListOptions = {}): AsyncIterable<BlobInfo<Metadata>> {
     const rows = this.#rows('list', options, { prefix: true, after: true, limit: true, ...callNames })
-    for await (const { manifest } of this.#scan(rows, options)) yield await this.#infoOf(manifest)
+    for await (const { manifest } of this.#scan(rows, options)) yield await this.#listedInfoOf(rows, manifest)
   }
 
   /** Deletes a blob, and the failed uploads of its key. Returns whether the blob existed. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
+    refuseDryRun('blobs.delete', options)
     checkKey(key)
     const rows = this.#rows('delete', options, callNames)
     for (const row of await readPage(this.#context.store, rows.uploads(key), rows.call)) {
@@ -180,23 +187,25 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    * The order is that of the store's commits, not of keys or clocks. A blob that is replaced meanwhile is kept.
    */
   async prune(options: BlobPruneOptions): Promise<string[]> {
-    const rows = this.#rows('prune', options, { prefix: true, keepLast: true, ...callNames })
-    const { prefix, keepLast } = options
+    const rows = this.#rows('prune', options, { prefix: true, keepLast: true, dryRun: true, ...callNames })
+    const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
     const blobs: VersionedManifest[] = []
     for await (const blob of this.#scan(rows, { prefix })) blobs.push(blob)
     blobs.sort(
       (left, right) => left.manifest.ordinal - right.manifest.ordinal || left.version - right.version,
     )
+    const surplus = blobs.slice(0, Math.max(0, blobs.length - keepLast))
+    if (dryRun) return surplus.map(({ manifest }) => manifest.key)
     const deleted: string[] = []
-    for (const blob of blobs.slice(0, Math.max(0, blobs.length - keepLast)))
-      if (await this.#removeBlob(rows, blob)) deleted.push(blob.manifest.key)
+    for (const blob of surplus) if (await this.#removeBlob(rows, blob)) deleted.push(blob.manifest.key)
     await this.#afterRemoval(rows)
     return deleted
   }
 
   /** Deletes the chunks whose `graceMs` or `resumeMs` has passed. This also happens in the background, once a minute. */
   async collect(options: CallOptions = {}): Promise<void> {
+    refuseDryRun('blobs.collect', options)
     await collect(this.#rows('collect', options, callNames))
   }
 
@@ -260,6 +269,19 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
     if (bytes.length > METADATA_BYTES_MAX)
       refuseArgument(`the metadata has ${bytes.length} bytes`, `at most ${METADATA_BYTES_MAX} are allowed`)
     return this.#codec.decode(bytes)
+  }
+
+  async #listedInfoOf({ where }: BlobRows, manifest: Manifest): Promise<BlobInfo<Metadata>> {
+    try {
+      return await this.#infoOf(manifest)
+    } catch (err) {
+      const { key } = manifest
+      logOf(this.#context).warn(
+        { event: 'blob-metadata-unreadable', where, key, err },
+        `${where}: ${JSON.stringify(key)} is listed without its metadata: ${errorText(err)}`,
+      )
+      return this.#infoOf({ ...manifest, metadata: undefined })
+    }
   }
 
   async #infoOf(manifest: Manifest): Promise<BlobInfo<Metadata>> {

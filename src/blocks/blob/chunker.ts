@@ -1,10 +1,8 @@
-import { Readable } from 'node:stream'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { HEADER_BYTES } from './blob-rows.ts'
 import type { BlobSource } from './blob-types.ts'
-
-const usedIterators = new WeakSet<object>()
+import { wholeSource } from './whole-source.ts'
 
 /** Copies a source into rows with room for a header. Every row but the last has `chunkBytes` bytes of content. */
 export class Chunker {
@@ -25,7 +23,7 @@ export class Chunker {
         'pass a Uint8Array, a stream, or an iterable of Uint8Array',
       )
     this.chunkBytes = chunkBytes
-    this.#rows = this.#split(source instanceof Uint8Array ? [new Uint8Array(source)] : source)
+    this.#rows = this.#split(source instanceof Uint8Array ? [new Uint8Array(source)] : wholeSource(source))
     // Reading starts at once, because a Node stream that fails without a reader ends the process.
     this.#first = this.#rows.next()
     // The caller of `next` receives the error.
@@ -52,13 +50,9 @@ export class Chunker {
   }
 
   async *#split(pieces: Iterable<unknown> | AsyncIterable<unknown>): AsyncGenerator<Uint8Array, Uint8Array> {
-    // A used stream or generator ends without an error, so a retry with it would replace the blob with an empty one.
-    let isExhausted = usedIterators.has(pieces) || Readable.isDisturbed(pieces as Readable)
-    if ('next' in pieces) usedIterators.add(pieces)
     let row: Uint8Array = new Uint8Array(HEADER_BYTES + this.chunkBytes)
     let filled = HEADER_BYTES
     for await (const piece of pieces) {
-      isExhausted = false
       if (this.#isClosed) break
       if (!(piece instanceof Uint8Array))
         refuseArgument(
@@ -76,8 +70,6 @@ export class Chunker {
         filled = HEADER_BYTES
       }
     }
-    if (isExhausted)
-      refuseArgument('the source has already been read', 'create a new stream or iterator for each put')
     return row.slice(0, filled)
   }
 }

@@ -39,6 +39,8 @@ export interface SharedComputation {
   /** The tick at which the function was called; infinite until then. */
   readonly startedAt: number
   readonly isBypass: boolean
+  /** Whether it bypasses the store only because another process holds the claim. */
+  readonly isDuplicate: boolean
   /** The encoded value, or `retry` if the function was not called. */
   readonly result: Promise<Uint8Array | undefined | 'retry'>
 }

@@ -5,6 +5,8 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { readPage } from '../core/rows/read-pages.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { currentCall } from '../service/call-context.ts'
+import { ResiliencePolicy } from '../service/resilience-policy.ts'
 import type { CacheOptions } from './cache-options.ts'
 import { rowsOf } from './cache-rows.ts'
 import { evict } from './evict.ts'
@@ -18,6 +20,7 @@ function setUp({ start, sleep, runtime: { clock } }: Processes, options: Partial
   return {
     a: spawn(),
     b: spawn(),
+    spawn,
     sleep,
     slow: (delayMs: number, value: string) =>
       vi.fn((_: { signal: AbortSignal }) => sleep(delayMs).then(() => value)),
@@ -75,6 +78,40 @@ test.for([
     expect(await b.cache.get('k')).toBe('next')
   }),
 )
+
+test('processes do not try a failing backend one after another', () =>
+  withCaches({}, async ({ spawn, sleep, timed }) => {
+    const fail = vi.fn(() => sleep(5_000).then(() => Promise.reject(new Error('down'))))
+    const caches = Array.from({ length: 8 }, () => spawn().cache)
+    const calls = [...caches, ...caches].map((cache) => cache.getOrCompute('k', fail))
+    expect((await timed(Promise.allSettled(calls)))[1]).toBe(10)
+    expect(fail).toHaveBeenCalledTimes(8)
+  }))
+
+test('a value that was computed beside the holder of the claim does not outlive a delete', () =>
+  withCaches({ localMs: 60_000 }, async ({ a, b, spawn, slow, sleep }) => {
+    const failing = a.cache.getOrCompute('k', () =>
+      sleep(1_000).then(() => Promise.reject(new Error('down'))),
+    )
+    await sleep(10)
+    const waiters = [b.cache, spawn().cache]
+    const calls = Promise.all(waiters.map((cache) => cache.getOrCompute('k', slow(5_000, 'old'))))
+    await expect(failing).rejects.toThrow('down')
+    await sleep(1_000)
+    await a.cache.delete('k')
+    expect(await calls).toEqual(['old', 'old'])
+    expect(await Promise.all(waiters.map((cache) => cache.get('k')))).toEqual([undefined, undefined])
+  }))
+
+test('a computation does not inherit the deadline of the caller that started it', () =>
+  inVirtualTime(async (processes) => {
+    const { a, b, sleep } = setUp(processes, {})
+    const model = new ResiliencePolicy(processes.runtime, () => sleep(6_000), { timeoutMs: 30_000 })
+    const infer = async () => ['error' in (await model.call([])), currentCall()!.signal.aborted]
+    const impatient = new ResiliencePolicy(processes.runtime, () => a.cache.getOrCompute('k', infer), {})
+    expect(await impatient.call([])).toMatchObject({ error: { code: 'timeout' } })
+    expect(await b.cache.getOrCompute('k', () => 'again')).toEqual([false, false])
+  }))
 
 test('close lets a short computation finish, and then refuses even local hits', () =>
   withCaches({ localMs: 60_000 }, async ({ a, b, slow, sleep }) => {

@@ -1,5 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -16,7 +17,7 @@ import { type CacheOptions, settingsOf } from './cache-options.ts'
 import { checkCacheKey, decodeEntry, deleteClaim, sizeOf } from './cache-rows.ts'
 import type { CacheState, CacheStats, SharedComputation } from './cache-state.ts'
 import { CacheStore } from './cache-store.ts'
-import { Computation } from './computation.ts'
+import { Computation, type ComputationOptions } from './computation.ts'
 
 export type Compute<Value> = (computation: { readonly signal: AbortSignal }) => Value | Promise<Value>
 export type LookupOptions = Pick<CallOptions, 'signal'>
@@ -36,8 +37,9 @@ interface Lookup<Value> {
  * const answer = await answers.getOrCompute(key, ({ signal }) => infer(input, signal))
  * ```
  *
- * Guarantee: while the store is healthy, one computation serves all callers in all processes. A computation that began
- * before a `set`, `delete` or `clear` is not stored after it.
+ * Guarantee: while the store is healthy, one successful computation serves all callers in all processes. A caller waits
+ * for at most one computation of another process. A computation that began before a `set`, `delete` or `clear` is not
+ * stored after it.
  */
 export class Cache<Value = unknown, SchemaInput = never> {
   readonly name: string
@@ -147,21 +149,27 @@ export class Cache<Value = unknown, SchemaInput = never> {
   ): Promise<Value> {
     const { computations, context, stats, writes } = this.#state
     const { computeTimeoutMs, staleMs } = this.#store.settings
-    // Long enough for one computation that hangs, and for its successor.
+    // The holder's own timeout normally ends the wait earlier, but it may have other settings.
     const waitUntilMs = context.runtime.clock.monotonicMs() + 2 * computeTimeoutMs
+    let awaited: string | undefined
     let joined: SharedComputation | undefined
     try {
       for (; found.value === undefined; found = await this.#lookUp(key, staleMs)) {
         const claim = await this.#store.read('claim', key)
         if (signal?.aborted) throw aborted(signal)
         const isOutage = found.version === undefined || claim === undefined || writes.isOpen
-        const isBypass = isOutage || context.runtime.clock.monotonicMs() > waitUntilMs
         const holder = claim?.value && text(claim.value)
+        awaited ??= holder
+        // If callers also waited for the holder's successor, the processes would try a failing backend one by one.
+        const hasWaitedEnough = holder !== awaited || context.runtime.clock.monotonicMs() > waitUntilMs
         const running = computations.get(key)
         // An earlier computation that has lost its claim may predate a `delete` in another process.
         const isHolder = running?.token === holder && !running?.isBypass
         if (running && (isOutage || isHolder || running.startedAt > calledAt)) joined = running
-        else if (isBypass || !holder) joined = this.#start(key, compute, isBypass ? undefined : found.version)
+        else if (isOutage) joined = this.#start(compute, { key, replaces: undefined })
+        else if (!holder) joined = this.#start(compute, { key, replaces: found.version })
+        else if (hasWaitedEnough)
+          joined = this.#start(compute, { key, replaces: undefined, isDuplicate: true })
         else {
           await this.#store.awaitClaim(key)
           continue
@@ -171,7 +179,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
       }
       return found.value
     } finally {
-      stats[joined?.isBypass ? 'bypasses' : 'misses']++
+      stats[joined?.isBypass && !joined.isDuplicate ? 'bypasses' : 'misses']++
     }
   }
 
@@ -179,23 +187,18 @@ export class Cache<Value = unknown, SchemaInput = never> {
     const { computations } = this.#state
     try {
       if (computations.has(key) || (await this.#store.read('claim', key))?.exists !== false) return
-      if (!computations.has(key)) await this.#start(key, compute, replaces, true).result
+      if (!computations.has(key)) await this.#start(compute, { key, replaces, isRefresh: true }).result
     } catch (error) {
       this.#state.warn('cache-refresh-failed', 'cannot refresh a stale value', error)
     }
   }
 
-  #start(
-    key: string,
-    compute: Compute<unknown>,
-    replaces: Version | undefined,
-    isRefresh = false,
-  ): Computation {
+  #start(compute: Compute<unknown>, options: Omit<ComputationOptions, 'run'>): Computation {
     const run = async (signal: AbortSignal): Promise<Uint8Array | undefined> => {
       const value = await compute({ signal })
       return value === undefined ? undefined : this.#encode(value)
     }
-    return new Computation(this.#store, { key, replaces, isRefresh, run })
+    return new Computation(this.#store, { ...options, run })
   }
 
   async #encode(value: unknown): Promise<Uint8Array> {
@@ -244,6 +247,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
     options: CallOptions,
     write: (options: CallOptions) => Promise<Result>,
   ): Promise<Result> {
+    refuseDryRun(call, options)
     checkOptionNames(this.#state.context, options, { call, names: callNames })
     return this.#state.invalidate(key, () => write({ signal: options.signal, timeoutMs: options.timeoutMs }))
   }

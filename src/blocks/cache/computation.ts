@@ -2,17 +2,20 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { unlessAborted } from '../core/block-context.ts'
+import { CallContext, currentContext } from '../service/call-context.ts'
 import { deleteEntry, rowKey, sizeOf } from './cache-rows.ts'
 import type { SharedComputation } from './cache-state.ts'
 import type { CacheStore } from './cache-store.ts'
 import { KeyClaim } from './key-claim.ts'
 
-interface ComputationOptions {
+export interface ComputationOptions {
   readonly key: string
   /** The version of the value row that the result replaces. Without it, the computation bypasses the store. */
   readonly replaces: Version | undefined
   /** A refresh runs only if it gets the claim. */
   readonly isRefresh?: boolean
+  /** Another process holds the claim. No `delete` can fence off this result, so not even the local layer keeps it. */
+  readonly isDuplicate?: boolean
   readonly run: (signal: AbortSignal) => Promise<Uint8Array | undefined>
 }
 
@@ -20,6 +23,7 @@ interface ComputationOptions {
 export class Computation implements SharedComputation {
   readonly token: string
   readonly result: SharedComputation['result']
+  readonly isDuplicate: boolean
   startedAt = Number.POSITIVE_INFINITY
   isBypass = false
   readonly #store: CacheStore
@@ -30,6 +34,7 @@ export class Computation implements SharedComputation {
     const { state } = store
     this.#store = store
     this.#options = options
+    this.isDuplicate = options.isDuplicate === true
     this.#claim = new KeyClaim(state.context, rowKey(state.name, 'claim', options.key))
     this.token = this.#claim.token
     state.computations.set(options.key, this)
@@ -82,11 +87,27 @@ export class Computation implements SharedComputation {
     this.startedAt = ++state.tick
     state.stats.computations++
     try {
-      return await unlessAborted(this.#options.run(controller.signal), controller.signal)
+      return await unlessAborted(this.#runWithOwnDeadline(controller.signal), controller.signal)
     } finally {
       timer.cancel()
       state.closed.removeEventListener('abort', onClose)
     }
+  }
+
+  /** The result is for all callers, so the deadline of the request or guard that started it must not apply. */
+  #runWithOwnDeadline(signal: AbortSignal): Promise<Uint8Array | undefined> {
+    const { run } = this.#options
+    const starter = currentContext()
+    if (starter === undefined) return run(signal)
+    const { clock } = this.#store.state.context.runtime
+    const call = new CallContext(clock, {
+      deadlineMs: clock.monotonicMs() + this.#store.settings.computeTimeoutMs,
+      isAssumed: true,
+      idempotencyKey: starter.idempotencyKey,
+      deriveKey: starter.deriveKey,
+    })
+    signal.addEventListener('abort', () => call.abort(signal.reason))
+    return call.run(() => run(signal))
   }
 
   async #save(bytes: Uint8Array | undefined): Promise<void> {
@@ -101,7 +122,7 @@ export class Computation implements SharedComputation {
     const isStored = await this.#release(this.#store.put(key, entry))
     if (isStored === false) return
     if (!this.isBypass) state.wrote(sizeOf(key, bytes), settings.sizeBytesMax)
-    if (this.#isCurrent) this.#store.setLocal(key, entry, sentAtMs)
+    if (this.#isCurrent && !this.isDuplicate) this.#store.setLocal(key, entry, sentAtMs)
   }
 
   async #release(operations: readonly Operation[]): Promise<boolean | undefined> {

@@ -1,5 +1,6 @@
 import { equalBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { settingsKey } from '../../ports/cluster/keyspace-settings.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import type {
@@ -49,6 +50,7 @@ export async function clearKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<void> {
+  refuseDryRun('dure.clearKeyspace', call)
   const { store } = context
   await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
@@ -67,6 +69,7 @@ export async function deleteKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<boolean> {
+  refuseDryRun('dure.deleteKeyspace', call)
   const { store } = context
   await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true

@@ -1,5 +1,6 @@
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
@@ -111,6 +112,7 @@ export class Limiter {
 
   /** Gives a key its whole allowance back, for example after a successful login. */
   async reset(key: string, options: CallOptions = {}): Promise<void> {
+    refuseDryRun('limiter.reset', options)
     const { context } = this.#dependencies
     checkOptionNames(context, options, { call: 'limiter.reset', names: callNames })
     await resetLimiterKey(context.store, this.name, key, {

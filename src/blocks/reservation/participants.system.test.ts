@@ -69,6 +69,11 @@ async function start(mount: Mount) {
 const [lamp, desk] = [{ item: 'lamp' }, { item: 'desk' }]
 
 describe.for(Object.entries<Mount>(frameworks))('a participant on %s', ([, mount]) => {
+  test('responds with plain text, because a refusal may quote the request', async () => {
+    const { url } = await start(mount)
+    expect((await fetch(url, { method: 'POST' })).headers.get('content-type')).toMatch(/^text.plain/)
+  })
+
   test('keeps the holds of two coordinators apart when they use the same id', async () => {
     const { dure, url, calls } = await start(mount)
     await dure.reserve('o-1', (parts) => parts.try(url, lamp))

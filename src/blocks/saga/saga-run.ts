@@ -2,6 +2,7 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -178,6 +179,7 @@ export class SagaRun<Result = unknown> {
     options: CallOptions & Partial<JoinOptions>,
   ): Promise<boolean | undefined>
   cancel(reason = 'it was cancelled', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+    refuseDryRun('run.cancel', options)
     checkReason(reason)
     const tx = options?.tx
     const cancelledAt = this.#context.runtime.clock.wallMs()
@@ -204,6 +206,7 @@ export class SagaRun<Result = unknown> {
   /** Overload for callers whose `tx` may be undefined. */
   stop(reason: string | undefined, options: CallOptions & Partial<JoinOptions>): Promise<boolean | undefined>
   stop(reason = 'no reason was given', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+    refuseDryRun('run.stop', options)
     checkReason(reason)
     const tx = options?.tx
     const request = { identity: this.#identity, reason }
@@ -268,6 +271,7 @@ export class SagaRun<Result = unknown> {
 
   /** Rejects the option `tx`, and copies the other options. */
   async #withCall(options: CallOptions, change: (call: RunCall) => Promise<boolean>): Promise<boolean> {
+    refuseDryRun('a change of a saga run', options)
     checkNames('the options', options, callNames, withoutTx)
     return change({ signal: options.signal, timeoutMs: options.timeoutMs, identity: this.#identity })
   }

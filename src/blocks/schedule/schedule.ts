@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { validateCallOptions, validateCloseOptions } from '../../ports/key-value/validation.ts'
@@ -150,6 +151,7 @@ export function schedule(
     close,
     [Symbol.asyncDispose]: () => close(),
     async remove(call?: CallOptions): Promise<void> {
+      refuseDryRun('schedule.remove', call)
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)
       // Stop the schedule in this process without waiting: the caller may be its own handler, which would deadlock.

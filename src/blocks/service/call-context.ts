@@ -7,9 +7,9 @@ import type { DeriveKey } from './derived-keys.ts'
  * function wrapped with `guard`.
  */
 export interface CurrentCall {
-  /** Aborts when the deadline has passed, and the caller no longer waits for the result. */
+  /** Aborts when the deadline has passed. */
   readonly signal: AbortSignal
-  /** The time left until the deadline. */
+  /** The time left until the deadline. A request with an idempotency key has a minute more than its caller waits. */
   readonly leftMs: number
   /** The idempotency key of the call, if it has one. It is the same on every attempt. */
   readonly idempotencyKey: string | undefined
@@ -39,12 +39,10 @@ const TIMER_ERROR_MS = 2
 
 interface ContextOptions {
   readonly deadlineMs: number
-  /** Whether the caller sent no deadline. The one that is assumed does not limit nested calls. */
+  /** Whether the deadline is not the caller's own. Such a deadline does not limit nested calls. */
   readonly isAssumed?: boolean
   readonly idempotencyKey?: string | undefined
   readonly deriveKey?: DeriveKey | undefined
-  /** Whether the caller retries this call. If so, nested calls only fail over, because retries would multiply. */
-  readonly isRetried: boolean
   /** The enclosing call, whose limits also apply. */
   readonly outer?: CallContext | undefined
   /** Whether the handler has responded or returned. Work that it has left behind is then free of its limits. */
@@ -55,7 +53,6 @@ export class CallContext implements CurrentCall {
   readonly deadlineMs: number
   readonly idempotencyKey: string | undefined
   readonly deriveKey: DeriveKey | undefined
-  readonly isRetried: boolean
   readonly #outer: CallContext | undefined
   readonly #hasEnded: (() => boolean) | undefined
   readonly #nestedDeadlineMs: number
@@ -76,7 +73,6 @@ export class CallContext implements CurrentCall {
     this.#nestedDeadlineMs = options.isAssumed ? Infinity : this.deadlineMs
     this.idempotencyKey = options.idempotencyKey
     this.deriveKey = options.deriveKey
-    this.isRetried = options.isRetried || outer?.isRetried === true
     this.#outer = outer
     this.#hasEnded = options.hasEnded
     this.#wasQueued = outer?.deadlineMs === this.deadlineMs && outer.#wasQueued

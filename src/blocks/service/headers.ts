@@ -2,8 +2,6 @@
 export const headers = {
   /** Deadline propagation: the milliseconds that the caller will still wait. It is relative, because clocks differ. */
   timeoutMs: 'dure-timeout-ms',
-  /** Set if the caller retries the request, so that the service does not also retry its nested calls. */
-  retried: 'dure-retried',
   /** The name of the called service. It separates the idempotency keys of services that share a store. */
   service: 'dure-service',
   idempotencyKey: 'idempotency-key',

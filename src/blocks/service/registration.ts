@@ -1,16 +1,21 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, unlessAborted } from '../core/block-context.ts'
+import { awaitedTimers, type BlockContext, pause, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
+import { closable } from '../core/graceful-close.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
+
+/** The time for every caller's watch to report that an instance has left, and for the last requests to arrive. */
+const PROPAGATION_MS = 1_000
 
 /**
  * Keeps one instance in the service registry. Its row is attached to the lease of the process, and is written again
  * after the lease was lost.
  */
-export class Registration implements AsyncDisposable {
+export class Registration {
+  readonly #service: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #key: Uint8Array
@@ -20,6 +25,7 @@ export class Registration implements AsyncDisposable {
   readonly #ended: Promise<void>
 
   constructor(context: BlockContext, session: ClaimSession, service: string, instance: Instance) {
+    this.#service = service
     this.#context = context
     this.#session = session
     this.#key = instanceKey(service, instance.id)
@@ -27,16 +33,26 @@ export class Registration implements AsyncDisposable {
     this.#ended = this.#run(service)
   }
 
-  /** Resolves once callers can find the instance. Rejects after a permanent error, which ends the registration. */
-  get registered(): Promise<void> {
-    return this.#registered.promise
+  /**
+   * Resolves once callers can find the instance. Disposing the result, or closing the client, deregisters it. Rejects
+   * after a permanent error, which ends the registration.
+   */
+  async whenRegistered(): Promise<AsyncDisposable> {
+    await this.#registered.promise
+    const released = new AbortController()
+    const { signal } = released
+    return closable(this.#context, `service ${this.#service}`, {
+      stop: () => Promise.race([this.#deregister(signal), untilAborted([signal])]),
+      release: (reason) => released.abort(reason),
+    })
   }
 
-  /** Deregisters the instance. The server must still respond to the requests that were already sent. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  /** Resolves once callers have stopped sending. The server must still respond to the requests that it has received. */
+  async #deregister(released: AbortSignal): Promise<void> {
     this.#closing.abort(new DureError('closed', 'the instance was deregistered'))
     await this.#ended
     await this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key))
+    await pause(awaitedTimers(this.#context.runtime), PROPAGATION_MS, released)
   }
 
   async #run(name: string): Promise<void> {

@@ -106,7 +106,6 @@ test('callers whose deadlines are shorter than a healthy call do not open the br
     await policy.call([])
     const request = new CallContext(runtime.clock, {
       deadlineMs: runtime.clock.monotonicMs() + 100,
-      isRetried: false,
     })
     await request.run(() => Promise.all(Array.from({ length: 25 }, () => policy.call([]))))
     expect(await policy.call([])).toEqual({ value: undefined })
@@ -119,7 +118,6 @@ test('calls that only class instances distinguish are reported', () =>
     class Order {}
     const request = new CallContext(runtime.clock, {
       deadlineMs: Infinity,
-      isRetried: false,
       deriveKey: keysOfRequest('k'),
     })
     for (const id of [1, 2]) await request.run(() => policy.call([new Order(), id]))

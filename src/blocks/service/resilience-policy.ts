@@ -137,8 +137,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
     const attemptKeys = outer?.deriveKey && keysOfAttempts(outer.deriveKey)
     let hasReturned = false
     const hasEnded = (): boolean => hasReturned
-    const call = new CallContext(clock, { deadlineMs, isRetried: false, outer, hasEnded })
-    const attempts = call.isRetried ? 1 : this.#attempts
+    const call = new CallContext(clock, { deadlineMs, outer, hasEnded })
     if (!this.#bulkhead.enter()) {
       try {
         // A trial needs its whole time. Queued trials would all be cut short, and the breaker would never close.
@@ -177,7 +176,6 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
           deadlineMs,
           idempotencyKey,
           deriveKey: attemptKeys?.(),
-          isRetried: attempts > 1,
           outer: call,
           hasEnded,
         })
@@ -186,7 +184,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
         isUnknown ||= outcome.error instanceof DureError && outcome.error.outcome === 'unknown'
         if (isUnknown && outcome.kind !== 'expected')
           outcome = { ...outcome, error: withUnknownOutcome(outcome.error) }
-        if (outcome.kind !== 'failure' || attempt >= attempts) return outcome
+        if (outcome.kind !== 'failure' || attempt >= this.#attempts) return outcome
         const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
         if (call.leftMs <= delayMs || !this.#budget.take(clock.monotonicMs())) return outcome
         await sleep(this.#runtime, delayMs)

@@ -21,7 +21,7 @@ interface Fixture extends Processes {
   readonly dure: Dure
   readonly service: Service
   readonly sent: Sent[]
-  /** Runs a handler of an incoming request that has an idempotency key, and that its caller retries. */
+  /** Runs a handler of an incoming request that has an idempotency key. */
   inRequest<Result>(run: () => Result): Result
 }
 
@@ -45,7 +45,6 @@ function withService(
       const inRequest: Fixture['inRequest'] = (handler) =>
         new CallContext(clock, {
           deadlineMs: clock.monotonicMs() + 5_000,
-          isRetried: true,
           deriveKey: keysOfRequest('k'),
         }).run(handler)
       await run({ ...processes, dure, service, sent, inRequest })
@@ -99,16 +98,23 @@ test.for([
   ),
 )
 
-test('a POST that is never resent leaves retries to the service', () =>
+test.for([
+  { instances: 1, retryAfter: '2', status: 200, seconds: 2 },
+  { instances: 1, retryAfter: '30', status: 503, seconds: 0 },
+  { instances: 1, retryAfter: 'soon', status: 200, seconds: 0 },
+  { instances: 2, retryAfter: '30', status: 200, seconds: 0 },
+])('Retry-After delays only a retry on the same instance: %o', ({ instances, retryAfter, ...expected }) =>
   withService(
-    1,
-    () => 0,
-    async ({ service, sent }) => {
-      await service.fetch('/', post())
-      await service.fetch('/', { ...post(), idempotencyKey: 'k' })
-      expect(sent.map(({ headers }) => headers.has('dure-retried'))).toEqual([false, true])
+    instances,
+    (_, count) =>
+      count > 1 ? 0 : new Response(null, { status: 503, headers: { 'retry-after': retryAfter } }),
+    async ({ service, runtime: { clock } }) => {
+      const startMs = clock.monotonicMs()
+      const { status } = await service.fetch('/')
+      expect({ status, seconds: Math.floor((clock.monotonicMs() - startMs) / 1_000) }).toEqual(expected)
     },
-  ))
+  ),
+)
 
 test.for(['string', 'blob', 'query', 'form', 'multipart request'] as const)(
   'the derived key of a %s follows its content, in any order',
@@ -156,7 +162,6 @@ test('the attempts of a guarded call share their keys, and two calls do not', ()
       )
       const request = new CallContext(runtime.clock, {
         deadlineMs: Infinity,
-        isRetried: false,
         deriveKey: keysOfRequest('k'),
       })
       await request.run(() => pay.call([]).then(() => pay.call([])))
@@ -312,8 +317,7 @@ test('a call waits for an instance only just after the registry has become empty
       const first = await register()
       await service.fetch('/')
       await first[Symbol.asyncDispose]()
-      await sleep(10)
-      const [response, second] = await Promise.all([service.fetch('/'), sleep(2_000).then(register)])
+      const [response, second] = await Promise.all([service.fetch('/'), sleep(1_000).then(register)])
       expect(response.status).toBe(200)
       await second[Symbol.asyncDispose]()
       await sleep(3_000)

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { retryAfterMs } from '../../foundation/retry-after.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import {
   injectTraceHeaders,
@@ -84,7 +85,7 @@ export class ServiceClient {
 
   async #fetch(request: OutgoingRequest, deadlineMs: number, span: OptionalSpan): Promise<Response> {
     const { runtime } = this.#context
-    const context = new CallContext(runtime.clock, { deadlineMs, isRetried: false, outer: currentContext() })
+    const context = new CallContext(runtime.clock, { deadlineMs, outer: currentContext() })
     await context.queue(this.#admit(context, request.init.signal ?? undefined))
     try {
       return await this.#sendWithRetries({ request, context, span, tried: new Set() })
@@ -152,9 +153,9 @@ export class ServiceClient {
       const canFailOver = 'error' in result && isNewInstance && this.#hasUntried(call)
       // A request that never left has caused no load, so its failover needs no backoff and no retry budget.
       if (isUnsent && canFailOver && !result.isFinal) continue
-      const isLeftToCaller = context.isRetried && !isUnsent && !canFailOver
-      const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
-      const isLast = result.isFinal || isLeftToCaller || attempt++ >= ATTEMPTS || context.leftMs <= delayMs
+      const delayMs =
+        this.#requestedDelayMs(call, result) + backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
+      const isLast = result.isFinal || attempt++ >= ATTEMPTS || context.leftMs <= delayMs
       if (isLast || !this.#budget.take(runtime.clock.monotonicMs())) {
         if ('error' in result) throw isUnknown ? withUnknownOutcome(result.error) : result.error
         if (followsUnknown) this.#warnIfRefused(request, result.response)
@@ -163,6 +164,12 @@ export class ServiceClient {
       if ('response' in result) discard(result.response)
       await backOff(delayMs)
     }
+  }
+
+  /** `Retry-After` speaks for one instance, so it does not delay an attempt on another. */
+  #requestedDelayMs(call: Call, result: AttemptResult): number {
+    if ('error' in result || this.#hasUntried(call)) return 0
+    return retryAfterMs(result.response.headers.get('retry-after'), this.#context.runtime.clock.wallMs()) ?? 0
   }
 
   /** A 429 or 503 means that nothing was done, but says nothing about an earlier attempt whose outcome is unknown. */
@@ -219,7 +226,6 @@ export class ServiceClient {
     const init = { ...request.init, headers: new Headers(request.init.headers) }
     init.headers.set(headers.timeoutMs, String(timeoutMs))
     init.headers.set(headers.service, this.#service)
-    if (context.isRetried || request.isSafeToResend) init.headers.set(headers.retried, '1')
     injectTraceHeaders(span, init.headers)
     const url = selected.instance.url.replace(/\/$/, '') + request.path
     const send = (to: string, sent: RequestInit): Promise<Response> =>

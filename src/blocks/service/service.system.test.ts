@@ -184,7 +184,7 @@ test('only one of several concurrent duplicates is handled, and a retry after a 
   expect(effects).toBe(1)
 })
 
-test('only the outermost caller retries, and its deadline is propagated', async () => {
+test('each caller in a chain retries, within the deadline of the first', async () => {
   const left: number[] = []
   let calls = 0
   const middle = new Hono()
@@ -201,7 +201,7 @@ test('only the outermost caller retries, and its deadline is propagated', async 
     },
   ])
   const response = await dure.service('middle').fetch('/', { timeoutMs: 2_000 })
-  expect([response.status, calls]).toEqual([503, 3])
+  expect([response.status, calls]).toEqual([503, 9])
   expect(Math.max(...left)).toBeLessThanOrEqual(2_000)
 })
 
@@ -238,7 +238,7 @@ test('the client closes an idle connection according to the keep-alive timeout o
   await expect.poll(() => isEnded).toBe(true)
 })
 
-test('an instance that loses its lease gets no new calls, and completes those in flight', async () => {
+test('an instance that closes its client gets no new calls, and completes those in flight', async () => {
   const busy = process()
   const held: ServerResponse[] = []
   const url = await listening(createServer((_, response) => void held.push(response)))

@@ -86,8 +86,9 @@ export class Service {
   }
 
   /**
-   * Registers this process as an instance until the result is disposed, or the process crashes or loses its connection
-   * to the store. Dispose it before the server stops, so that no call is sent to a closed port.
+   * Registers this process as an instance until the result is disposed, the client is closed, or the process crashes or
+   * loses its connection to the store. Disposing takes a second, in which callers stop sending. Close the server
+   * afterwards.
    */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
     checkOptionNames(this.#context, options, { call: 'service.register', names: registerNames })
@@ -98,8 +99,7 @@ export class Service {
       by: runtime.name ?? '',
       since: runtime.clock.wallMs(),
     })
-    await registration.registered
-    return registration
+    return registration.whenRegistered()
   }
 
   /**

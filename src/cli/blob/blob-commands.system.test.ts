@@ -45,6 +45,10 @@ test('blobs are uploaded, listed, downloaded, pruned and deleted', async () => {
   expect(readFileSync(copy).equals(content)).toBe(true)
   expect((await run('get models run/a -')).stdout).toBe('piped')
   expect((await run('prune models --keep-last 1')).stderr).toContain('--yes')
+  expect(await run('prune models --keep-last 1 --dry-run')).toMatchObject({
+    stdout: 'run/b\n',
+    stderr: expect.stringContaining('would delete 1 blob'),
+  })
   expect((await run('prune models --keep-last 1 --yes --json')).stdout).toBe('{"deleted":["run/b"]}\n')
   expect((await run('delete models run/a')).code).toBe(0)
   for (const line of ['delete models run/a', 'get models run/a -']) expect((await run(line)).code).toBe(1)

@@ -55,6 +55,7 @@ export function addBlobCommands(program: Command, context: CommandContext): void
     .description('delete all blobs except the newest')
     .requiredOption('--keep-last <count>', 'how many blobs to keep', wholeNumber(0, 1_000_000))
     .option('--prefix <text>', 'only keys that begin with this')
+    .option('--dry-run', 'list the keys that would be deleted, and delete nothing')
     .option('--yes', 'do not ask for confirmation')
 }
 
@@ -99,17 +100,25 @@ async function remove(
   else sayMissing(context, name, key)
 }
 
+interface PruneOptions {
+  readonly prefix?: string
+  readonly keepLast: number
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+}
+
 async function prune(
-  { context, dure, options, call }: BlobCommand<{ prefix?: string; keepLast: number; yes?: boolean }>,
+  { context, dure, options, call }: BlobCommand<PruneOptions>,
   name: string,
 ): Promise<void> {
-  const { prefix = '', keepLast, yes } = options
+  const { prefix = '', keepLast, dryRun, yes } = options
   const blobs = dure.blobs(name)
   const effect = `permanently deletes the blobs of ${name}${withPrefix(prefix)} except the newest ${keepLast}`
-  await confirmRemoval(context, { name, effect, yes })
-  const deleted = await blobs.prune({ prefix, keepLast, ...call })
-  if (options.json) await writeJson(context, { deleted })
-  else say(context, `deleted ${counted(deleted.length, 'blob')}`)
+  if (!dryRun) await confirmRemoval(context, { name, effect, yes })
+  const deleted = await blobs.prune({ prefix, keepLast, dryRun, ...call })
+  if (options.json) return writeJson(context, { deleted })
+  if (dryRun) await writeData(context, deleted.map((key) => `${printable(key)}\n`).join(''))
+  say(context, `${dryRun ? 'would delete' : 'deleted'} ${counted(deleted.length, 'blob')}`)
 }
 
 const withPrefix = (prefix: string): string => prefix && ` with the prefix ${printable(prefix)}`

@@ -5,6 +5,7 @@ export class Listing implements AsyncDisposable {
   /** Aborts with a permanent error of the store. */
   readonly failed: AbortSignal = this.#failure.signal
   #isWanted = false
+  #isDisposed = false
   #registration: AsyncDisposable | undefined
   #updates: Promise<void> = Promise.resolve()
 
@@ -13,7 +14,7 @@ export class Listing implements AsyncDisposable {
   }
 
   set(isWanted: boolean): void {
-    if (isWanted === this.#isWanted) return
+    if (isWanted === this.#isWanted || this.#isDisposed) return
     this.#isWanted = isWanted
     this.#updates = this.#updates.then(() => this.#update()).catch((error) => this.#failure.abort(error))
   }
@@ -27,6 +28,7 @@ export class Listing implements AsyncDisposable {
   /** Does not wait for a pending registration, which ends when the store is closed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.set(false)
+    this.#isDisposed = true
     if (this.#registration !== undefined) await this.#updates
   }
 }

@@ -15,6 +15,8 @@ const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** The restart backoff is reset once a program has run for this long. */
 const HEALTHY_MS = 60_000
 const POLL_MS = 1_000
+/** How long an interrupted command waits for the deregistration, which needs the store, before it stops the program. */
+const DEREGISTER_MS = 3_000
 /**
  * If a program stops responding to health checks, it is restarted after this long. This does not apply before its first
  * response.
@@ -40,6 +42,12 @@ export async function runService(
     const service = new Dure(store).service(name)
     await using agent = options.allowFaults ? new FaultAgent(store, name) : undefined
     await using listing = new Listing(() => service.register({ url: options.url! }))
+    const stopping = new AbortController()
+    const deregisterAndStop = (): void =>
+      void Promise.race([listing[Symbol.asyncDispose](), pause(DEREGISTER_MS, stopping.signal)]).then(() =>
+        stopping.abort(),
+      )
+    interrupted.addEventListener('abort', deregisterAndStop, { once: true })
     let restarts = 0
     while (!interrupted.aborted) {
       const beganMs = performance.now()
@@ -48,7 +56,7 @@ export async function runService(
       const program = runProgram(
         argv,
         { DURE_SERVICE: name },
-        [interrupted, hung.signal, listing.failed],
+        [stopping.signal, hung.signal, listing.failed],
         (child) => {
           if (agent !== undefined) agent.child = child
         },

@@ -50,6 +50,28 @@ test('a program that answers is listed until it ends, also while its database is
   await dure.close()
 })
 
+test('an interrupted command deregisters its program before it stops it', async () => {
+  const [port] = await freePorts(1)
+  const program = `require('http').createServer((_, response) => response.end()).listen(${port}, '127.0.0.1')`
+  const words = ['--url', `http://127.0.0.1:${port}`, '--', process.execPath, '-e', program]
+  const store = new ReferenceStore(model)
+  const remove = store.delete.bind(store)
+  let status: number | undefined
+  store.delete = async (...args) => {
+    status ??= (await fetch(words[1]!)).status
+    return remove(...args)
+  }
+  const interrupted = new AbortController()
+  const ended = runInProcess(['--connect', '127.0.0.1:7001', 'service', 'run', 'leaving', ...words], {
+    store: () => store,
+    interrupted: interrupted.signal,
+  })
+  await using dure = new Dure(new ReferenceStore(model))
+  await expect.poll(() => dure.service('leaving').instances()).toHaveLength(1)
+  interrupted.abort()
+  expect([(await ended).code, status]).toEqual([130, 200])
+})
+
 // This test is slow, because a program counts as hung only after ten seconds without a response.
 test('a program that hung is started again, although it then ends well', async () => {
   const [port] = await freePorts(1)

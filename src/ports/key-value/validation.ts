@@ -1,5 +1,6 @@
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { COPIES_MAX } from '../cluster/primary-settings.ts'
 import type { ClaimRequest, ClaimSource } from './claim.ts'
@@ -103,6 +104,7 @@ export function validateReadOptions(options: ReadOptions | undefined): void {
  */
 export function validateWriteOptions(options: WriteOptions | undefined, acknowledges = false): void {
   if (options === undefined) return
+  refuseDryRun('a write', options)
   checkWrite(options, writeNames)
   checkReplicationOptions(options, acknowledges)
 }

@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { NodeEnv } from '../transport/environment.ts'
 import { respondMethodNotAllowed, respondNotFound, respondTooLarge } from '../transport/error-responses.ts'
 import { keyInPath, parse, queryOf } from '../transport/parameters.ts'
-import { BODY_BYTES_MAX, parseBody, readLimited } from '../transport/request-body.ts'
+import { BODY_BYTES_MAX, discardBody, parseBody, readLimited } from '../transport/request-body.ts'
 import { NotFound, type RouteDefinition } from './definition.ts'
 
 /** The server that routes run in: a node, the dashboard, or an application. */
@@ -27,6 +27,7 @@ export function routerOf<Dependencies>(
   const methodsByPath = new Map<string, string[]>()
   for (const route of routes) {
     const path = route.path.replace(KEY, '*').replace(/\{(\w+)\}/g, ':$1')
+    if (route.rawBody?.isStreamed) router.on(route.method, path, discardRefusedBody)
     const guard = host.guard?.(route)
     if (guard !== undefined) router.on(route.method, path, guard)
     router.on(route.method, path, (c) => serve(c, route, host))
@@ -36,6 +37,11 @@ export function routerOf<Dependencies>(
   for (const [path, methods] of methodsByPath)
     router.all(path, (c) => respondMethodNotAllowed(c, methods.join(', ')))
   return router
+}
+
+const discardRefusedBody: MiddlewareHandler = async (c, next) => {
+  await next()
+  if (c.res.status >= 400) await discardBody(c.req.raw)
 }
 
 /** Caches the conversion from Hono's notation, which every request needs. */
@@ -59,6 +65,12 @@ export function paramsOf({ path }: { readonly path: string }, c: Context): Recor
   return { ...params, key: keyInPath(c, prefix) }
 }
 
+/** Some routes ignore unknown query parameters, but must not change data when the caller has asked for a dry run. */
+function refuseDryRunQuery(c: Context): void {
+  if (/[?&]dry[-_]?run(?!=(false|0)(&|$))(=|&|$)/i.test(c.req.url))
+    throw new DureError('invalid', 'dry_run is not a query parameter, so nothing was done: remove it')
+}
+
 /** Validates a request, runs the route's handler, and builds the response. */
 export async function serve<Dependencies>(
   c: Context<NodeEnv>,
@@ -67,6 +79,7 @@ export async function serve<Dependencies>(
 ): Promise<Response> {
   if (route.refusesHead && c.req.method === 'HEAD') return respondMethodNotAllowed(c, 'GET')
   const dependencies = await host.dependenciesOf(route, c)
+  if (route.method !== 'GET') refuseDryRunQuery(c)
   const params = route.params ? parse(route.params, paramsOf(route, c), 'the path') : {}
   const query = route.query
     ? parse(route.query, route.takesFirstValue ? c.req.query() : queryOf(c), 'the query')

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { retryAfterMs } from '../../foundation/retry-after.ts'
 
 /** OTLP specification, "Retryable Response Codes": no other status may be retried. */
 const OTLP_RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
@@ -37,7 +38,8 @@ export async function readExportResponse(
   // Zipkin does not specify which status codes are retryable, so every server error is treated as transient.
   const isRetryable = OTLP_RETRYABLE.has(status) || (format === 'zipkin' && (status >= 500 || status === 408))
   if (!isRetryable) return { kind: 'done', lost: count, problem }
-  return { kind: 'retry', problem, afterMs: retryAfterMs(headers.get('retry-after')) }
+  const afterMs = retryAfterMs(headers.get('retry-after'), Date.now())
+  return { kind: 'retry', problem, afterMs: afterMs && Math.min(afterMs, RETRY_AFTER_MS_MAX) }
 }
 
 /**
@@ -61,11 +63,4 @@ function readSuccess(text: string, count: number): ExportResult {
     lost,
     problem: lost === 0 ? reason : `${lost} of ${count} spans were rejected: ${reason}`,
   }
-}
-
-/** Converts a `Retry-After` header, which holds seconds or an HTTP date, to a delay. */
-function retryAfterMs(header: string | null): number | undefined {
-  if (header === null) return undefined
-  const delayMs = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - Date.now()
-  return delayMs > 0 ? Math.min(delayMs, RETRY_AFTER_MS_MAX) : undefined
 }

@@ -1,6 +1,7 @@
 import { documentText } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkJsonDepth } from '../../foundation/json/json-depth.ts'
+import { DISCARD_MS } from './slow-client-limits.ts'
 
 /**
  * The maximum size of a request body. It is twice the maximum size of a commit, because JSON escapes can be longer than
@@ -38,14 +39,40 @@ export async function readLimited(request: Request, bytesMax: number): Promise<U
   }
 }
 
+/** `streamBody` and `discardBody` share a reader, because an abandoned read keeps the body locked. */
+const readers = new WeakMap<Request, ReadableStreamDefaultReader<Uint8Array>>()
+
 /** Yields a body of any size. Errors: `aborted` if the client disconnects partway. */
 export async function* streamBody(request: Request): AsyncGenerator<Uint8Array> {
   try {
-    yield* request.body?.values({ preventCancel: true }) ?? []
+    const reader = readers.get(request) ?? request.body?.getReader()
+    if (reader !== undefined) {
+      readers.set(request, reader)
+      for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value
+    }
     request.signal.throwIfAborted()
   } catch (cause) {
     throw incomplete(cause)
   }
+}
+
+/** Reads and drops the rest of a refused body, for up to `DISCARD_MS`. */
+export async function discardBody(request: Request): Promise<void> {
+  const pieces = streamBody(request)
+  let isOverdue = false
+  const discard = async (): Promise<void> => {
+    while (!isOverdue && !(await pieces.next()).done);
+  }
+  await new Promise<void>((resolve) => {
+    const end = (): void => {
+      isOverdue = true
+      clearTimeout(timer)
+      resolve()
+    }
+    const timer = setTimeout(end, DISCARD_MS)
+    // An error means that there is nothing left to read, and the refusal is the error to report.
+    discard().then(end, end)
+  })
 }
 
 const incomplete = (cause: unknown): DureError =>

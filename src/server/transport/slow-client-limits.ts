@@ -16,7 +16,14 @@ export const slowClientLimits = {
  */
 export const IDLE_TIMEOUT_MS = 70_000
 
+/**
+ * How long the rest of a refused request is read. Clients such as Python's urllib read the response only after they
+ * have sent everything, and would otherwise report a broken pipe. It is below `requestTimeout`.
+ */
+export const DISCARD_MS = 20_000
+
 const uploading = new WeakSet<Duplex>()
+const discarding = new WeakSet<Duplex>()
 
 /**
  * Exempts a connection from `requestTimeout` while `upload` runs, so that only inactivity ends it. Node.js has no such
@@ -34,14 +41,20 @@ export function withoutRequestTimeout<Result>(
 /** Responds to a malformed or overdue request with an HTTP error, and closes the connection. */
 export function respondToClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && uploading.has(socket)) return
+  // The parser repeats its error for each further piece of the request.
+  if (error.code === 'HPE_HEADER_OVERFLOW' && discarding.has(socket)) return
   if (!socket.writable || error.code === 'ECONNRESET') return void socket.destroy()
   const [status, message] =
     error.code === 'HPE_HEADER_OVERFLOW'
-      ? ['431 Request Header Fields Too Large', 'the headers are larger than 16 KiB']
+      ? ['431 Request Header Fields Too Large', 'the URL and the headers are larger than 16 KiB']
       : error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
         ? ['408 Request Timeout', 'the request took too long to arrive']
         : ['400 Bad Request', 'this is not a valid HTTP/1.1 request']
   const body = JSON.stringify({ code: 'invalid', outcome: 'failed', message, retryable: false })
   const head = `HTTP/1.1 ${status}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`
-  socket.end(`${head}\r\n\r\n${body}`, () => socket.destroy())
+  const response = `${head}\r\n\r\n${body}`
+  if (error.code !== 'HPE_HEADER_OVERFLOW') return void socket.end(response, () => socket.destroy())
+  discarding.add(socket.end(response))
+  const timer = setTimeout(() => socket.destroy(), DISCARD_MS).unref()
+  socket.once('close', () => clearTimeout(timer))
 }

@@ -34,7 +34,12 @@ function create(world: World, drawn: Setup): Application<Operation> {
     const compute = async ({ signal }: { signal: AbortSignal }): Promise<number> => {
       // A caller that has waited this long computes without the store.
       if (Date.now() - lookup.atMs > 2 * options.computeTimeoutMs) history.disconnected.add(process)
-      const source: Source = { ...event(key, `${process.name} computes`), process, endedAtMs: Infinity }
+      const source: Source = {
+        ...event(key, `${process.name} computes`),
+        process,
+        calledAtMs: lookup.atMs,
+        endedAtMs: Infinity,
+      }
       history.sources.push(source)
       const end = (): void => void (source.endedAtMs = Math.min(source.endedAtMs, Date.now()))
       signal.addEventListener('abort', end)

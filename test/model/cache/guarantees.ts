@@ -1,3 +1,4 @@
+import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/claim/claim-session.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import type { Process } from '../harness/world.ts'
 
@@ -11,6 +12,8 @@ interface Event {
 /** A computation, or a `set`. Its value, or its error, is its line. */
 export interface Source extends Event {
   readonly process?: Process
+  /** When the lookup that started the computation was called. */
+  readonly calledAtMs?: number
   endedAtMs: number
 }
 
@@ -36,6 +39,17 @@ function* results({ lookups, sources }: History): Generator<[Lookup, Source]> {
   }
 }
 
+/** Whether the caller has met two computations of other processes. It does not wait for the second. */
+function hasMetTwo({ sources, disconnected }: History, own: Source): boolean {
+  const met = sources.filter(({ key, process, atMs, endedAtMs }) => {
+    if (key !== own.key || process === undefined || process === own.process) return false
+    // The claim of a process that cannot release it has to expire.
+    const expiryMs = process.state === 'gone' || disconnected.has(process) ? LIVENESS_TIMEOUT_MS : 0
+    return atMs <= own.atMs && endedAtMs + expiryMs >= own.calledAtMs!
+  })
+  return met.length >= 2
+}
+
 export const guarantees: Guarantees<History> = {
   *'a lookup returns a value of its key that has not expired'(history) {
     const { ttlMs, staleMs } = history.options
@@ -56,8 +70,11 @@ export const guarantees: Guarantees<History> = {
           yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
     }
   },
-  *'one computation runs at a time'({ sources, invalidations, disconnected }) {
-    const claimed = sources.filter(({ process }) => process && !disconnected.has(process))
+  *'one computation runs at a time'(history) {
+    const { sources, invalidations, disconnected } = history
+    const claimed = sources.filter(
+      (source) => source.process && !disconnected.has(source.process) && !hasMetTwo(history, source),
+    )
     for (const first of claimed) {
       const next = claimed.find(({ key, line }) => key === first.key && line > first.line)
       if (next === undefined || next.atMs >= first.endedAtMs) continue

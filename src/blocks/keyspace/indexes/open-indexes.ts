@@ -1,3 +1,4 @@
+import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -44,6 +45,7 @@ export async function dropUndeclaredIndex(
   name: string,
   options: CallOptions = {},
 ): Promise<boolean> {
+  refuseDryRun('keyspace.dropIndex', options)
   validateCallOptions(options)
   if (typeof name !== 'string') refuseArgument(`the name of the index is ${described(name)}`, 'pass a string')
   if (set?.space.declared.has(name)) {

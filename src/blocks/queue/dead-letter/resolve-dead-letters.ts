@@ -1,5 +1,6 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -58,6 +59,7 @@ export async function resolveDeadLetters(
   action: Action,
   options: CallOptions = {},
 ): Promise<number> {
+  refuseDryRun(`queue.${action}DeadLetters`, options)
   checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
   refuseFilters(
     `queue.${action}DeadLetters`,
@@ -123,6 +125,7 @@ export async function resolveDeadLetter(
   action: Action,
   call?: CallOptions,
 ): Promise<boolean> {
+  refuseDryRun(`deadLetter.${action}`, call)
   const onRefused = (error: DureError): never => {
     throw error
   }

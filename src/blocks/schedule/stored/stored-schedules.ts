@@ -1,5 +1,6 @@
 import { compareBytes, text } from '../../../foundation/bytes.ts'
 import type { Names } from '../../../foundation/check-names.ts'
+import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -161,6 +162,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
   /** Overload for callers whose `tx` may be undefined. */
   delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
   async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
+    refuseDryRun('schedules.delete', options)
     const call = this.#callOf('delete', id, options, writeNames)
     const queue = this.#queue
     const join = this.#joiner(options.tx, call)

@@ -21,9 +21,9 @@ export interface IdempotentOptions<Request> {
    */
   readonly name?: string
   /**
-   * Runs the handler again if the process that was handling the request has crashed. By default, such a retry gets a
-   * 409. Set it only if every handler stores `currentCall().idempotencyKey` atomically with its effect, as `transact`
-   * does: then the effect happens once, and the caller gets a response.
+   * Runs the handler again if its process has crashed, or if it has responded with a 5xx status. By default, such a
+   * retry gets a 409 or the stored response. Set it only if every handler stores `currentCall().idempotencyKey`
+   * atomically with its effect, as `transact` does: then the effect happens once, and the caller gets a response.
    */
   readonly rerunAfterCrash?: boolean
   /**

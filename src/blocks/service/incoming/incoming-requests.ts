@@ -180,7 +180,7 @@ export class IncomingRequests {
     const idempotencyKey = this.#handlerKey(claim, key)
     let response: HandlerResponse = { status: 500, reason: unreplayableBecause.missing }
     try {
-      await this.#respond(request, responder, { ...deadline, idempotencyKey }, async () => {
+      await this.#respond(request, responder, { ...outlastingCaller(deadline), idempotencyKey }, async () => {
         response = await responder.response()
         return response.status
       })
@@ -203,12 +203,7 @@ export class IncomingRequests {
     { status, hasEnded }: Pick<Responder, 'status' | 'hasEnded'>,
   ): void {
     const { runtime } = this.#context
-    const isRetried = request.header(headers.retried) !== undefined
-    const call = new CallContext(runtime.clock, {
-      ...deadlineOf(runtime, request),
-      isRetried,
-      hasEnded,
-    })
+    const call = new CallContext(runtime.clock, { ...deadlineOf(runtime, request), hasEnded })
     abortAtDeadline(runtime, call, async () => status())()
     call.run(run)
   }
@@ -292,14 +287,13 @@ export class IncomingRequests {
   #respond(
     request: RequestHead,
     responder: Responder,
-    options: ReturnType<typeof deadlineOf> & { readonly idempotencyKey?: string },
+    options: Deadline & { readonly idempotencyKey?: string },
     collect?: () => Promise<number>,
   ): Promise<void> {
     const shouldStore = collect !== undefined
-    const isRetried = request.header(headers.retried) !== undefined
     const { hasEnded } = responder
     const deriveKey = options.idempotencyKey === undefined ? undefined : keysOfRequest(options.idempotencyKey)
-    const call = new CallContext(this.#context.runtime.clock, { ...options, isRetried, deriveKey, hasEnded })
+    const call = new CallContext(this.#context.runtime.clock, { ...options, deriveKey, hasEnded })
     const { method, path } = request
     const form = requestSpan('SERVER', method, routeOf(method, path))
     return inServerSpan(
@@ -347,7 +341,21 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
   }
 }
 
-function deadlineOf(runtime: BlockRuntime, request: RequestHead): { deadlineMs: number; isAssumed: boolean } {
+interface Deadline {
+  readonly deadlineMs: number
+  readonly isAssumed: boolean
+}
+
+/**
+ * The deadline of a request whose response is stored. The caller's retry will want that response, so the handler must
+ * not fail because the first attempt has timed out.
+ */
+const outlastingCaller = ({ deadlineMs, isAssumed }: Deadline): Deadline => ({
+  deadlineMs: isAssumed ? deadlineMs : deadlineMs + TIMEOUT_MS,
+  isAssumed: true,
+})
+
+function deadlineOf(runtime: BlockRuntime, request: RequestHead): Deadline {
   const requestedMs = Number(request.header(headers.timeoutMs))
   const isAssumed = !(requestedMs > 0)
   const timeoutMs = isAssumed ? TIMEOUT_MS : Math.min(requestedMs, TIMEOUT_MS_MAX)

@@ -38,7 +38,7 @@ export interface KeyedRequest {
   readonly service: string
   /** The `name` option of the middleware. The responses of a named service are stored under separate row keys. */
   readonly name?: string | undefined
-  /** Whether the handler may run again if the process that claimed the idempotency key has crashed. */
+  /** Whether the handler may run again after a crash of its process, or after a 5xx response. */
   readonly rerunAfterCrash: boolean
   readonly method: string
   readonly path: string
@@ -65,8 +65,8 @@ export interface KeyClaim {
   readonly key: Uint8Array
   readonly version: Version
   readonly header: RowHeader
-  /** The previous claim, if this one took the idempotency key over from a crashed process. */
-  readonly replaced?: RowHeader | undefined
+  /** The previous claim, if this one took the idempotency key over after a crash or a 5xx response. */
+  readonly replaced?: Row | undefined
 }
 
 interface Row {
@@ -80,14 +80,14 @@ interface Row {
 interface ClaimTarget {
   readonly key: Uint8Array
   readonly comparisons: readonly { readonly key: Uint8Array; readonly version: Version }[]
-  readonly replaced?: RowHeader
+  readonly replaced?: Row
 }
 
 /** A claim of an idempotency key that was sent to the store, but may or may not have committed. */
 interface InDoubt {
   readonly session: Session
   readonly key: Uint8Array
-  readonly replaced: RowHeader | undefined
+  readonly replaced: Row | undefined
 }
 
 /** The metadata in the row of an idempotency key, stored as a first line of JSON. The response body follows it. */
@@ -131,8 +131,8 @@ interface RowHeader {
 
 /**
  * Stores one response per idempotency key. The key is claimed before the handler runs, and the response then replaces
- * the claim. The claim of a crashed process is taken over only with `rerunAfterCrash`, because its handler may have
- * taken effect.
+ * the claim. The claim of a crashed process, or a 5xx response, is taken over only with `rerunAfterCrash`, because its
+ * handler may have taken effect.
  *
  * Several callers, as identified by `callerOf`, may use the same key. The first caller writes the shared row, whose row
  * key does not include the caller; earlier Dure versions read only that row. Later callers each write a per-caller row.
@@ -219,8 +219,9 @@ export class ResponseStore {
         return { kind: 'other-request', isRedirected: followsRedirect(header, request) }
       if (header.digest !== undefined && request.body.digest === undefined) return { kind: 'incomparable' }
       const result = await this.#classify(row)
-      if (result.kind !== 'unknown' || !request.rerunAfterCrash) return result
-      target = { key, comparisons: [{ key, version }], replaced: header }
+      const isUnfinished = result.kind === 'unknown' || (header.status ?? 0) >= 500
+      if (!isUnfinished || !request.rerunAfterCrash) return result
+      target = { key, comparisons: [{ key, version }], replaced: row }
     }
   }
 
@@ -238,9 +239,9 @@ export class ResponseStore {
       ...fingerprintsOf(request),
       caller: request.caller,
       name: request.name,
-      // When taking over the claim of a crashed process, keep that claim's `scoped` flag. The flag affects the
+      // When taking over an earlier claim, keep that claim's `scoped` flag. The flag affects the
       // idempotency key that the handler sees, and that key must not change when the handler runs again.
-      scoped: replaced === undefined ? request.isScoped : replaced.scoped,
+      scoped: replaced === undefined ? request.isScoped : replaced.header.scoped,
       by: text(session.fencingRow.key),
       id,
     }
@@ -272,14 +273,14 @@ export class ResponseStore {
   }
 
   /**
-   * Rolls back the claim of an idempotency key, normally by deleting its row. If the key was taken over from a crashed
-   * process, that process's claim is restored instead, because its request may have taken effect.
+   * Rolls back the claim of an idempotency key, normally by deleting its row. If the key was taken over, the earlier
+   * row is restored instead, because its request may have taken effect.
    */
   #undo({ key, version, replaced }: KeyClaim): Promise<unknown> {
     const { store } = this.#context
     return replaced === undefined
       ? store.delete(key, { ifVersion: version })
-      : store.put(key, encode(replaced), { ifVersion: version, ttlMs: TTL_MS })
+      : store.put(key, encode(replaced.header, replaced.body), { ifVersion: version, ttlMs: TTL_MS })
   }
 
   async #classify({ header, body }: Row): Promise<ClaimResult> {
@@ -400,7 +401,7 @@ function decode(
     const header = JSON.parse(text(end === -1 ? value : value.subarray(0, end))) as RowHeader
     if (typeof header.print !== 'string' || typeof header.by !== 'string')
       throw new TypeError('a field is missing')
-    return { header, body: value.subarray(end + 1) }
+    return { header, body: value.subarray(end === -1 ? value.length : end + 1) }
   } catch (cause) {
     throw new DureError('corrupt', `the row ${JSON.stringify(text(key))} is not a valid request record`, {
       cause,

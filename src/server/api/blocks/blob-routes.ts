@@ -119,10 +119,14 @@ export const blobRoutes: readonly Route[] = [
     summary: 'Deletes all blobs with a prefix, except the `keep_last` that were written last.',
     access: 'write',
     params: storeParams,
-    body: z.strictObject({ prefix, keep_last: count }),
+    body: z.strictObject({
+      prefix,
+      keep_last: count,
+      dry_run: z.boolean().optional().meta({ description: 'Only returns the keys that would be deleted.' }),
+    }),
     response: z.object({ deleted: z.array(z.string()) }),
-    handle: async ({ dure, params, body: { prefix, keep_last: keepLast }, call }) => ({
-      deleted: await dure.blobs(params.store).prune({ prefix, keepLast, ...call }),
+    handle: async ({ dure, params, body: { prefix, keep_last: keepLast, dry_run: dryRun }, call }) => ({
+      deleted: await dure.blobs(params.store).prune({ prefix, keepLast, dryRun, ...call }),
     }),
   }),
 ]

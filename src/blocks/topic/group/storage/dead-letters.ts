@@ -1,4 +1,5 @@
 import { text } from '../../../../foundation/bytes.ts'
+import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type {
   CallOptions,
   KeyValueStore,
@@ -97,6 +98,7 @@ export async function toDeadEvent<Data>(
       return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
     async discard(options) {
+      refuseDryRun('deadEvent.discard', options)
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed
     },
   }

@@ -1,9 +1,11 @@
 // biome-ignore lint/suspicious/noTsIgnore: where the types of mysql2 are there, nothing is wrong
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
+
 import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
+import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
@@ -196,9 +198,10 @@ export class ShardedMariadb implements AsyncDisposable {
    */
   async rebalance(
     tables: ShardTables,
-    { without = [] }: { readonly without?: readonly string[] } = {},
+    options: { readonly without?: readonly string[] } = {},
   ): Promise<void> {
-    await this.#router.rebalance(tables, without)
+    refuseDryRun('rebalance', options)
+    await this.#router.rebalance(tables, options.without ?? [])
   }
 
   /** Returns the status of each shard's database servers. */

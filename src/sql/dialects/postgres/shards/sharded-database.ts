@@ -1,10 +1,12 @@
 // biome-ignore lint/suspicious/noTsIgnore: where the types of pg are there, nothing is wrong
 /** @ts-ignore: without the types of pg it is `any`; only users of databases need them */
+
 import type { FieldDef, Pool, PoolClient } from 'pg'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
+import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
@@ -205,9 +207,10 @@ export class ShardedDatabase implements AsyncDisposable {
    */
   async rebalance(
     tables: ShardTables,
-    { without = [] }: { readonly without?: readonly string[] } = {},
+    options: { readonly without?: readonly string[] } = {},
   ): Promise<void> {
-    await this.#router.rebalance(tables, without)
+    refuseDryRun('rebalance', options)
+    await this.#router.rebalance(tables, options.without ?? [])
   }
 
   /** Returns the status of each shard's database servers. */
