@@ -195,12 +195,13 @@ test('a request for a dry run deletes nothing', async () => {
   expect(await (await fetch(`${url}/prune`, { method: 'POST', body, headers })).json()).toEqual({
     deleted: ['a'],
   })
-  for (const target of [
-    `${url}/keys/a?dry_run=true`,
-    `${origin}/v1/keys/a?dryRun`,
-    `${origin}/v1/leases/1?dry-run=1`,
-  ]) {
-    const response = await fetch(target, { method: 'DELETE' })
+  for (const [target, body] of [
+    [`${url}/keys/a?dry_run=true`, null],
+    [`${url}/keys/a`, '{"dry_run":true}'],
+    [`${origin}/v1/keys/a?dry_run=true`, null],
+    [`${origin}/v1/keys/a`, '{"dryRun":true}'],
+  ] as const) {
+    const response = await fetch(target, { method: 'DELETE', body, headers })
     expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('dry_run')])
   }
   expect((await get('a')).status).toBe(200)

@@ -5,7 +5,7 @@ import type { NodeEnv } from '../transport/environment.ts'
 import { respondMethodNotAllowed, respondNotFound, respondTooLarge } from '../transport/error-responses.ts'
 import { keyInPath, parse, queryOf } from '../transport/parameters.ts'
 import { BODY_BYTES_MAX, discardBody, parseBody, readLimited } from '../transport/request-body.ts'
-import { NotFound, type RouteDefinition } from './definition.ts'
+import { NotFound, type RouteDefinition, type RouteDescription } from './definition.ts'
 
 /** The server that routes run in: a node, the dashboard, or an application. */
 export interface RouterHost<Dependencies> {
@@ -65,10 +65,12 @@ export function paramsOf({ path }: { readonly path: string }, c: Context): Recor
   return { ...params, key: keyInPath(c, prefix) }
 }
 
-/** Some routes ignore unknown query parameters, but must not change data when the caller has asked for a dry run. */
-function refuseDryRunQuery(c: Context): void {
-  if (/[?&]dry[-_]?run(?!=(false|0)(&|$))(=|&|$)/i.test(c.req.url))
-    throw new DureError('invalid', 'dry_run is not a query parameter, so nothing was done: remove it')
+/** A route ignores a query or body that it does not declare, but must not delete anything if that asks for a dry run. */
+async function refuseIgnoredDryRun(c: Context, { query, body, rawBody }: RouteDescription): Promise<void> {
+  const ignoredQuery = query ? '' : new URL(c.req.url).search
+  const ignoredBody = body || rawBody ? undefined : await readLimited(c.req.raw, BODY_BYTES_MAX)
+  if (/dry[-_]?run(?!"?\s*[:=]\s*false)/i.test(ignoredQuery + new TextDecoder().decode(ignoredBody)))
+    throw new DureError('invalid', 'this route has no dry run, so nothing was done: remove dry_run')
 }
 
 /** Validates a request, runs the route's handler, and builds the response. */
@@ -79,7 +81,7 @@ export async function serve<Dependencies>(
 ): Promise<Response> {
   if (route.refusesHead && c.req.method === 'HEAD') return respondMethodNotAllowed(c, 'GET')
   const dependencies = await host.dependenciesOf(route, c)
-  if (route.method !== 'GET') refuseDryRunQuery(c)
+  if (route.method === 'DELETE') await refuseIgnoredDryRun(c, route)
   const params = route.params ? parse(route.params, paramsOf(route, c), 'the path') : {}
   const query = route.query
     ? parse(route.query, route.takesFirstValue ? c.req.query() : queryOf(c), 'the query')
