@@ -29,9 +29,10 @@ export function addGlobalOptions(program: Command): void {
     )
     .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')
     .addOption(
-      new Option('--kafka <host:port,...>', 'Kafka brokers, if the topics are in Kafka').argParser(
-        addressList,
-      ),
+      new Option(
+        '--kafka <host:port,...>',
+        'Kafka brokers; SASL and TLS are read from DURE_KAFKA_*',
+      ).argParser(addressList),
     )
     .addOption(
       new Option('--node <number>', 'send requests only to this node').argParser(

@@ -5,6 +5,7 @@ import { DureError } from '../foundation/errors.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
 import type { CallOptions, KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { type CommandContext, withStore } from './command-context.ts'
+import { kafkaOptions } from './kafka-options.ts'
 import type { GlobalOptions } from './options.ts'
 
 interface Topics {
@@ -26,7 +27,7 @@ export function withTopics<Result>(
     const stored = new StoredEventLog(store, call)
     if (options.kafka === undefined) return run({ store, log: stored, dure: new Dure(store) })
     const { kafka } = await import('../engines/kafka/kafka.ts')
-    await using elsewhere = await kafka({ brokers: options.kafka }).open()
+    await using elsewhere = await kafka(kafkaOptions(options.kafka, context.shell.env)).open()
     const eventStores = await readableEventStores(store, call)
     const logOf = (topic: string): EventLog => (eventStores.has(topic) ? stored : elsewhere)
     const events: EventLog & AsyncDisposable = {

@@ -13,6 +13,8 @@ export interface PublishedEvent<Data> {
   /** The position after this event. `read({ from: event.cursor })` continues from there. */
   readonly cursor: string
   readonly publishedAtMs: number
+  /** The headers of a Kafka record that another program has published, decoded as UTF-8. Absent otherwise. */
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 /** An event that is delivered to the handler of a consumer group. */

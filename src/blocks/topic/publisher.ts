@@ -30,6 +30,7 @@ interface PendingEvent extends KeyedEvent {
 
 /**
  * Appends events in call order, one append at a time. Events that arrive during an append are batched into the next.
+ * A log with `enqueue` keeps the order and batches by itself, so its appends overlap.
  */
 export class Publisher {
   readonly #runtime: BlockRuntime
@@ -81,6 +82,12 @@ export class Publisher {
     while (this.#pending.length > 0) {
       const batch = this.#takeBatch()
       try {
+        if (this.#log.enqueue !== undefined && batch[0]!.idempotencyKey === undefined) {
+          const events = batch.map(({ event }) => event)
+          for (const [i, place] of (await this.#log.enqueue(this.#topic, events)).entries())
+            place.then(batch[i]!.resolve, batch[i]!.reject)
+          continue
+        }
         const places = await this.#append(batch)
         for (const [i, place] of places.entries()) if (place !== undefined) batch[i]!.resolve(place)
         for (const { event, idempotencyKey, resolve } of batch.filter((_, i) => places[i] === undefined))

@@ -168,7 +168,7 @@ export class Retention {
     const where = `topic ${this.#topic}`
     logOf(this.#context).warnOnce(
       { event: 'retention-refused', where, err },
-      `${where}: keepMs has no effect in this process, because its user lacks the role publisher:${this.#topic}`,
+      `${where}: keepMs has no effect in this process, because its user lacks the role publisher:${this.#topic}${this.#isInStore ? '' : ", or Kafka's permission Delete"}`,
     )
   }
 }

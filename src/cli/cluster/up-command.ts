@@ -30,6 +30,7 @@ import { type CommandContext, say } from '../command-context.ts'
 import { serveDashboard } from '../dashboard/serve-dashboard.ts'
 import { IMPORT_CONCURRENCY } from '../import/import-command.ts'
 import { runImport, wasImported } from '../import/run-import.ts'
+import { kafkaOptions } from '../kafka-options.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -147,7 +148,7 @@ async function run(
         port: isPortConflict(file, port) ? 0 : port,
         where: whereOption(options),
         readOnly: own.readOnly,
-        brokers: options.kafka,
+        kafka: options.kafka && kafkaOptions(options.kafka, context.shell.env),
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
     } catch (error) {

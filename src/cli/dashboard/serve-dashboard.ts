@@ -3,6 +3,7 @@ import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
 import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { ClusterAction } from '../../dashboard/action.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
+import type { KafkaOptions } from '../../engines/kafka/options.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyspaceRequester } from '../../server/api/console/cluster-routes.ts'
 import type { ObservedNode } from '../../server/observer/cluster-observer.ts'
@@ -18,8 +19,8 @@ export interface ServedCluster {
   /** The flag to append to displayed commands (` --directory …`), or '' if they find this cluster without it. */
   readonly where: string
   readonly readOnly?: boolean | undefined
-  /** The Kafka brokers, if the topics are in Kafka. */
-  readonly brokers?: readonly string[] | undefined
+  /** Set if the topics are in Kafka. */
+  readonly kafka?: KafkaOptions | undefined
 }
 
 const FAULT_TIMEOUT_MS = 2_000
@@ -31,7 +32,7 @@ export async function serveDashboard({
   port,
   where,
   readOnly,
-  brokers,
+  kafka,
 }: ServedCluster): Promise<RunningDashboard> {
   // Imported lazily, so that it does not delay the start of the cluster.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
@@ -47,7 +48,7 @@ export async function serveDashboard({
     playStory: playOnThread,
     port,
     readOnly,
-    events: brokers && (await import('../../engines/kafka/kafka.ts')).kafka({ brokers }),
+    events: kafka && (await import('../../engines/kafka/kafka.ts')).kafka(kafka),
     commands: { program: 'npx dure', where },
     nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),
     connect: async () => {

@@ -1,6 +1,7 @@
 import { driverError } from '../../foundation/driver-error.ts'
 import type { EventEngine } from '../../ports/event-log/event-engine.ts'
-import { KafkaEventLog, type KafkaPackage } from './kafka-event-log.ts'
+import type { KafkaPackage } from './connections.ts'
+import { KafkaEventLog } from './kafka-event-log.ts'
 import { checkKafkaOptions, type KafkaOptions } from './options.ts'
 
 /**

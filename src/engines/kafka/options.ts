@@ -10,6 +10,11 @@ export interface KafkaOptions {
   readonly partitions?: number
   /** The replication factor of a topic that Dure creates. Defaults to the brokers' setting. */
   readonly replicas?: number
+  /**
+   * How to read an integer beyond ±(2^53 − 1) in the JSON of another producer: as a `'string'` of its digits, or as the
+   * nearest `'number'`. By default it is a number, and Dure logs a warning.
+   */
+  readonly largeIntegers?: 'string' | 'number'
   readonly tls?: ConnectionOptions
   readonly sasl?: {
     readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
@@ -18,11 +23,18 @@ export interface KafkaOptions {
   }
 }
 
-const names: Names<KafkaOptions> = { brokers: true, partitions: true, replicas: true, tls: true, sasl: true }
+const names: Names<KafkaOptions> = {
+  brokers: true,
+  partitions: true,
+  replicas: true,
+  largeIntegers: true,
+  tls: true,
+  sasl: true,
+}
 
 export function checkKafkaOptions(options: KafkaOptions): void {
   checkNames('the options of kafka', options, names)
-  const { brokers, partitions = 1, replicas = 1 } = options
+  const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
   if (
     !Array.isArray(brokers) ||
     brokers.length === 0 ||
@@ -33,6 +45,8 @@ export function checkKafkaOptions(options: KafkaOptions): void {
       "give their addresses, for example ['127.0.0.1:9092']; credentials belong in sasl",
     )
   }
+  if (largeIntegers !== 'string' && largeIntegers !== 'number')
+    refuseArgument(`largeIntegers is ${described(largeIntegers)}`, "use 'string' or 'number'")
   for (const [name, value] of Object.entries({ partitions, replicas })) {
     if (Number.isSafeInteger(value) && value > 0) continue
     refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')

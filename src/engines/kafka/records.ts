@@ -1,4 +1,4 @@
-import type { KafkaRecord, MessageToProduce, RecordsBatch } from '@platformatic/kafka'
+import type { KafkaRecord, MessageRecord, RecordsBatch } from '@platformatic/kafka'
 import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 
@@ -7,20 +7,17 @@ const BATCH_BYTES_MAX = 1_000_000
 /** An upper bound for the bytes that a record needs besides its key and value: its headers and length fields. */
 const RECORD_BYTES = 400
 
-/** Splits events into batches that a broker accepts, even if they all go to one partition. */
-export function batchesOf(events: readonly NewEvent[]): readonly (readonly NewEvent[])[] {
-  const batches: NewEvent[][] = []
-  let roomBytes = 0
-  for (const event of events) {
-    const sizeBytes = RECORD_BYTES + Buffer.byteLength(event.key) + event.data.length
-    if (sizeBytes > roomBytes) {
-      batches.push([])
-      roomBytes = BATCH_BYTES_MAX
-    }
-    batches.at(-1)!.push(event)
-    roomBytes -= sizeBytes
+export const sizeOf = ({ key, value }: MessageRecord): number =>
+  RECORD_BYTES + (key?.length ?? 0) + value.length
+
+/** How many of the first items fit into one batch or request. The first always does. */
+export function countThatFits<Item>(items: readonly Item[], bytesOf: (item: Item) => number): number {
+  let roomBytes = BATCH_BYTES_MAX
+  for (const [count, item] of items.entries()) {
+    roomBytes -= bytesOf(item)
+    if (roomBytes < 0) return Math.max(count, 1)
   }
-  return batches
+  return items.length
 }
 
 const SPEC_VERSION = [Buffer.from('ce_specversion'), Buffer.from('1.0')] as const
@@ -39,7 +36,7 @@ export function recordsOf(
   topic: string,
   events: readonly NewEvent[],
   partitionOf: (key: Buffer) => number,
-): MessageToProduce[] {
+): (MessageRecord & { readonly partition: number })[] {
   const common = [
     SPEC_VERSION,
     [SOURCE, Buffer.from(`dure/${topic}`)],
@@ -128,6 +125,7 @@ function eventOf(
   timeMs: number,
 ): LogEvent {
   const trace = headerOf(record, TRACE)
+  const isOwn = headerOf(record, SOURCE) === `dure/${topic}`
   // Prefer the event time in the header. The record's own timestamp cannot always hold the event time, because Kafka
   // rejects timestamps that are too far from the broker's clock.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
@@ -141,8 +139,12 @@ function eventOf(
     data: record.value ?? TOMBSTONE,
     ...(record.key === null && { isKeyless: true }),
     ...(trace !== undefined && { trace }),
+    ...(!isOwn && { headers: headersOf(record) }),
   }
 }
+
+const headersOf = ({ headers }: KafkaRecord): Record<string, string> =>
+  Object.fromEntries(headers.map(([name, value]) => [name?.toString() ?? '', value?.toString() ?? '']))
 
 const headerOf = ({ headers }: KafkaRecord, wanted: Buffer): string | undefined =>
   headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]?.toString()

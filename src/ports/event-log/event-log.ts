@@ -28,6 +28,15 @@ export interface EventLog {
   append(topic: string, events: readonly NewEvent[], options?: CallOptions): Promise<readonly EventPlace[]>
 
   /**
+   * Like `append`, for a log whose partitions proceed independently. Resolves once the order of the events is fixed,
+   * with a promise for each, so that an unavailable partition delays only its own events. If an event fails for any
+   * reason but `invalid`, the events that wait behind it in its partition fail too.
+   */
+  readonly enqueue?:
+    | ((topic: string, events: readonly NewEvent[]) => Promise<readonly Promise<EventPlace>[]>)
+    | undefined
+
+  /**
    * Reads events starting at `from`, in the batches in which they are stored, and then waits for new ones until
    * `signal` aborts or the caller leaves the loop. With `to` it never waits: it stops before that position or at the
    * end of the log.
@@ -113,6 +122,13 @@ export interface ReadLogOptions {
    * topic can be recreated with new offsets has such ids.
    */
   readonly onLogId?: ((id: string) => unknown) | undefined
+  /**
+   * Called with the error when a partition stays unavailable, and with undefined when all are available again. The
+   * other partitions are read meanwhile. Without this callback, `read` throws that error.
+   */
+  readonly onOutage?: ((error: unknown) => void) | undefined
+  /** Called for an event of another program that has an integer which `JSON.parse` may round. */
+  readonly onRounded?: ((event: LogEvent) => void) | undefined
 }
 
 export interface NewEvent {
@@ -141,4 +157,6 @@ export interface LogEvent extends NewEvent, EventPlace {
   readonly nextOffset?: number
   /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
   readonly isKeyless?: true
+  /** The headers of a record that another program has published. */
+  readonly headers?: Readonly<Record<string, string>>
 }

@@ -111,9 +111,9 @@ export class Delivery<Data> {
     const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
     this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
     this.#notDone = replay ?? { key, version: absent }
-    // Continue with the attempt count of earlier failures, except for a replayed dead letter, which starts from zero.
-    const before = replay === undefined ? slot.failures.get(event) : undefined
-    if (before === undefined) return
+    // Continue with the attempt count of earlier failures, unless the event has been replayed since.
+    const before = slot.failures.get(event)
+    if (before === undefined || before.replay !== replay?.version) return
     this.#counts = before.tries
     this.#firstError = before.firstError
     this.#retryAtMs = before.retryAtMs
@@ -298,6 +298,7 @@ export class Delivery<Data> {
       data,
       cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
+      ...(event.headers && { headers: event.headers }),
       attempt: this.#attemptNumber,
       isLastAttempt: this.#attemptNumber >= this.#options.attempts,
     })
@@ -369,8 +370,7 @@ export class Delivery<Data> {
     const { event } = this.#entry
     this.#isDone = true
     if (this.#openCommits > 0) slot.markInDoubt(event)
-    if (this.#isReplayed) return
-    if (isWritten || this.#openCommits > 0) slot.doneRows.add(event)
+    if (!this.#isReplayed && (isWritten || this.#openCommits > 0)) slot.doneRows.add(event)
     slot.failures.delete(event)
   }
 
@@ -418,12 +418,12 @@ export class Delivery<Data> {
     if (!isSnoozed) this.#logFailure(error, 'and will be retried')
     const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
     this.#retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
-    if (!this.#isReplayed)
-      slot.failures.record(this.#entry.event, {
-        tries: this.#counts,
-        firstError: this.#firstError,
-        retryAtMs: this.#retryAtMs,
-      })
+    slot.failures.record(this.#entry.event, {
+      tries: this.#counts,
+      firstError: this.#firstError,
+      retryAtMs: this.#retryAtMs,
+      replay: this.#entry.replay?.version,
+    })
     return decision.delayMs
   }
 

@@ -12,6 +12,7 @@ import type { Slot } from './slot.ts'
 import { slotOf } from './storage/group-rows.ts'
 
 const READ = 'read events'
+const READ_PARTITION = 'read a partition'
 
 interface ReaderDependencies {
   readonly topic: string
@@ -114,13 +115,16 @@ export class GroupReader {
   async #follow(signal: AbortSignal): Promise<void> {
     const { health, slots } = this.#dependencies
     const task = health.acquire(READ)
+    // A separate task, because the events of other partitions do not end this failure.
+    const outage = health.acquire(READ_PARTITION)
     let hasFailed = false
     await task.loop(signal, async () => {
       const from = this.#next
       try {
         if (hasFailed) await this.#probe(from, task, signal)
-        await this.#readFrom(from, task, signal)
+        await this.#readFrom(from, { task, outage }, signal)
       } catch (error) {
+        outage.reset()
         hasFailed = true
         // The slots are acquired again, with their stored offsets.
         if (error instanceof LogRolledBack && !signal.aborted)
@@ -129,6 +133,8 @@ export class GroupReader {
       }
     })
     health.release(READ)
+    outage.reset()
+    health.release(READ_PARTITION)
   }
 
   /** Moves the slots past events that a trim has removed, and returns whether that resolves `error`. */
@@ -154,7 +160,11 @@ export class GroupReader {
     task.succeeded()
   }
 
-  async #readFrom(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
+  async #readFrom(
+    from: LogPosition,
+    { task, outage }: Record<'task' | 'outage', BackgroundTask>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { topic, slots, buffer, advanced, onLogId } = this.#dependencies
     let next = from
     const advance = (): void => {
@@ -165,7 +175,9 @@ export class GroupReader {
       next = after(next, last)
       if (!signal.aborted) advance()
     }
-    for await (const events of this.#context.log.read(topic, { from, signal, onGap, onLogId })) {
+    const onOutage = (error: unknown): void =>
+      void (error === undefined ? outage.succeeded() : outage.failed(error))
+    for await (const events of this.#context.log.read(topic, { from, signal, onGap, onLogId, onOutage })) {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))

@@ -1,0 +1,99 @@
+import type * as Driver from '@platformatic/kafka'
+import { DureError } from '../../foundation/errors.ts'
+import type { KafkaOptions } from './options.ts'
+
+export type KafkaPackage = typeof Driver
+export type Broker = Driver.Broker
+
+/** The requests that Dure sends, each in the newest version that it knows. Older versions take the same arguments. */
+const NEWEST = {
+  metadata: 12,
+  initProducerId: 5,
+  produce: 11,
+  fetch: 17,
+  listOffsets: 9,
+  createTopics: 7,
+  deleteRecords: 2,
+  describeConfigs: 4,
+} as const
+
+type Name = keyof typeof NEWEST
+type Api<Of extends Name> = KafkaPackage[`${Of}V${(typeof NEWEST)[Of]}` & keyof KafkaPackage] extends {
+  readonly api: Driver.API<infer Args, infer Response>
+}
+  ? { readonly args: Args; readonly response: Exclude<Response, boolean> }
+  : never
+
+/** An open connection to one broker. */
+export interface Link {
+  /** The version in which a request is sent. */
+  version(name: Name): number
+  /** Resolves to the response even if it has error codes, because each applies to only one topic or partition. */
+  request<Of extends Name>(name: Of, ...args: Api<Of>['args']): Promise<Api<Of>['response']>
+}
+
+export const addressOf = ({ host, port }: Broker): string => `${host}:${port}`
+
+/**
+ * One connection to each broker, opened on demand. A broker handles a connection's requests in order, so requests that
+ * wait (for replication, or for new events) need their own `Connections`.
+ */
+export class Connections {
+  readonly #driver: KafkaPackage
+  readonly #pool: Driver.ConnectionPool
+  /** Versions are negotiated for each connection, because a restarted broker may run another release. */
+  readonly #links = new WeakMap<Driver.Connection, Promise<Link>>()
+
+  constructor(driver: KafkaPackage, { tls, sasl }: KafkaOptions, requestTimeout: number) {
+    this.#driver = driver
+    this.#pool = new driver.ConnectionPool('dure', {
+      requestTimeout,
+      ...(tls && { tls }),
+      ...(sasl && { sasl }),
+    })
+  }
+
+  /** A rejection proves that the caller's request was not sent. */
+  async to(broker: Broker): Promise<Link> {
+    const connection = await this.#pool.get(broker)
+    const link = this.#links.get(connection) ?? this.#negotiate(connection)
+    this.#links.set(connection, link)
+    return link
+  }
+
+  /** Fails the requests in flight, and does not wait for a broker that is unreachable. */
+  async close(): Promise<void> {
+    const sockets = [...this.#pool].map(([, { socket }]) => socket)
+    const closed = this.#pool.close()
+    for (const socket of sockets) socket.destroy()
+    await closed
+  }
+
+  async #negotiate(connection: Driver.Connection): Promise<Link> {
+    const { apiKeys } = await this.#driver.apiVersionsV1.api
+      .async(connection, '', '')
+      .catch((error: unknown) => {
+        this.#links.delete(connection)
+        throw error
+      })
+    const apis = this.#driver as unknown as Record<
+      string,
+      { readonly api: Driver.API<unknown[], never> } | undefined
+    >
+    const apiOf = (name: Name): Driver.API<unknown[], never> => {
+      const { key } = apis[`${name}V${NEWEST[name]}`]!.api
+      const { minVersion = 0, maxVersion = -1 } = apiKeys.find(({ apiKey }) => apiKey === key) ?? {}
+      const found = apis[`${name}V${Math.min(maxVersion, NEWEST[name])}`]?.api
+      if (found !== undefined && found.version >= minVersion) return found
+      const message = `the Kafka broker at ${connection.host}:${connection.port} supports no version of the request ${name} that Dure knows`
+      throw new DureError('unsupported', `${message}: use Kafka 3.5 to 4.x`)
+    }
+    return {
+      version: (name) => apiOf(name).version,
+      request: async (name, ...args) =>
+        apiOf(name)
+          .async(connection, ...(args as unknown[]))
+          .catch((error: { readonly response?: never }) => error.response ?? Promise.reject(error)),
+    }
+  }
+}

@@ -1,0 +1,152 @@
+import * as driver from '@platformatic/kafka'
+import { groupBy } from '../../../foundation/collections/group-by.ts'
+import type { KafkaPackage } from '../connections.ts'
+
+interface Partition {
+  /** The id of a broker, which is also its port, or -1. */
+  leader: number
+  readonly records: driver.MessageRecord[]
+  /** The latest batch of each producer. */
+  readonly producers: Map<
+    bigint,
+    { readonly sequence: number; readonly count: number; readonly offset: number }
+  >
+}
+
+interface Connection {
+  readonly port: number
+}
+
+const codeOf = (name: string): number => driver.protocolErrors[name]!.code
+const sleep = (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs))
+
+/** Brokers 1 to 3 with the topic `orders`, behind the driver's protocol functions. Use it with fake timers. */
+export class FakeKafka {
+  readonly partitions: Partition[] = []
+  /** Brokers whose machine is off: a connection times out. */
+  readonly dead = new Set<number>()
+  /** The error with which brokers describe the topic. */
+  topicError: string | undefined
+  /** The errors of the next produce requests. `isStored` means that the broker appends the batches first. */
+  readonly faults: { readonly error: string; readonly isStored?: boolean }[] = []
+  #producerIds = 0n
+
+  constructor(...leaders: readonly number[]) {
+    for (const leader of leaders) this.addPartition(leader)
+  }
+
+  addPartition(leader: number): void {
+    this.partitions.push({ leader, records: [], producers: new Map() })
+  }
+
+  /** The values in each partition. */
+  get values(): string[][] {
+    return this.partitions.map(({ records }) => records.map(({ value }) => `${value}`))
+  }
+
+  get driver(): KafkaPackage {
+    const { dead } = this
+    const connections = new Map<number, Connection>()
+    class ConnectionPool {
+      *[Symbol.iterator]() {}
+      async get({ port }: Connection): Promise<Connection> {
+        if (dead.has(port)) await sleep(5_000).then(() => Promise.reject(new Error('Connection timed out')))
+        return connections.get(port) ?? connections.set(port, { port }).get(port)!
+      }
+      async close(): Promise<void> {}
+    }
+    const apiKeys = Array.from({ length: 40 }, (_, apiKey) => ({ apiKey, minVersion: 0, maxVersion: 99 }))
+    const handlers = {
+      apiVersionsV1: () => ({ apiKeys }),
+      metadataV12: () => this.#metadata(),
+      initProducerIdV5: () => ({ errorCode: 0, producerId: this.#producerIds++, producerEpoch: 0 }),
+      produceV11: this.#produce.bind(this),
+      fetchV17: this.#fetch.bind(this),
+      listOffsetsV9: this.#listOffsets.bind(this),
+      describeConfigsV4: () => ({ results: [{ errorCode: 0, configs: [] }] }),
+    }
+    const real = { ...driver }
+    const apis = Object.entries(handlers).map(([name, handle]) => {
+      const { key, version } = real[name as keyof typeof handlers].api
+      const respond = (...args: unknown[]) =>
+        sleep(1).then(() => (handle as (...all: unknown[]) => unknown)(...args))
+      return [name, { api: { key, version, async: respond } }]
+    })
+    return { ...real, ...Object.fromEntries(apis), ConnectionPool }
+  }
+
+  #metadata() {
+    const partitions = this.partitions.map(({ leader }, partitionIndex) => ({
+      partitionIndex,
+      leaderId: leader,
+    }))
+    return {
+      brokers: [1, 2, 3].map((nodeId) => ({ nodeId, host: 'fake', port: nodeId })),
+      topics: [{ errorCode: codeOf(this.topicError ?? 'NONE'), topicId: 'id', partitions }],
+    }
+  }
+
+  #leadership({ port }: Connection, partition: number): number {
+    return codeOf(this.partitions[partition]!.leader === port ? 'NONE' : 'NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #produce(connection: Connection, ...[, , messages, options]: driver.produceV11.ProduceRequest) {
+    const fault = this.faults.shift()
+    const append = (index: number, batch: readonly driver.MessageRecord[]) => {
+      const errorCode = this.#leadership(connection, index)
+      if (errorCode !== 0 || (fault && !fault.isStored)) return { errorCode }
+      const { records, producers } = this.partitions[index]!
+      const sequence = options!.sequences!.get(`orders:${index}`) ?? 0
+      const latest = producers.get(options!.producerId!)
+      if (latest?.sequence === sequence && latest.count === batch.length)
+        return { errorCode, baseOffset: latest.offset }
+      if (sequence !== (latest ? latest.sequence + latest.count : 0))
+        return { errorCode: codeOf('OUT_OF_ORDER_SEQUENCE_NUMBER') }
+      producers.set(options!.producerId!, { sequence, count: batch.length, offset: records.length })
+      return { errorCode, baseOffset: records.push(...batch) - batch.length }
+    }
+    const partitionResponses = [...groupBy(messages, ({ partition = 0 }) => partition)].map(
+      ([index, batch]) => ({
+        index,
+        ...append(index, batch),
+        ...(fault && fault.error !== 'disconnect' && { errorCode: codeOf(fault.error) }),
+      }),
+    )
+    if (fault?.error === 'disconnect') throw new driver.NetworkError('Connection closed')
+    return { responses: [{ name: 'orders', partitionResponses }] }
+  }
+
+  async #fetch(connection: Connection, ...[waitMs, , , , , , topics]: driver.fetchV17.FetchRequest) {
+    const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {
+      const errorCode = this.#leadership(connection, partition)
+      const records = this.partitions[partition]!.records.slice(Number(fetchOffset)).map(
+        (record, offsetDelta) => ({
+          key: record.key ?? null,
+          value: record.value,
+          headers: [...(record.headers ?? [])],
+          offsetDelta,
+          timestampDelta: 0n,
+        }),
+      )
+      const batch = {
+        firstOffset: fetchOffset,
+        lastOffsetDelta: records.length - 1,
+        firstTimestamp: 0n,
+        records,
+      }
+      return { partitionIndex: partition, errorCode, records: records.length > 0 ? [batch] : [] }
+    })
+    if (partitions.every(({ errorCode, records }) => errorCode === 0 && records.length === 0))
+      await sleep(waitMs)
+    return { errorCode: 0, responses: [{ partitions }] }
+  }
+
+  #listOffsets(connection: Connection, ...[, , topics]: driver.listOffsetsV9.ListOffsetsRequest) {
+    const partitions = topics[0]!.partitions.map(({ partitionIndex, timestamp }) => ({
+      partitionIndex,
+      errorCode: this.#leadership(connection, partitionIndex),
+      offset: BigInt(timestamp === -1n ? this.partitions[partitionIndex]!.records.length : 0),
+    }))
+    return { topics: [{ partitions }] }
+  }
+}

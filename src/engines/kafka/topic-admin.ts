@@ -1,0 +1,165 @@
+import { groupBy } from '../../foundation/collections/group-by.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { LogExtent, LogPosition, LogRetention } from '../../ports/event-log/event-log.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
+import type { Link } from './connections.ts'
+import type { KafkaOptions } from './options.ts'
+import { protocolErrorOf, toDureError } from './to-dure-error.ts'
+import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
+
+const PARTITIONS = 12
+/** The special timestamps that ask for a partition's first retained offset, and for its end. */
+export const [EARLIEST, LATEST] = [-2n, -1n]
+export const READ_COMMITTED = 1
+/** The protocol's resource type of a topic's configuration. */
+const TOPIC_RESOURCE = 2
+
+/** Creates, inspects and trims topics. */
+export class TopicAdmin {
+  readonly #cluster: Cluster
+  readonly #options: KafkaOptions
+
+  constructor(cluster: Cluster, options: KafkaOptions) {
+    this.#cluster = cluster
+    this.#options = options
+  }
+
+  /** Returns a topic's metadata, and creates the topic if it does not exist. */
+  async ensure(topic: string, ageMs: number): Promise<TopicMetadata> {
+    const existing = await this.#cluster.describe(topic, ageMs)
+    if (existing !== undefined) return existing
+    try {
+      let isCreated = false
+      return await this.#cluster.retry(async () => {
+        const created = await this.#cluster.refresh(topic)
+        if (created !== undefined) return created
+        if (!isCreated) await this.#create(topic)
+        isCreated = true
+        throw new Error('the brokers do not list it yet')
+      })
+    } catch (error) {
+      if (protocolErrorOf(error) !== 'INVALID_TOPIC_EXCEPTION')
+        throw toDureError(error, `create the topic ${topic}`)
+      const advice = 'use a name that differs from those of other topics by more than "." and "_"'
+      throw new DureError('invalid', `Kafka refuses the topic name ${topic}: ${advice}`, { cause: error })
+    }
+  }
+
+  async extent(topic: string, options?: CallOptions): Promise<LogExtent> {
+    const metadata = await this.#cluster.refresh(topic)
+    if (metadata === undefined) {
+      // A topic does not exist until the first event is published to it.
+      const empty = new Array<number>(this.#options.partitions ?? PARTITIONS).fill(0)
+      return { start: empty, end: empty }
+    }
+    const at = (timestamp: bigint) => this.offsets(topic, [...metadata.leaders.keys()], timestamp, options)
+    // The start is read first, so that a concurrent trim cannot put it after the end.
+    return { start: await at(EARLIEST), end: await at(LATEST) }
+  }
+
+  /** Returns an offset for each of `partitions`, indexed by partition. */
+  async offsets(
+    topic: string,
+    partitions: readonly number[],
+    timestamp: bigint,
+    options?: CallOptions,
+  ): Promise<LogPosition> {
+    const offsets: number[] = []
+    const list = async (link: Link, led: readonly number[]): Promise<void> => {
+      const asked = led.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }))
+      const { topics } = await link.request('listOffsets', -1, READ_COMMITTED, [
+        { name: topic, partitions: asked },
+      ])
+      for (const partition of led) {
+        const found = topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition)
+        this.#cluster.check(found?.errorCode ?? 0)
+        if (found === undefined || found.offset < 0n)
+          throw new Error(`partition ${partition} has no offsets yet`)
+        offsets[partition] = Number(found.offset)
+      }
+    }
+    await this.#atLeaders(topic, partitions, list, options).catch((error: unknown) => {
+      throw toDureError(error, `list the offsets of ${topic}`)
+    })
+    return offsets
+  }
+
+  async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {
+    const { end } = await this.extent(topic, options)
+    if (end.every((last) => last === 0)) return
+    let mayHaveDeleted = false
+    const remove = async (link: Link, led: readonly number[]): Promise<void> => {
+      const partitions = led.map((partitionIndex) => ({
+        partitionIndex,
+        offset: BigInt(Math.min(before[partitionIndex] ?? 0, end[partitionIndex]!)),
+      }))
+      mayHaveDeleted = true
+      const { topics } = await link.request('deleteRecords', [{ name: topic, partitions }], BROKER_TIMEOUT_MS)
+      for (const { errorCode } of topics.flatMap((each) => each.partitions)) this.#cluster.check(errorCode)
+    }
+    await this.#atLeaders(topic, [...end.keys()], remove, options).catch((error: unknown) => {
+      const name = protocolErrorOf(error)
+      if (name === 'POLICY_VIOLATION') {
+        const found = `Kafka does not remove events of the compacted topic ${topic}`
+        const advice = 'set its cleanup.policy to compact,delete, or leave the cleanup to Kafka'
+        throw new DureError('unsupported', `${found}: ${advice}`, { cause: error })
+      }
+      const isUnknown = mayHaveDeleted && name !== 'TOPIC_AUTHORIZATION_FAILED'
+      throw toDureError(error, `delete records of ${topic}`, isUnknown ? 'unknown' : 'failed')
+    })
+  }
+
+  async retention(topic: string): Promise<LogRetention | undefined> {
+    if ((await this.#cluster.describe(topic, METADATA_MS)) === undefined) return undefined
+    const configurationKeys = KEEP_UNTIL_TRIMMED.map(({ name }) => name)
+    const resource = { resourceType: TOPIC_RESOURCE, resourceName: topic, configurationKeys } as const
+    try {
+      const { results } = await this.#cluster.askAny((link) =>
+        link.request('describeConfigs', [resource], false, false),
+      )
+      this.#cluster.check(results[0]!.errorCode)
+      return retentionOf(results[0]!.configs)
+    } catch (error) {
+      if (protocolErrorOf(error) !== 'TOPIC_AUTHORIZATION_FAILED')
+        throw toDureError(error, `describe the topic ${topic}`)
+      const message = `Kafka does not show the retention of the topic ${topic}: allow its user the operation DescribeConfigs`
+      throw new DureError('forbidden', message, { cause: error })
+    }
+  }
+
+  async #create(
+    name: string,
+    configs: readonly { name: string; value: string }[] = KEEP_UNTIL_TRIMMED,
+  ): Promise<void> {
+    const { partitions: numPartitions = PARTITIONS, replicas: replicationFactor = -1 } = this.#options
+    const link = await this.#cluster.link(this.#cluster.controller)
+    const topic = { name, numPartitions, replicationFactor, assignments: [], configs: [...configs] }
+    const { topics } = await link.request('createTopics', [topic], BROKER_TIMEOUT_MS, false)
+    try {
+      this.#cluster.check(topics[0]!.errorCode, topics[0]!.errorMessage)
+    } catch (error) {
+      const found = protocolErrorOf(error)
+      // If the cluster forbids unlimited retention, use its default. Dure later logs the conflict with its own.
+      if (configs.length > 0 && ['POLICY_VIOLATION', 'INVALID_CONFIG'].includes(found))
+        return this.#create(name, [])
+      if (found !== 'TOPIC_ALREADY_EXISTS') throw error
+    }
+  }
+
+  /** Calls `request` for each leader with its partitions, and repeats all calls if a leader has changed. */
+  #atLeaders(
+    topic: string,
+    partitions: readonly number[],
+    request: (link: Link, led: readonly number[]) => Promise<void>,
+    options?: CallOptions,
+  ): Promise<unknown> {
+    return this.#cluster.retry(async (ageMs) => {
+      const metadata = await this.#cluster.describe(topic, ageMs)
+      const byLeader = groupBy(partitions, (partition) => leaderOf(metadata, partition))
+      return Promise.all(
+        [...byLeader].map(async ([leader, led]) => request(await this.#cluster.link(leader), led)),
+      )
+    }, options)
+  }
+}

@@ -1,0 +1,218 @@
+import { groupBy } from '../../foundation/collections/group-by.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { compactedBefore } from '../../ports/event-log/compacted.ts'
+import type { LogEvent, LogPosition, ReadLogOptions } from '../../ports/event-log/event-log.ts'
+import { type Cluster, FRESH_MS, leaderOf, METADATA_MS, OUTAGE_MS, type TopicMetadata } from './cluster.ts'
+import { addressOf, type Broker, type Connections } from './connections.ts'
+import { eventsOf, type FetchedPartition } from './records.ts'
+import { isRetriable, protocolErrorOf, toDureError } from './to-dure-error.ts'
+import { LATEST, READ_COMMITTED, type TopicAdmin } from './topic-admin.ts'
+
+/** How long a broker may hold a fetch request open while there are no new events (long polling). */
+const WAIT_MS = 500
+const FETCH_BYTES = 8 << 20
+const PARTITION_BYTES = 1 << 20
+/** Long enough to receive `FETCH_BYTES` over a slow network. */
+const FETCH_TIMEOUT_MS = 30_000
+/** From this version on, a fetch request names a topic by its id. */
+const FETCH_BY_ID = 13
+
+interface Fetched {
+  readonly address: string
+  readonly results: readonly (FetchedPartition | { readonly partition: number; readonly error: unknown })[]
+}
+
+interface Outage {
+  readonly error: unknown
+  readonly sinceMs: number
+  readonly retries: number
+  readonly retryAtMs: number
+}
+
+/** One call of `EventLog.read`. A partition that is unavailable is retried while the others are read. */
+export class TopicReader {
+  readonly #cluster: Cluster
+  readonly #admin: TopicAdmin
+  readonly #topic: string
+  readonly #options: ReadLogOptions
+  readonly #connections: Connections
+  readonly #next: number[]
+  #ends: LogPosition | undefined
+  /** The request in flight to each broker, by address. */
+  readonly #fetches = new Map<
+    string,
+    { readonly partitions: readonly number[]; readonly done: Promise<Fetched> }
+  >()
+  readonly #outages = new Map<number, Outage>()
+  #isOutageReported = false
+
+  constructor(cluster: Cluster, admin: TopicAdmin, topic: string, options: ReadLogOptions) {
+    this.#cluster = cluster
+    this.#admin = admin
+    this.#topic = topic
+    this.#options = options
+    this.#connections = cluster.connections(FETCH_TIMEOUT_MS)
+    this.#next = [...options.from]
+  }
+
+  async *read(): AsyncIterable<readonly LogEvent[]> {
+    const { to, signal, onGap, onLogId } = this.#options
+    let knownId: string | undefined
+    try {
+      while (!signal?.aborted) {
+        const isRetryDue = [...this.#outages.values()].some(({ retryAtMs }) => retryAtMs <= performance.now())
+        const metadata = await this.#cluster.describe(
+          this.#topic,
+          isRetryDue || knownId === undefined ? FRESH_MS : METADATA_MS,
+        )
+        if (metadata === undefined) {
+          if (to !== undefined && knownId === undefined) return
+          if (knownId !== undefined)
+            throw toDureError(new Error('the topic no longer exists'), `read ${this.#topic}`)
+          await this.#cluster.sleep(WAIT_MS)
+          continue
+        }
+        if (to !== undefined) this.#ends ??= await this.#capAtEnd(to, metadata)
+        if (metadata.id !== knownId && !signal?.aborted) await onLogId?.(metadata.id)
+        knownId = metadata.id
+        this.#startFetches(metadata)
+        this.#reportOutage()
+        if (this.#fetches.size === 0 && this.#outages.size === 0) return
+        for (const result of await this.#nextResults()) {
+          const { partition } = result
+          if ('error' in result) {
+            await this.#fail(partition, result.error)
+            continue
+          }
+          this.#outages.delete(partition)
+          const hasAdvanced = result.next > this.#next[partition]!
+          this.#next[partition] = result.next
+          const end = this.#ends?.[partition] ?? Number.POSITIVE_INFINITY
+          const wanted = result.events.filter(({ offset }) => offset < end)
+          if (wanted.length > 0) yield wanted
+          else if (hasAdvanced && !signal?.aborted)
+            await onGap?.({ partition, offset: Math.min(result.next, end) - 1 })
+        }
+      }
+    } finally {
+      await this.#cluster.release(this.#connections)
+    }
+  }
+
+  /** Asks only the partitions that have something to read, so that the others need no leader. */
+  async #capAtEnd(to: LogPosition, { leaders }: TopicMetadata): Promise<LogPosition> {
+    const wanted = [...leaders.keys()].filter(
+      (partition) => (this.#next[partition] ?? 0) < (to[partition] ?? 0),
+    )
+    const ends = await this.#admin.offsets(this.#topic, wanted, LATEST)
+    return leaders.map((_, partition) => Math.min(ends[partition] ?? 0, to[partition] ?? 0))
+  }
+
+  #startFetches(metadata: TopicMetadata): void {
+    const inFlight = new Set([...this.#fetches.values()].flatMap(({ partitions }) => partitions))
+    const due = [...metadata.leaders.keys()].filter((partition) => {
+      // Partitions may be added while the topic is read.
+      this.#next[partition] ??= 0
+      if (this.#ends !== undefined && this.#next[partition] >= (this.#ends[partition] ?? 0)) return false
+      return !inFlight.has(partition) && (this.#outages.get(partition)?.retryAtMs ?? 0) <= performance.now()
+    })
+    for (const [leader, partitions] of groupBy(due, (partition) => metadata.leaders[partition])) {
+      const address = leader === undefined ? '' : addressOf(leader)
+      if (!this.#fetches.has(address))
+        this.#fetches.set(address, { partitions, done: this.#fetch(metadata, address, partitions) })
+    }
+  }
+
+  /** Waits for a response, for the next retry, or for the signal. */
+  async #nextResults(): Promise<Fetched['results']> {
+    const { signal } = this.#options
+    // A pending promise retains the result of every race that it has entered, so each race gets a new one.
+    const woken = withResolvers<undefined>()
+    const wake = (): void => woken.resolve(undefined)
+    if (signal?.aborted) return []
+    signal?.addEventListener('abort', wake)
+    const delaysMs = [...this.#outages.values()].map(({ retryAtMs }) => retryAtMs - performance.now())
+    // A partition that is due already is in flight, or waits for its leader's request in flight.
+    const pendingMs = this.#fetches.size === 0 ? delaysMs : delaysMs.filter((delayMs) => delayMs > 0)
+    const timer = pendingMs.length > 0 ? setTimeout(wake, Math.max(1, Math.min(...pendingMs))) : undefined
+    const fetched = await Promise.race([
+      woken.promise,
+      ...[...this.#fetches.values()].map(({ done }) => done),
+    ])
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', wake)
+    if (fetched === undefined) return []
+    this.#fetches.delete(fetched.address)
+    return fetched.results
+  }
+
+  async #fail(partition: number, error: unknown): Promise<void> {
+    if (protocolErrorOf(error) === 'OFFSET_OUT_OF_RANGE')
+      throw compactedBefore(this.#topic, this.#next, (await this.#admin.extent(this.#topic)).start)
+    if (!isRetriable(error)) throw toDureError(error, `read ${this.#topic}`)
+    const { sinceMs = performance.now(), retries = 0 } = this.#outages.get(partition) ?? {}
+    const retryAtMs = performance.now() + this.#cluster.backOff(retries)
+    this.#outages.set(partition, { error, sinceMs, retries: retries + 1, retryAtMs })
+  }
+
+  #reportOutage(): void {
+    const { onOutage } = this.#options
+    const outage = [...this.#outages.values()].find(
+      ({ sinceMs, retryAtMs }) => retryAtMs - sinceMs >= OUTAGE_MS,
+    )
+    if ((outage !== undefined) === this.#isOutageReported) return
+    this.#isOutageReported = outage !== undefined
+    const error = outage && toDureError(outage.error, `read ${this.#topic}`)
+    if (onOutage === undefined) throw error
+    onOutage(error)
+  }
+
+  /** Never rejects: an error becomes the result of each partition. */
+  async #fetch(metadata: TopicMetadata, address: string, partitions: readonly number[]): Promise<Fetched> {
+    try {
+      const responses = await this.#request(leaderOf(metadata, partitions[0]!), metadata.id, partitions)
+      const results = responses.map(
+        ({ partitionIndex: partition, errorCode, records, abortedTransactions }) =>
+          errorCode === 0
+            ? eventsOf(
+                this.#topic,
+                partition,
+                this.#next[partition]!,
+                records ?? [],
+                abortedTransactions ?? [],
+              )
+            : { partition, error: new this.#cluster.driver.ProtocolError(errorCode) },
+      )
+      return { address, results }
+    } catch (error) {
+      return { address, results: partitions.map((partition) => ({ partition, error })) }
+    }
+  }
+
+  async #request(leader: Broker, id: string, partitions: readonly number[]) {
+    const link = await this.#connections.to(leader)
+    const asked = partitions.map((partition) => ({
+      partition,
+      fetchOffset: BigInt(this.#next[partition]!),
+      partitionMaxBytes: PARTITION_BYTES,
+      currentLeaderEpoch: -1,
+      lastFetchedEpoch: -1,
+    }))
+    const topics = [{ topicId: link.version('fetch') >= FETCH_BY_ID ? id : this.#topic, partitions: asked }]
+    // Session 0 with epoch -1 is a full fetch, without a session.
+    const response = await link.request(
+      'fetch',
+      WAIT_MS,
+      1,
+      FETCH_BYTES,
+      READ_COMMITTED,
+      0,
+      -1,
+      topics,
+      [],
+      '',
+    )
+    this.#cluster.check(response.errorCode)
+    return response.responses.flatMap((topic) => topic.partitions)
+  }
+}
