@@ -163,7 +163,7 @@ export class Producer {
 
   /** Sends waiting batches in one request, because a broker handles a connection's requests one at a time. */
   async #sendRequest(broker: Broker, waiting: Attempt[]): Promise<void> {
-    let attempts = waiting
+    let attempts: Attempt[] = []
     try {
       const link = await this.#connections.to(broker)
       const identity = waiting[0]!.batch.identity!
@@ -182,7 +182,8 @@ export class Producer {
         else resolve(response)
       }
     } catch (error) {
-      for (const { reject } of attempts.splice(0)) reject(error)
+      // The waiting batches look for their leader again too, instead of waiting for another timeout here.
+      for (const { reject } of [...attempts, ...waiting.splice(0)]) reject(error)
     }
   }
 

@@ -21,7 +21,10 @@ export function toDureError(error: unknown, asked: string, outcome: Outcome = 'f
   const remedy = DENIALS[apiId]
   if (remedy !== undefined)
     return new DureError('forbidden', `${found}: ${remedy}`, { cause: error, outcome })
-  return new DureError('unavailable', found, { cause: error, outcome, retryable: true })
+  // This is all that a client sees if it uses a secured listener without credentials.
+  const hint =
+    message === 'Connection closed' ? ' (if this persists, check whether the listener needs TLS or SASL)' : ''
+  return new DureError('unavailable', found + hint, { cause: error, outcome, retryable: true })
 }
 
 /** The name of an error in Kafka's protocol, such as `NOT_LEADER_OR_FOLLOWER`, or `''` if no broker sent the error. */

@@ -74,6 +74,8 @@ export class TopicReader {
         }
         if (to !== undefined) this.#ends ??= await this.#capAtEnd(to, metadata)
         if (metadata.id !== knownId && !signal?.aborted) await onLogId?.(metadata.id)
+        // A recreated topic may have fewer partitions.
+        if (metadata.id !== knownId) this.#outages.clear()
         knownId = metadata.id
         this.#startFetches(metadata)
         this.#reportOutage()
