@@ -168,6 +168,19 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: Its members are too slow, paused because a dependency is down, or not running.
+      - alert: DureOutboxBehind
+        expr: max by (topic) (dure_outbox_oldest_wait_seconds) > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event of {{ $labels.topic }} has waited in the outbox for {{ $value | humanizeDuration }}"
+          description: Kafka is unreachable, no running process may relay the topic, or the relay is paused after a restore. The log of the application says which.
+      - alert: DureOutboxDeadLetters
+        expr: max by (topic) (dure_outbox_dead_letters) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Kafka has refused {{ $value }} events of {{ $labels.topic }}"
+          description: "dure dead-letter list +outbox shows the errors, and dure dead-letter replay retries them."
       - alert: DureSagaStuck
         expr: max by (saga) (dure_sagas{state="stuck"}) > 0
         labels: { severity: critical }

@@ -1,8 +1,9 @@
 import type { CacheState } from '../blocks/cache/cache-state.ts'
-import { aborted, type BlockContext } from '../blocks/core/block-context.ts'
+import { aborted } from '../blocks/core/block-context.ts'
 import { errorText } from '../blocks/core/error-text.ts'
 import { checkHealth, type Health, PROBE_TIMEOUT_MS } from '../blocks/core/health.ts'
 import { logOf } from '../blocks/core/monitor.ts'
+import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import { groupBy } from '../foundation/collections/group-by.ts'
 import { blockMetrics } from '../metrics/block-metrics.ts'
 import { counter, gauge, type Metric } from '../metrics/metric.ts'
@@ -25,7 +26,7 @@ export async function clientMetrics(
   const hasBlocks = context.store.guarantees.commit !== 'key'
   const stored =
     state === 'up' && hasBlocks
-      ? await storedMetrics(context, Math.max(1, timeoutMs - latencyMs), signal)
+      ? await storedMetrics(components, Math.max(1, timeoutMs - latencyMs), signal)
       : []
   // An abort says nothing about the store, so it must not be reported as an outage.
   if (signal?.aborted) throw aborted(signal)
@@ -33,7 +34,7 @@ export async function clientMetrics(
 }
 
 async function storedMetrics(
-  context: BlockContext,
+  { context, log }: Components,
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Metric[]> {
@@ -48,7 +49,10 @@ async function storedMetrics(
     )
   }
   const either = signal === undefined ? deadline.signal : AbortSignal.any([signal, deadline.signal])
-  return blockMetrics(context, { timeoutMs, signal: either, onError }).finally(() => timer.cancel())
+  const externalLog = log instanceof StoredEventLog ? undefined : log
+  return blockMetrics(context, { timeoutMs, signal: either, externalLog, onError }).finally(() =>
+    timer.cancel(),
+  )
 }
 
 const healthMetrics = ({ connection: { state, latencyMs }, workers }: Health): Metric[] => [

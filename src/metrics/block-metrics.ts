@@ -1,4 +1,5 @@
 import type { BlockContext } from '../blocks/core/block-context.ts'
+import type { EventLog } from '../ports/event-log/event-log.ts'
 import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { databaseMetrics } from './database-metrics.ts'
 import { lockMetrics } from './lock-metrics.ts'
@@ -6,7 +7,7 @@ import { gauge, type Metric } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { sagaFailureMetrics, sagaMetrics } from './saga-metrics.ts'
 import { scheduleMetrics } from './schedule-metrics.ts'
-import { outboxMetrics, topicMetrics } from './topic-metrics.ts'
+import { externalLagMetrics, outboxMetrics, topicMetrics } from './topic-metrics.ts'
 import { twoPhaseMetrics } from './two-phase-metrics.ts'
 
 const collectors = {
@@ -25,7 +26,9 @@ type Collector = keyof typeof collectors
 
 interface CollectOptions extends ReadOptions {
   readonly only?: readonly Collector[]
-  readonly onError?: (collector: Collector, error: unknown) => void
+  /** The external log of topics, if this process is connected to one. */
+  readonly externalLog?: EventLog | undefined
+  readonly onError?: (collector: Collector | 'kafka', error: unknown) => void
 }
 
 /** A node reads its own replica, so that a scrape does not wait for a leader. */
@@ -35,16 +38,24 @@ const SUCCESS = '1 if these metrics could be read from the store. Otherwise they
 /** Reads the gauges of the blocks, which are the same in every process. A failed collector omits only its own series. */
 export async function blockMetrics(
   context: BlockContext,
-  { only = Object.keys(collectors) as Collector[], onError, ...options }: CollectOptions = {},
+  { only = Object.keys(collectors) as Collector[], externalLog, onError, ...options }: CollectOptions = {},
 ): Promise<Metric[]> {
-  const collect = async (collector: Collector): Promise<Metric[]> => {
-    const success = (value: number): Metric => gauge('dure_collector_success', SUCCESS, value, { collector })
-    try {
-      return [success(1), ...(await collectors[collector](context, { ...LOCAL_READ, ...options }))]
-    } catch (error) {
+  const read = { ...LOCAL_READ, ...options }
+  const collect = async (
+    collector: Collector | 'kafka',
+    run: (failed: (error: unknown) => void) => Promise<Metric[]>,
+  ): Promise<Metric[]> => {
+    let success = 1
+    const failed = (error: unknown): Metric[] => {
+      success = 0
       onError?.(collector, error)
-      return [success(0)]
+      return []
     }
+    const metrics = await run(failed).catch(failed)
+    return [gauge('dure_collector_success', SUCCESS, success, { collector }), ...metrics]
   }
-  return (await Promise.all(only.map(collect))).flat()
+  const all = only.map((collector) => collect(collector, () => collectors[collector](context, read)))
+  if (externalLog)
+    all.push(collect('kafka', (failed) => externalLagMetrics(context, externalLog, read, failed)))
+  return (await Promise.all(all)).flat()
 }

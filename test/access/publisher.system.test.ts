@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import * as z from 'zod'
 import { encodeBatch } from '../../src/blocks/topic/stored-log/batch.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
+import { DureError } from '../../src/foundation/errors.ts'
 import { ReferenceEventLog } from '../../src/ports/event-log/testing/reference-event-log.ts'
 import type { Operation } from '../../src/ports/key-value/key-value-store.ts'
 import { numberedKey } from '../../src/ports/key-value/numbered-key.ts'
@@ -123,6 +124,20 @@ describe.each(['this release', 'df238f8'] as const)('a publisher of %s', (releas
       'may not',
     )
   })
+})
+
+test('the role of the relay covers taking over a topic that Kafka forbids to the leader', async () => {
+  const forbidding = new ReferenceEventLog()
+  forbidding.append = () => Promise.reject(new DureError('forbidden', 'no permission'))
+  const roles = ['publisher:restricted', 'writer:+outbox/*']
+  const first = await node.user(roles, { events: forbidding })
+  await first.dure.transact((tx) => tx.publish(first.dure.topic('restricted'), 1))
+  await expect.poll(() => first.logger.events()).toEqual(['relay-forbidden'])
+  const events = new ReferenceEventLog()
+  const second = await node.user(roles, { events })
+  second.dure.topic('restricted')
+  await expect.poll(async () => (await events.extent('restricted')).end).toEqual([1])
+  expect([first.refusals(), second.refusals()]).toEqual([[], []])
 })
 
 describe('keepMs', () => {

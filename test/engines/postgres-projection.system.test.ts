@@ -6,6 +6,7 @@ import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.
 import { SqlTarget } from '../../src/blocks/projection/sql-target.ts'
 import { postgres } from '../../src/entries/databases.ts'
 import { internal } from '../../src/foundation/internal.ts'
+import { ReferenceEventLog } from '../../src/ports/event-log/testing/reference-event-log.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
@@ -23,10 +24,10 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
   const TABLE = 'create table sale (id int primary key, note text)'
 
   /** A new store, and the projection `name` from it. */
-  function setUp(name: string, url = server.url) {
+  function setUp(name: string, url = server.url, events?: ReferenceEventLog & AsyncDisposable) {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
-    const dure = new Dure(store, undefined, { logger: recordingLogger() })
+    const dure = new Dure(store, undefined, { logger: recordingLogger(), events })
     const into = postgres(url)
     onTestFinished(() => dure.close().then(() => into.close()))
     const from = dure.topic<string>('statements')
@@ -62,6 +63,17 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
       },
     }
   }
+
+  test('an event that an external log holds twice is applied once, also after a restart', async () => {
+    const events = Object.assign(new ReferenceEventLog(), { [Symbol.asyncDispose]: async () => {} })
+    const { deploy, query } = setUp('repeated', server.url, events)
+    const create = 'create table sale (id int)'
+    await deploy(1, create)
+    for await (const sent of events.read('statements', { from: [0], to: [1] }))
+      await events.append('statements', sent)
+    for (const version of [1, 2]) await deploy(version, create)
+    expect(await query('select id from repeated.sale order by id')).toEqual([{ id: 1 }, { id: 2 }, { id: 3 }])
+  })
 
   test('a new version may not write to the live tables', async () => {
     const { from, deploy, refusal, query } = setUp('qualified')

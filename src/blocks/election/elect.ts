@@ -17,6 +17,7 @@ import { callHook, logOf, monitorOf } from '../core/monitor.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import type { Held } from '../lock/lock-request.ts'
 import { WaitQueues } from '../lock/wait-queues.ts'
+import type { Namespace } from '../lock/waiter.ts'
 
 export interface ElectOptions {
   /**
@@ -70,6 +71,7 @@ export function elect(
   lead: (lead: Claim) => unknown,
   options: ElectOptions = {},
   task?: BackgroundTask,
+  namespace: Namespace = '+election',
 ): Candidate {
   checkOptionNames(context, options, { call: 'dure.elect', names: optionNames, misplaced: notInElections })
   const { onError } = options
@@ -86,7 +88,7 @@ export function elect(
       'pass a function; it receives the errors of the leader’s function',
     )
   }
-  const queues = new WaitQueues(context, '+election', session)
+  const queues = new WaitQueues(context, namespace, session)
   const closing = new AbortController()
   const { signal } = closing
   /** Aborted when `close` stops waiting for the leader's function. */

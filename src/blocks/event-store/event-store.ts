@@ -1,6 +1,7 @@
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import { checkEventSize } from '../../ports/event-log/limits.ts'
@@ -14,7 +15,7 @@ import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
-import type { TrimOptions } from '../topic/trim.ts'
+import { type TrimOptions, trimTopic } from '../topic/trim.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
 import { isRemovalOf, readBatches } from './read-batches.ts'
 import { removeStream } from './remove-stream.ts'
@@ -193,6 +194,7 @@ export class EventStore<State, Event, SchemaInput = never> {
    * the remaining rows. `timeoutMs` applies to each request, because a long stream takes many.
    */
   async remove(stream: string, options: CallOptions = {}): Promise<boolean> {
+    refuseDryRun('eventStore.remove', options)
     checkOptionNames(this.#context, options, {
       call: 'eventStore.remove',
       names: callNames,
@@ -209,7 +211,7 @@ export class EventStore<State, Event, SchemaInput = never> {
    * streams keep their events.
    */
   trim(options: TrimOptions): Promise<number> {
-    return this.#topic.trim(options)
+    return trimTopic(this.#context, this.name, options)
   }
 
   /** Runs a handler for each event of all streams; see `Topic.subscribe`. `event.key` is the name of the stream. */

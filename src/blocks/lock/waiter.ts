@@ -5,7 +5,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
 /** Locks and elections use the same wait queues, under separate key prefixes. Keyspace names cannot start with `+`. */
-export type Namespace = '+lock' | '+election'
+export type Namespace = '+lock' | '+election' | '+outbox\0+election'
 
 /** The stored value of a waiter's row, as JSON. */
 export interface WaiterRecord {

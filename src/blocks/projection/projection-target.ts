@@ -26,7 +26,7 @@ export interface ProjectionBatch<Access> {
  * The storage of a projection's rows. Each version has its own rows, so that a new version can be built while readers
  * use the previous one.
  *
- * Invariant: the rows of a version and its checkpoint change in one transaction.
+ * Invariant: the rows of a version and its checkpoint change in one transaction, except in `applyLarge`.
  */
 export interface ProjectionTarget<Access> {
   /** Returns the live version, which is the one that readers see. */
@@ -38,6 +38,10 @@ export interface ProjectionTarget<Access> {
   isBuiltElsewhere?(version: number): Promise<boolean>
   /** Applies a batch. Returns false, and changes nothing, if the checkpoint has changed since `after` was read. */
   apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
+  /** For a target whose transactions have a size limit: like `apply`, for one event that `apply` has refused. */
+  applyLarge?(version: number, step: ProjectionBatch<Access>): Promise<boolean>
+  /** Completes an interrupted `applyLarge`. Returns false if the checkpoint has changed meanwhile. */
+  recover?(version: number): Promise<boolean>
   /** Makes this version live, unless a newer one already is. */
   promote(version: number): Promise<void>
   /** Removes a version's rows and checkpoint. Returns false if it is live, or if the checkpoint has changed. */

@@ -16,8 +16,11 @@ import { logOf, reportTrouble } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { PublishedEvent } from '../topic/event.ts'
+import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
 import type { TopicHandle } from '../topic/topic.ts'
-import type { ProjectionTarget } from './projection-target.ts'
+import { Duplicates } from './duplicates.ts'
+import { KeyOrder } from './key-order.ts'
+import type { ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { verifyCheckpoint } from './verify-checkpoint.ts'
 
 /** Maximum number of events per transaction. */
@@ -88,6 +91,8 @@ export class Projector<Data, Access> {
   /** Consecutive failures without progress. */
   #failures = 0
   #isStuck = false
+  /** What this leadership has seen of an external log. A log in the store has no duplicates, and one partition. */
+  #seen: { readonly duplicates: Duplicates; readonly order: KeyOrder; position: LogPosition } | undefined
 
   constructor(context: BlockContext, task: BackgroundTask, options: ProjectorOptions<Data, Access>) {
     this.#context = context
@@ -148,6 +153,7 @@ export class Projector<Data, Access> {
     })
     // This process has stopped projecting, so clear its failure state. The next leader reports any event that still
     // fails.
+    this.#seen = undefined
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
@@ -233,13 +239,17 @@ export class Projector<Data, Access> {
   async #start(live: number | undefined, leadership: Claim): Promise<LogPosition> {
     const { name, version, source, target, allowTrimmed } = this.#options
     await target.attach?.(version)
+    if ((await target.recover?.(version)) === false) throw checkpointConflict()
     const checkpoint = await target.checkpoint(version)
     await verifyCheckpoint(source, checkpoint)
     const start = later([0], (await source.log.extent(source.name)).start)
     const { position, origin } = checkpoint
     const hasApplied = position !== undefined && !(origin && isAtLeast(origin, position))
     // A trim that began before the first checkpoint can overtake a version. It starts again, unless its rows are in use.
-    if (position && (isAtLeast(position, start) || (hasApplied && live === version))) return position
+    if (position && (isAtLeast(position, start) || (hasApplied && live === version))) {
+      await this.#recall(later(start, origin ?? []), position, leadership)
+      return position
+    }
     const where = `projection ${name}`
     if (countBetween([], start) > 0 && !allowTrimmed) {
       const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
@@ -266,7 +276,31 @@ export class Projector<Data, Access> {
     const next = { topic: source.name, position: start, origin: start }
     const batch = { after: checkpoint, next, leadership, timeoutMs: TIMEOUT.firstMs, handle: async () => {} }
     if (!(await target.apply(version, batch))) throw checkpointConflict()
+    await this.#recall(start, start, leadership)
     return start
+  }
+
+  async #recall(start: LogPosition, position: LogPosition, { signal }: Claim): Promise<void> {
+    const { source } = this.#options
+    if (source.log instanceof StoredEventLog) return
+    // A late commit of the previous leader can move the checkpoint past events that this one has not seen.
+    if (this.#seen && positionToText(this.#seen.position) === positionToText(position)) return
+    this.#seen = {
+      position,
+      duplicates: await Duplicates.before(source, { start, position, signal }),
+      order: new KeyOrder(),
+    }
+  }
+
+  #warnIfOvertaken(event: LogEvent): void {
+    if (!this.#seen?.order.isOvertaken(event)) return
+    const { name, version, source } = this.#options
+    const where = `projection ${name}`
+    logOf(this.#context).warnOnce(
+      { event: 'projection-out-of-order', where, version, id: event.id, key: event.key },
+      `${where}: version ${version} may have outdated rows, because it applied an event of the key ${JSON.stringify(event.key)} after a newer one from another partition, as happens once partitions were added to ${source.name}: make handle ignore an event that is older than its row, and raise the version`,
+      `${where} ${version} out of order`,
+    )
   }
 
   /** Applies the events up to the end of the log. A rebuild also applies those that arrive in the meantime. */
@@ -359,7 +393,8 @@ export class Projector<Data, Access> {
     const cancel = (): void => overdue.cancel()
     leadership.signal.addEventListener('abort', cancel)
     try {
-      const isApplied = await target.apply(version, {
+      const duplicates = new Set(events.filter((event) => this.#seen?.duplicates.isDuplicate(event)))
+      const batch: ProjectionBatch<Access> = {
         after: checkpoint,
         next: { topic: source.name, position, origin: checkpoint.origin, last },
         timeoutMs,
@@ -369,6 +404,7 @@ export class Projector<Data, Access> {
           for (const event of events) {
             handling = event
             reached = after(reached, event)
+            if (duplicates.has(event)) continue
             // The event is decoded again on every attempt of the transaction, because the handler may mutate it.
             const published = await this.#decode(event, reached)
             const { id, key } = event
@@ -380,8 +416,14 @@ export class Projector<Data, Access> {
           handling = undefined
           isQuick = clock.monotonicMs() < quickUntilMs
         },
+      }
+      const isApplied = await target.apply(version, batch).catch((error: unknown) => {
+        if (events.length !== 1 || !hasCode(error, 'invalid') || target.applyLarge === undefined) throw error
+        return target.applyLarge(version, batch)
       })
       if (!isApplied) throw checkpointConflict()
+      if (this.#seen) this.#seen.position = position
+      for (const event of events) if (!duplicates.has(event)) this.#warnIfOvertaken(event)
       if (isQuick) {
         this.#batchEvents = Math.min(BATCH_EVENTS, Math.max(this.#batchEvents, 2 * events.length))
         this.#timeouts = 0
@@ -428,8 +470,16 @@ export class Projector<Data, Access> {
     return inSpanOf({ runtime: this.#context.runtime }, isRecent ? trace : undefined, span, run)
   }
 
-  async #decode({ id, key, timeMs, data }: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
-    const cursor = positionToText(position)
-    return { id, key, cursor, publishedAtMs: timeMs, data: await this.#options.source.read(data) }
+  async #decode(event: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
+    const { id, key, timeMs, headers } = event
+    const data = await this.#options.source.read(event.data)
+    return {
+      id,
+      key,
+      cursor: positionToText(position),
+      publishedAtMs: timeMs,
+      data,
+      ...(headers && { headers }),
+    }
   }
 }

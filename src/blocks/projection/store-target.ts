@@ -6,7 +6,7 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { claimOf } from '../core/claim/claim.ts'
+import { claimOf, comparisonsOf } from '../core/claim/claim.ts'
 import { hasCode } from '../core/classify-error.ts'
 import {
   checkpointKey,
@@ -23,7 +23,9 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
 import type { Transactions } from '../transaction/transact.ts'
 import type { KeyspacePart, Tx } from '../transaction/tx.ts'
+import { BufferedView } from './buffered-view.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
+import { RedoLog } from './redo-log.ts'
 import { encodeStuck, STUCK_TTL_MS, type Stuck, stuckKey } from './stuck-rows.ts'
 
 /** The rows of a projection, as its handler sees them. Reads include the handler's earlier writes. */
@@ -97,6 +99,24 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     }
   }
 
+  async applyLarge(
+    version: number,
+    { after, next, leadership, handle }: ProjectionBatch<View<Row>>,
+  ): Promise<boolean> {
+    const view = new BufferedView(this.keyspace(version))
+    await handle(view)
+    const holding = comparisonsOf(leadership, this.#context.store)
+    return this.#redoLog(version).apply(view.writes, { token: after.token as Version, next, holding })
+  }
+
+  recover(version: number): Promise<boolean> {
+    return this.#redoLog(version).recover()
+  }
+
+  #redoLog(version: number): RedoLog {
+    return new RedoLog(this.#context.store, this.#name, version)
+  }
+
   async promote(version: number): Promise<void> {
     const key = liveKey(this.#name)
     const { value, version: ifVersion } = await this.#context.store.get(key)
@@ -164,16 +184,18 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   /** Deletes a version's rows, and then its checkpoint. Stops and returns false if a comparison fails. */
   async #remove(version: number, comparisons: readonly Comparison[] = []): Promise<boolean> {
     const { store } = this.#context
-    const range = this.keyspace(version)[internal].range({})
+    const ranges = [this.keyspace(version)[internal].range({}), this.#redoLog(version).range]
     const remove = async (keys: readonly Uint8Array[]): Promise<boolean> =>
       (await store.commit({ comparisons, operations: keys.map((key) => ({ kind: 'delete', key })) }))
         .committed
-    for (;;) {
+    while (ranges.length > 0) {
       const keys: Uint8Array[] = []
-      for await (const { key } of store.range(range, { limit: limits.commitOperationsMax })) keys.push(key)
-      if (keys.length === 0) return remove([checkpointKey(this.#name, version)])
-      if (!(await remove(keys))) return false
+      for await (const { key } of store.range(ranges[0]!, { limit: limits.commitOperationsMax }))
+        keys.push(key)
+      if (keys.length === 0) ranges.shift()
+      else if (!(await remove(keys))) return false
     }
+    return remove([checkpointKey(this.#name, version)])
   }
 }
 

@@ -140,6 +140,9 @@ export async function readDeadEvent(
   return value && deadEventOf(store, rows, { key, value, version })
 }
 
+export const belongsToEventStore = (store: KeyValueStore, topic: string): Promise<boolean> =>
+  hasStreams(store, topic)
+
 /** Warns if publishing to the topic adds to the events of an event store. */
 export async function warnIfEventStore(
   context: BlockContext,

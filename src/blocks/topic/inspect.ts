@@ -10,7 +10,6 @@ import { hasStreams } from './event-store-topic.ts'
 import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
-import { outboxDeadLetterRange, outboxTopicNames } from './outbox-dead-letters.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { externalMarkerKey } from './topic-location.ts'
 
@@ -156,21 +155,29 @@ export function sampleGroups(
   }
   return readConcurrently(groups(), async ({ rows, extent }) => {
     const state = await groupState(store, log, rows, extent, options)
-    const { value } = await store.get(rows.position(0), options)
-    const isExternal = value !== undefined && positionFromText(text(value)).length > extent.end.length
-    return { ...state, topic: rows.topic, isExternal }
+    return { ...state, topic: rows.topic, isExternal: await readsExternalLog(store, rows, options) }
   })
 }
 
-/** Counts each topic's outbox dead letters. */
-export const sampleOutbox = (
+/** Yields the groups that read an external log. */
+export async function* externalGroups(store: KeyValueStore, options: ReadOptions): AsyncIterable<GroupRows> {
+  for await (const topic of listNames(store, '+group\0', options))
+    for await (const rows of groupRows(store, topic, options))
+      if (await readsExternalLog(store, rows, options)) yield rows
+}
+
+async function readsExternalLog(
   store: KeyValueStore,
+  rows: GroupRows,
   options: ReadOptions,
-): AsyncIterable<{ readonly topic: string; readonly deadLetters: number }> =>
-  readConcurrently(outboxTopicNames(store, options), async (topic) => ({
-    topic,
-    deadLetters: await countRange(store, outboxDeadLetterRange(topic), options),
-  }))
+): Promise<boolean> {
+  const [marker, { value }] = await Promise.all([
+    store.get(rows.logId, options),
+    store.get(rows.position(0), options),
+  ])
+  // A group of an earlier release has no marker, but only an external log has several partitions.
+  return marker.exists || (value !== undefined && positionFromText(text(value)).length > 1)
+}
 
 async function* groupRows(
   store: KeyValueStore,

@@ -34,7 +34,7 @@ export async function removeTopic(
   if (await hasStreams(store, topic, options))
     refuseArgument(
       `the topic ${topic} holds the events of the event store ${topic}`,
-      'use trim to remove old events',
+      "use the event store's trim to remove old events",
     )
   const { start, end } = await log.extent(topic, options)
   if (countBetween(start, end) > 0) await checkCanTrim(log, topic)

@@ -3,6 +3,7 @@ import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
@@ -29,7 +30,7 @@ import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { Event, PublishedEvent } from './event.ts'
-import { warnIfEventsAreStored, warnIfReserved } from './event-store-topic.ts'
+import { hasStreams, warnIfEventsAreStored, warnIfReserved } from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
 import { createGroup } from './group/storage/create-group.ts'
@@ -306,9 +307,16 @@ export class Topic<Data, SchemaInput = never> {
       next = later(next, batch.start)
       for (const event of batch.events) {
         next = after(next, event)
-        const { id, key, timeMs } = event
-        const cursor = positionToText(next)
-        yield { id, key, data: await this.#codec.read(event.data), cursor, publishedAtMs: timeMs }
+        const { id, key, timeMs, headers } = event
+        const data = await this.#codec.read(event.data)
+        yield {
+          id,
+          key,
+          data,
+          cursor: positionToText(next),
+          publishedAtMs: timeMs,
+          ...(headers && { headers }),
+        }
       }
     }
   }
@@ -337,6 +345,7 @@ export class Topic<Data, SchemaInput = never> {
    * Rejects while the group has members, dead letters or pending replays.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
+    refuseDryRun('topic.forget', options)
     checkResourceName('group', group)
     validateCallOptions(options)
     return forgetGroup(this.#context.store, new GroupRows(this.name, group), { ...options })
@@ -344,9 +353,16 @@ export class Topic<Data, SchemaInput = never> {
 
   /**
    * Removes events by age or up to a cursor, and returns how many were removed. Only events that every consumer group
-   * has handled are removed. A reader that requests a removed event gets a `compacted` error.
+   * has handled are removed. A reader that requests a removed event gets a `compacted` error. Rejects with `invalid` for
+   * the topic of an event store, which has its own `trim`.
    */
-  trim(options: TrimOptions): Promise<number> {
+  async trim(options: TrimOptions): Promise<number> {
+    const { store, log } = this.#context
+    if (log instanceof StoredEventLog && (await hasStreams(store, this.name)))
+      refuseArgument(
+        `the topic ${this.name} holds the events from which the projections of the event store ${this.name} are rebuilt`,
+        "to remove them anyway, call the event store's own trim",
+      )
     return trimTopic(this.#context, this.name, options)
   }
 
@@ -357,6 +373,7 @@ export class Topic<Data, SchemaInput = never> {
    * Kafka topic remains.
    */
   async remove(options?: CallOptions): Promise<boolean> {
+    refuseDryRun('topic.remove', options)
     validateCallOptions(options)
     return removeTopic(this.#context, this.name, { ...options })
   }

@@ -88,6 +88,14 @@ test('events are removed permanently, as far as every group has handled them', a
   await dure.close()
 })
 
+test('the topic of an event store is trimmed only with confirmation', async () => {
+  await using dure = new Dure(new ReferenceStore(model))
+  await dure.eventStore('ledger', { initial: 0, evolve: () => 0 }).decide('a', () => [1])
+  const trim = (...args: readonly string[]) => run('topic', 'trim', 'ledger', '--up-to', '1', ...args)
+  expect(await trim()).toMatchObject({ code: 64, stderr: expect.stringContaining('event store ledger') })
+  expect((await trim('--yes')).stderr).toBe('1 event removed\n')
+})
+
 test('a topic is removed only with confirmation', async () => {
   await using dure = new Dure(new ReferenceStore(model))
   await dure.topic('scrap').publish(1)

@@ -1,25 +1,32 @@
+import { belongsToEventStore } from '../../blocks/topic/admin.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
 
 interface TrimTopicOptions extends GlobalOptions {
   readonly olderThan?: number
   readonly upTo?: string
+  readonly yes?: boolean
 }
 
 /** `dure topic trim`: deletes old events, and lists the consumer groups whose unread events had to be kept. */
 export async function trimTopic(
   context: CommandContext,
   name: string,
-  { olderThan, upTo, ...options }: TrimTopicOptions,
+  { olderThan, upTo, yes, ...options }: TrimTopicOptions,
 ): Promise<void> {
   if (olderThan === undefined && upTo === undefined)
     refuseArgument('topic trim needs a limit', 'give --older-than or --up-to')
-  const { removed, groups } = await withTopics(context, options, 'topic trim', async ({ dure }) => {
+  const { removed, groups } = await withTopics(context, options, 'topic trim', async ({ dure, store }) => {
     const topic = dure.topic(name)
-    return { removed: await topic.trim({ olderThanMs: olderThan, upTo }), groups: await topic.groups() }
+    const isEventStore = await belongsToEventStore(store, name)
+    const effect = `permanently deletes events from which the projections of the event store ${name} are rebuilt`
+    if (isEventStore) await confirmRemoval(context, { name, effect, yes })
+    const source = isEventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
+    return { removed: await source.trim({ olderThanMs: olderThan, upTo }), groups: await topic.groups() }
   })
   say(context, removed === 0 ? 'no event was removed' : `${counted(removed, 'event')} removed`)
   for (const { name: group, events: behind } of groups) {

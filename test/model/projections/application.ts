@@ -138,7 +138,7 @@ class Ledger implements Application<Operation> {
   }
 
   async #trim(): Promise<void> {
-    this.#trimmed += await this.#world.observer.topic('ledger').trim({ upTo: `${this.#history.log.length}` })
+    this.#trimmed += await this.#ledger(this.#world.observer).trim({ upTo: `${this.#history.log.length}` })
     if (this.#setup.options.allowTrimmed) this.#history.origins.add(this.#trimmed)
   }
 

@@ -9,7 +9,15 @@ import type { GroupRows } from './storage/group-rows.ts'
 
 type Report = Omit<Parameters<typeof reportTrouble>[2], 'where'>
 
+type Slots = ReadonlyMap<
+  number,
+  { readonly lanes: ReadonlyMap<string, { readonly entries: readonly Entry[] }> }
+>
+
 const READ_EVENT = 'decode an event'
+
+/** `dure.health()` warns of an event that is unhandled for this long. The shipped alert has the same threshold. */
+const BEHIND_MS = 600_000
 
 const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
   running: 0,
@@ -33,10 +41,12 @@ export class GroupHealth {
    * an outage is logged once.
    */
   readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
+  readonly #slots: Slots
   readonly #blocked = new Set<Entry>()
   #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
 
-  constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble) {
+  constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble, slots: Slots = new Map()) {
+    this.#slots = slots
     this.#context = context
     this.#rows = rows
     this.#onTrouble = onTrouble
@@ -120,6 +130,17 @@ export class GroupHealth {
       .map(({ task }) => task.health)
       .reduce((left, right) => (SEVERITY[right.state] > SEVERITY[left.state] ? right : left))
     const { topic, group } = this.#rows
-    return { ...worst, ...this.#fatal, kind: 'group', name: `${topic}/${group}` }
+    return { ...worst, ...this.#fatal, ...this.#lagWarning, kind: 'group', name: `${topic}/${group}` }
+  }
+
+  /** Considers only the events that this member has read, so that a health check does not read the log. */
+  get #lagWarning(): Pick<WorkerHealth, 'warning'> {
+    const nowMs = this.#context.runtime.clock.wallMs()
+    let ageMs = 0
+    for (const { lanes } of this.#slots.values())
+      for (const { entries } of lanes.values())
+        ageMs = Math.max(ageMs, nowMs - (entries[0]?.event.timeMs ?? nowMs))
+    if (ageMs < BEHIND_MS) return {}
+    return { warning: `an event that was published ${Math.round(ageMs / 1_000)} s ago is not handled yet` }
   }
 }

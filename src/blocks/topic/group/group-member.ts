@@ -1,6 +1,7 @@
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { EventPlace } from '../../../ports/event-log/event-log.ts'
 import { positionToText } from '../../../ports/event-log/position.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
@@ -94,7 +95,7 @@ export class GroupMember<Data> implements Closable {
     // The failure is logged and shown by `health()`, so it need not end a process that does not await `ended`.
     this.ended.catch(() => undefined)
     const rows = (this.#rows = new GroupRows(topic, options.group))
-    const health = (this.#health = new GroupHealth(context, rows, options.onTrouble))
+    const health = (this.#health = new GroupHealth(context, rows, options.onTrouble, this.#slots))
     const breaker = (this.#breaker =
       context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options))
     const compacted = (error: unknown): void => this.#fail(error)
@@ -322,8 +323,10 @@ export class GroupMember<Data> implements Closable {
         if (slot.signal.aborted) return
         // Store the attempt counts for the next owner. A failed write is not retried, because the only consequence is
         // that failing events get extra attempts.
+        const isReplaying = (event: EventPlace): boolean =>
+          this.#replaying.get(slot)?.has(text(this.#rows.replay(slot.owned.slot, event))) === true
         await slot.failures
-          .handOver(this.#context.store, slot.done, slot.owned.owner)
+          .handOver(this.#context.store, slot.done, slot.owned.owner, isReplaying)
           .catch((err: unknown) => {
             const message = `${where}: cannot store attempt counts for the next member: ${errorText(err)}`
             logOf(this.#context).warn({ event: 'hand-over-failed', where, err }, message)

@@ -47,3 +47,22 @@ test.for([1, 10])(
       expect(handled.size).toBe(10)
     }),
 )
+
+test('each replay of a dead letter has its own attempts, also if the consumer pauses between polls', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const consumers = dure[internal].remoteConsumers
+    await dure.topic('t').publish(1)
+    for (let replays = 0; replays < 3; replays++) {
+      const attempts: number[] = []
+      for (let round = 0; round < 4; round++) {
+        for (const { event, receipt } of await consumers.receive('t', 'g', { attempts: 2 }, poll)) {
+          attempts.push(event.attempt)
+          await consumers.receipts('t', 'g').fail(receipt, { message: 'bad' }, {})
+        }
+        await sleep(2 * LINGER_MS)
+      }
+      expect(attempts).toEqual([1, 2])
+      for await (const letter of dure.topic('t').deadLetters('g')) await letter.replay()
+    }
+  }))

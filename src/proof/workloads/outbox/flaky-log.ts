@@ -1,5 +1,6 @@
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { text } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import type {
   EventLog,
   EventPlace,
@@ -15,6 +16,8 @@ export type PublishedEvents = Map<string, NewEvent[]>
 const DELAY_MS_MAX = 60
 const REFUSED = 0.05
 const UNANSWERED = 0.05
+/** Moves the topic to an election of its own, and from then on to another process. */
+const FORBIDDEN = 0.02
 
 /** A model of an external log that delays events, rejects some, and loses some responses. */
 export class FlakyLog implements EventLog {
@@ -31,6 +34,7 @@ export class FlakyLog implements EventLog {
     const { random } = this.#runtime
     await sleep(this.#runtime, random.integer(0, DELAY_MS_MAX))
     if (random.next() < REFUSED) throw new Error('refused')
+    if (random.next() < FORBIDDEN) throw new DureError('forbidden', 'no permission')
     const log = this.#told.get(topic) ?? []
     this.#told.set(topic, log)
     const places = events.map((event) => ({ partition: 0, offset: log.push(event) - 1 }))

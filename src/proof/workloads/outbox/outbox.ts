@@ -1,7 +1,7 @@
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
-import type { Candidate } from '../../../blocks/election/elect.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { relay, relayedPosition } from '../../../blocks/outbox/relay.ts'
+import { relayedPosition } from '../../../blocks/outbox/backlog.ts'
+import { RelayCandidate } from '../../../blocks/outbox/relay-candidate.ts'
 import { relayedLog } from '../../../blocks/outbox/relayed-log.ts'
 import { outboxTopic } from '../../../blocks/topic/stored-log/outbox-topic.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
@@ -68,7 +68,7 @@ class Teller {
   readonly #transactions: Transactions
   readonly #changed: Keyspace<number>
   readonly #topic: Topic<number>
-  readonly #relay: Candidate
+  readonly #relay: RelayCandidate
 
   constructor(context: WorkerContext, place: string, told: PublishedEvents) {
     const { store, runtime } = context
@@ -80,7 +80,7 @@ class Teller {
     this.#changed = new Keyspace(store, `${place}changed`)
     const log = relayedLog(this.#elsewhere, this.#waiting)
     this.#topic = new Topic({ ...context, log, session: this.#session }, `${place}events`, { key: keyOf })
-    this.#relay = relay(context, this.#session, this.#waiting, this.#elsewhere)
+    this.#relay = new RelayCandidate(context, this.#session, this.#elsewhere)
   }
 
   async change(value: number, timeoutMs: number): Promise<void> {

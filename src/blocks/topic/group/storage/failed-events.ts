@@ -17,6 +17,8 @@ export interface FailedEvent {
   readonly firstError: string
   /** When the retry is due, in milliseconds since 1970. Only set if the application chose the delay. */
   readonly retryAtMs?: number | undefined
+  /** For a replayed dead letter, the version of its row. Each replay has its own attempts. */
+  readonly replay?: number | undefined
 }
 
 type StoredFailure = FailedEvent & EventPlace
@@ -66,7 +68,10 @@ export class FailedEvents {
 
   /** Whether a stored row is of no use once the slot's position is `done`. */
   isObsoleteAt(done: LogPosition): boolean {
-    return this.#isStored && [...this.#byOffset.values()].every((failure) => isBefore(failure, done))
+    return (
+      this.#isStored &&
+      [...this.#byOffset.values()].every((failure) => failure.replay === undefined && isBefore(failure, done))
+    )
   }
 
   /** Records that an offset commit has deleted the stored row. */
@@ -74,8 +79,15 @@ export class FailedEvents {
     this.#isStored = false
   }
 
-  async handOver(store: KeyValueStore, done: LogPosition, owner: Comparison): Promise<void> {
-    const unfinished = [...this.#byOffset.values()].filter((failure) => !isBefore(failure, done))
+  async handOver(
+    store: KeyValueStore,
+    done: LogPosition,
+    owner: Comparison,
+    isReplaying: (event: EventPlace) => boolean,
+  ): Promise<void> {
+    const unfinished = [...this.#byOffset.values()].filter((failure) =>
+      failure.replay === undefined ? !isBefore(failure, done) : isReplaying(failure),
+    )
     if (unfinished.length === 0 && !this.#isStored) return
     const key = this.#key
     const value = utf8(JSON.stringify(unfinished.slice(0, HANDED_OVER_MAX)))

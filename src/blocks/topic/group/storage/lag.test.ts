@@ -44,3 +44,32 @@ test.each([1, 3])('the lag of a group is computed from its rows, with %i partiti
   for (let slot = 0; slot < SLOTS; slot++) await store.put(rows.position(slot), utf8(positionToText(end)))
   expect(await lag()).toEqual({ events: 0, oldestAtMs: undefined })
 })
+
+test.each([0, 1, 2])(
+  'the age of the lag is that of partition %i if it has the oldest event',
+  async (oldest) => {
+    const { clock, timer } = nodeTime
+    const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+    const all = [0, 1, 2].flatMap((partition) =>
+      [0, 1, 2].map((offset) => {
+        const timeMs = (partition === oldest ? 100 : 500) + offset
+        return { id: `${partition}.${offset}`, key: 'k', timeMs, data: utf8(''), partition, offset }
+      }),
+    )
+    const log = new ReferenceEventLog()
+    // As on Kafka, a batch comes from one partition.
+    log.read = async function* (_topic, { from, to }) {
+      for (const event of all)
+        if (event.offset >= from[event.partition]! && event.offset < to![event.partition]!) yield [event]
+    }
+    const rows = new GroupRows('orders', 'payment')
+    for (const others of ['1.1.1', '3.3.3']) {
+      for (let slot = 0; slot < SLOTS; slot++)
+        await store.put(rows.position(slot), utf8(slot === slotOf('k') ? '1.1.1' : others))
+      expect(await lagOf(store, log, rows, { start: [0, 0, 0], end: [3, 3, 3] })).toEqual({
+        events: 6,
+        oldestAtMs: 101,
+      })
+    }
+  },
+)

@@ -1,5 +1,5 @@
-import type { EventLog, LogExtent } from '../../../../ports/event-log/event-log.ts'
-import { countBetween, earlier, isBefore, later } from '../../../../ports/event-log/position.ts'
+import type { EventLog, LogEvent, LogExtent, LogPosition } from '../../../../ports/event-log/event-log.ts'
+import { after, countBetween, earlier, isBefore, later } from '../../../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../../../core/classify-error.ts'
 import type { GroupRows } from './group-rows.ts'
@@ -64,28 +64,44 @@ async function lagWithin(
   const last = earlier(later(progress.last, start), end)
   const doneAfter = progress.doneRows.filter((row) => !isBefore(row, last) && isBefore(row, end))
   let events = countBetween(last, end) - doneAfter.length
-  let oldestAtMs: number | undefined
+  /** When the first unhandled event of each partition was published. */
+  const firstAtMs = new Map<number, number>()
+  const unfinishedOf = (found: readonly LogEvent[]): number => {
+    const unfinished = found.filter((event) => !progress.isDone(event))
+    for (const { partition, timeMs } of unfinished)
+      if (!firstAtMs.has(partition)) firstAtMs.set(partition, timeMs)
+    return unfinished.length
+  }
   if (countBetween(first, last) > 0) {
     let read = 0
     for await (const found of log.read(rows.topic, { from: first, to: last })) {
-      const unfinished = found.filter((event) => !progress.isDone(event))
-      events += unfinished.length
-      oldestAtMs ??= unfinished[0]?.timeMs
+      events += unfinishedOf(found)
       read += found.length
       if (read >= eventsMax) break
     }
   }
-  if (events > 0 && oldestAtMs === undefined) {
-    // Find the oldest unhandled event. If n events after `last` are done, reading n + 1 events is enough to find it.
-    // Kafka's offsets can have gaps, so there the read is bounded only by the end of the log.
-    const to = log.guarantees.atomic ? last.map((offset) => offset + doneAfter.length + 1) : end
-    for await (const found of log.read(rows.topic, { from: last, to })) {
-      oldestAtMs = found.find((event) => !progress.isDone(event))?.timeMs
-      if (oldestAtMs !== undefined) break
+  // If n events after `last` are done, reading n + 1 events of a partition is enough to find an unhandled one. Kafka's
+  // offsets can have gaps, so there the read is bounded only by the end of the log.
+  const bound = log.guarantees.atomic
+    ? earlier(
+        end,
+        last.map((offset) => offset + doneAfter.length + 1),
+      )
+    : end
+  let next = last
+  const unsearched = (): LogPosition =>
+    bound.map((offset, partition) => (firstAtMs.has(partition) ? next[partition]! : offset))
+  search: while (events > 0 && countBetween(next, unsearched()) > 0) {
+    for await (const found of log.read(rows.topic, { from: next, to: unsearched() })) {
+      const isWasted = found.every(({ partition }) => firstAtMs.has(partition))
+      unfinishedOf(found)
+      next = found.reduce(after, next)
+      // A read opens connections, so it is narrowed only when it returns more of a partition that is already known.
+      if (isWasted || countBetween(next, unsearched()) === 0) continue search
     }
-    // No unhandled event was found, so the lag is zero. The remaining offsets are Kafka transaction markers, not
-    // events.
-    if (oldestAtMs === undefined) events = 0
+    break
   }
-  return { events, oldestAtMs }
+  // Without an unhandled event, the remaining offsets are Kafka's transaction markers.
+  if (firstAtMs.size === 0) return { events: 0, oldestAtMs: undefined }
+  return { events, oldestAtMs: Math.min(...firstAtMs.values()) }
 }
