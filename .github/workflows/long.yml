@@ -48,8 +48,9 @@ jobs:
       - run: npm ci
       - name: Install the servers
         run: |
-          export KAFKA_HOME=$RUNNER_TEMP/kafka
+          export KAFKA_HOME=$RUNNER_TEMP/kafka KAFKA_OLDEST_HOME=$RUNNER_TEMP/kafka-oldest
           echo "KAFKA_HOME=$KAFKA_HOME" >> "$GITHUB_ENV"
+          echo "KAFKA_OLDEST_HOME=$KAFKA_OLDEST_HOME" >> "$GITHUB_ENV"
           .ci/install-servers
       - name: Install MySQL
         if: matrix.suite == 'mysql'

@@ -44,12 +44,15 @@ export async function kafkaClients(options: KafkaOptions) {
       while (!(await admin.listTopics()).includes(topic))
         await new Promise((resolve) => setTimeout(resolve, 50))
     },
-    /** Sends records without headers to partition 0. */
+    /** Sends records to partition 0. */
     async send(
       topic: string,
-      ...records: { key?: string; value?: string; timestamp?: bigint }[]
+      ...records: { key?: string; value?: string; timestamp?: bigint; headers?: Record<string, string> }[]
     ): Promise<void> {
-      const messages = records.map(({ key, value, timestamp }) => ({
+      const messages = records.map(({ key, value, timestamp, headers = {} }) => ({
+        headers: new Map(
+          Object.entries(headers).map(([name, text]) => [Buffer.from(name), Buffer.from(text)]),
+        ),
         topic,
         partition: 0,
         ...(key !== undefined && { key: Buffer.from(key) }),

@@ -100,11 +100,11 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
     await expect.poll(() => topic.groups(), patiently).toMatchObject([{ events: 0 }])
   })
 
-  test('no event is lost when partitions are added and a broker is killed', async () => {
+  test('no event is lost or duplicated when partitions are added and a broker is killed', async () => {
     await using kafka = await connect()
     const topic = kafka.dure.topic<number>('orders', { key: String })
-    const handled = new Set<number>()
-    await using _group = await topic.subscribe('group', ({ data }) => void handled.add(data))
+    const handled: number[] = []
+    await using _group = await topic.subscribe('group', ({ data }) => void handled.push(data))
     let count = 0
     const publishMore = async (): Promise<void> => {
       for (const _ of upTo(30)) {
@@ -112,7 +112,10 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
         await kafka.dure.transact((tx) => tx.publish(topic, number))
       }
     }
-    const allHandled = () => expect.poll(() => handled.size, { ...patiently, timeout: 120_000 }).toBe(count)
+    const allHandled = () =>
+      expect
+        .poll(() => handled.toSorted((left, right) => left - right), { ...patiently, timeout: 120_000 })
+        .toEqual(upTo(count))
     await publishMore()
     await allHandled()
     await kafka.admin.createPartitions({ topics: [{ name: 'orders', count: 9, assignments: null }] })

@@ -7,21 +7,31 @@ import { WaitAborted, waitFor } from '../../src/proof/clusters/wait-for.ts'
 
 export const PASSWORD = 'test-password'
 const CLUSTER_ID = Buffer.from('dure-test-broker').toString('base64url')
-const IDS = [1, 2, 3]
+const START_TIMEOUT_MS = 200_000
+const STOP_TIMEOUT_MS = 60_000
 
 export interface SecuredKafkaCluster extends Disposable {
   readonly brokers: readonly string[]
   /** The brokers' self-signed certificate. */
   readonly ca: string
+  /** The listeners without TLS and SASL, whose clients are super users. */
+  readonly plaintextBrokers: readonly string[]
   kill(brokerId: number): void
+  /** Shuts a broker down cleanly, so that it first hands its partitions over. */
+  stop(brokerId: number): Promise<void>
+  start(brokerId: number): Promise<void>
 }
 
-/** Starts three brokers on loopback. Clients need TLS, and SASL as the user `app`. */
+/** Starts brokers on loopback. Clients need TLS, and SASL as the user `app`. Topics without ACLs are open to all. */
 export async function startSecuredKafkaCluster(
   { java, classPath }: { readonly java: string; readonly classPath: string },
   directory: string,
+  count: 2 | 3 = 3,
 ): Promise<SecuredKafkaCluster> {
-  const ports = await freePorts(9)
+  const ids = [1, 2, 3].slice(0, count)
+  // Two controllers tolerate no more failures than one.
+  const controllers = count === 3 ? ids : [1]
+  const ports = await freePorts(3 * count)
   const address = (id: number, listener: number): string => `127.0.0.1:${ports[3 * (id - 1) + listener]}`
   const subject = ['-subj', '/CN=kafka', '-addext', 'subjectAltName=IP:127.0.0.1']
   const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-keyout', 'key.pem', '-out', 'ca.pem']
@@ -30,10 +40,10 @@ export async function startSecuredKafkaCluster(
   writeFileSync(join(directory, 'store.pem'), readFileSync(join(directory, 'key.pem'), 'utf8') + ca)
   const module = (name: string): string => `org.apache.kafka.common.security.${name}LoginModule required`
   const settingsOf = (id: number): string => `
-    process.roles=broker,controller
+    process.roles=broker${controllers.includes(id) ? ',controller' : ''}
     node.id=${id}
-    controller.quorum.voters=${IDS.map((each) => `${each}@${address(each, 2)}`).join()}
-    listeners=CLIENT://${address(id, 0)},INTERNAL://${address(id, 1)},CONTROLLER://${address(id, 2)}
+    controller.quorum.voters=${controllers.map((each) => `${each}@${address(each, 2)}`).join()}
+    listeners=CLIENT://${address(id, 0)},INTERNAL://${address(id, 1)}${controllers.includes(id) ? `,CONTROLLER://${address(id, 2)}` : ''}
     listener.security.protocol.map=CLIENT:SASL_SSL,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
     inter.broker.listener.name=INTERNAL
     controller.listener.names=CONTROLLER
@@ -47,7 +57,8 @@ export async function startSecuredKafkaCluster(
     super.users=User:ANONYMOUS
     allow.everyone.if.no.acl.found=true
     log.dirs=${join(directory, `${id}`, 'data')}
-    min.insync.replicas=2
+    default.replication.factor=${count}
+    min.insync.replicas=${count - 1}
     log.cleaner.backoff.ms=200
     log.cleaner.dedupe.buffer.size=8388608
   `
@@ -55,33 +66,46 @@ export async function startSecuredKafkaCluster(
     '--add-scram',
     `SCRAM-SHA-${bits}=[name=app,password=${PASSWORD}]`,
   ])
-  const servers = await Promise.all(
-    IDS.map(async (id) => {
+  const pathOf = (id: number, name: string): string => join(directory, `${id}`, name)
+  const servers = new Map<number, ServerProcess>()
+  const run = (id: number, ...args: string[]): ServerProcess => {
+    const flags = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', classPath]
+    const server = new ServerProcess({
+      program: java,
+      args: [...flags, ...args],
+      logPath: pathOf(id, 'kafka.log'),
+    })
+    servers.set(id, server)
+    return server
+  }
+  const start = async (id: number): Promise<void> => {
+    const starts = (): number =>
+      readFileSync(pathOf(id, 'kafka.log'), 'utf8').split('Kafka Server started').length
+    const before = starts()
+    const server = run(id, 'kafka.Kafka', pathOf(id, 'server.properties'))
+    await waitFor(`Kafka broker ${id}`, START_TIMEOUT_MS, async () => {
+      if (!server.isRunning) throw new WaitAborted(`kafka ended: ${server.lastOutput}`)
+      return starts() > before || undefined
+    })
+  }
+  await Promise.all(
+    ids.map(async (id) => {
       mkdirSync(join(directory, `${id}`))
-      const settings = join(directory, `${id}`, 'server.properties')
+      const settings = pathOf(id, 'server.properties')
       writeFileSync(settings, settingsOf(id))
-      const flags = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', classPath]
-      const logPath = join(directory, `${id}`, 'kafka.log')
-      const run = (...args: string[]) =>
-        new ServerProcess({ program: java, args: [...flags, ...args], logPath })
-      await run('kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings, ...scram).exited
-      return { server: run('kafka.Kafka', settings), logPath }
+      await run(id, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings, ...scram).exited
+      await start(id)
     }),
   )
-  await waitFor('three Kafka brokers', 150_000, async () => {
-    for (const { server } of servers)
-      if (!server.isRunning) throw new WaitAborted(`kafka ended: ${server.lastOutput}`)
-    return (
-      servers.every(({ logPath }) => readFileSync(logPath, 'utf8').includes('Kafka Server started')) ||
-      undefined
-    )
-  })
   return {
-    brokers: IDS.map((id) => address(id, 0)),
+    brokers: ids.map((id) => address(id, 0)),
+    plaintextBrokers: ids.map((id) => address(id, 1)),
     ca,
-    kill: (id) => servers[id - 1]!.server.kill(),
+    kill: (id) => servers.get(id)!.kill(),
+    stop: (id) => servers.get(id)!.stop(STOP_TIMEOUT_MS),
+    start,
     [Symbol.dispose]() {
-      for (const { server } of servers) server.kill()
+      for (const server of servers.values()) server.kill()
     },
   }
 }

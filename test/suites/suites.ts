@@ -154,6 +154,20 @@ const kafkaCluster: Suite = {
   env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
 }
 
+/** A rolling restart of three brokers: under Dure beside librdkafka, and under the shop. */
+const kafkaRestart: Suite = {
+  name: 'kafka-restart',
+  paths: ['test/engines/kafka-restart.system.test.ts'],
+  env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
+}
+
+/** The oldest supported broker, which `.ci/install-servers` installs in `KAFKA_OLDEST_HOME`. */
+const kafkaOldest: Suite = {
+  name: 'kafka-oldest',
+  paths: ['test/engines/kafka.system.test.ts', 'test/engines/kafka-production.system.test.ts'],
+  env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_OLDEST: '1' },
+}
+
 /** Every framework, bundler and runtime that docs/start/install.md lists. The `installation` suite runs the quick ones. */
 const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACKS: 'all' } }
 
@@ -181,6 +195,8 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     routedClients,
     shardSearch,
     kafkaCluster,
+    kafkaRestart,
+    kafkaOldest,
     stacks,
     installMethods,
     millionRows,

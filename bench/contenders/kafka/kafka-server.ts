@@ -17,13 +17,13 @@ interface Kafka {
 }
 
 /** The Kafka that `KAFKA_HOME` names, and a Java to run it; undefined when one is missing. */
-export function findKafka(): Kafka | undefined {
-  const libs = join(process.env.KAFKA_HOME ?? '', 'libs')
+export function findKafka(home = process.env.KAFKA_HOME): Kafka | undefined {
+  const libs = join(home ?? '', 'libs')
   const java = (process.env.PATH ?? '')
     .split(delimiter)
     .map((directory) => join(directory, 'java'))
     .find(existsSync)
-  if (!process.env.KAFKA_HOME || !existsSync(libs) || java === undefined) return undefined
+  if (!home || !existsSync(libs) || java === undefined) return undefined
   return { java, classPath: join(libs, '*') }
 }
 
