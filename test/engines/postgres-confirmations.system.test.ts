@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
-import { type Claim, type Dure, open } from '../../src/entries/index.ts'
+import { type Claim, type Dure, DureError, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { stagingOf } from '../../src/ports/key-value/sql-transaction.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const POLL = { timeout: 20_000 }
@@ -119,6 +120,58 @@ describe.runIf(requirePostgres())('a confirmation in an SQL transaction', { time
         expect([calls, reports()]).toEqual([1, 0])
       },
     )
+  })
+
+  test.each([
+    ['nothing', undefined],
+    ['a result', { invoice: 1 }],
+  ])('of a job whose handler returns %s needs no read before the result is stored', async (_, result) => {
+    const { dure, begin } = await setUp()
+    const queue = dure.queue('q')
+    const job = await queue.add(1)
+    const get = vi.spyOn(dure.store, 'get')
+    const handled = Promise.withResolvers()
+    const worker = await queue.work(async (claim) => {
+      await (await begin(claim, 1)).query('commit')
+      get.mockClear()
+      handled.resolve(undefined)
+      return result
+    })
+    await handled.promise
+    await worker.close()
+    expect(get.mock.calls.filter(([key]) => Buffer.from(key).includes('\0end\0'))).toEqual([])
+    expect(await job.result()).toEqual(result)
+  })
+
+  test('of a job that is rolled back does not overwrite the cancellation that follows it', async () => {
+    const { dure, begin } = await setUp()
+    const queue = dure.queue('q')
+    const job = await queue.add(1)
+    const cancelled = Promise.withResolvers()
+    const worker = await queue.work(async (claim) => {
+      await (await begin(claim, 1)).query('rollback')
+      cancelled.resolve(await job.cancel('withdrawn'))
+      return 'done'
+    })
+    await cancelled.promise
+    await worker.close()
+    await expect(job.result()).rejects.toMatchObject({ code: 'job-cancelled' })
+  })
+
+  test('of a job succeeds once if the response to its result is lost', async () => {
+    const { dure, begin, reports } = await setUp()
+    const staging = stagingOf(dure.store)
+    const commitIfWritten = staging.commitIfWritten!.bind(staging)
+    const lost = vi.spyOn(staging, 'commitIfWritten').mockImplementation(async (row, operations) => {
+      await commitIfWritten(row, operations)
+      throw new DureError('timeout', 'the response was lost')
+    })
+    const queue = dure.queue('q')
+    const job = await queue.add(1)
+    await queue.work(async (claim) => (await begin(claim, 1)).query('commit').then(() => 'done'))
+    expect(await job.result()).toBe('done')
+    await dure.close()
+    expect([lost.mock.calls.length, reports()]).toEqual([1, 0])
   })
 
   test('of a scheduled run records the run as failed, only if it is rolled back', async () => {

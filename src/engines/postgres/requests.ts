@@ -34,6 +34,17 @@ export function encodeRequest({
   return `${request.slice(0, -1)},${JSON.stringify({ ...nameOf(idempotencyKey), print }).slice(1)}`
 }
 
+/** Encodes a commit that also requires a row to have a certain value. */
+export const encodeIfWritten = (
+  { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
+  operations: readonly Operation[],
+): string =>
+  JSON.stringify({
+    compare: [],
+    written: [base64(key), base64(value)],
+    operations: operations.map(encodeOperation),
+  })
+
 /**
  * Returns the name under which an idempotency key is stored. A key with NUL or non-ASCII characters is sent in base64,
  * because PostgreSQL's text cannot contain NUL and the database's encoding may lack other characters. `decode` asks the

@@ -1,4 +1,4 @@
-import type { CallOptions, KeyValueStore, Transaction } from './key-value-store.ts'
+import type { CallOptions, KeyValueStore, Operation, Transaction } from './key-value-store.ts'
 
 /** An open SQL transaction. A `pg` client satisfies this interface. */
 export interface SqlTransaction {
@@ -51,6 +51,14 @@ export interface SqlStaging {
    * Guarantee: every write and every strong read that starts after the SQL transaction has committed sees the writes.
    */
   stage?(staged: StagedCommits, options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
+  /**
+   * Commits `operations` if a row has exactly this value, and returns whether it had. The caller of `stage` never learns
+   * the version of its writes, so this is how it builds on them without a read.
+   */
+  commitIfWritten?(
+    row: { readonly key: Uint8Array; readonly value: Uint8Array },
+    operations: readonly Operation[],
+  ): Promise<boolean>
   /** Whether an open SQL transaction has written or locked a row. */
   hasWritten?(options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
 }

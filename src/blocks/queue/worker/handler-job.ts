@@ -1,4 +1,5 @@
 import { internal } from '../../../foundation/internal.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { ClaimState, Confirmation } from '../../core/claim/claim.ts'
 import { checkDelay } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
@@ -31,11 +32,16 @@ export interface Attempt extends RunningJob {
   readonly refusal: Refusal | undefined
   confirmed?: Confirmed | undefined
   hasJoinedSql?: boolean
+  /** The writes of the latest `tx.confirm`, which may not have committed. */
+  offered?: { readonly operations: readonly Operation[]; readonly hasResult: boolean }
   progress?: ProgressWriter
   hasEnded: boolean
   /** Set once the handler has snoozed the job. It takes effect even if the handler catches the error. */
   snooze?: Snooze
 }
+
+/** How the handler ended. */
+export type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
 /** What the jobs of one worker have in common. */
 export interface JobSettings {
@@ -73,7 +79,12 @@ function confirmationOf(claim: JobClaim, result?: EncodedOutcome): Confirmation 
   const { id, version: token } = attempt.claimed
   return {
     get operations() {
-      return confirmation(settings.ref, settings.isBatched ? attempt.claimed : latest(attempt), result)
+      const job = settings.isBatched ? attempt.claimed : latest(attempt)
+      attempt.offered = {
+        operations: confirmation(settings.ref, job, result),
+        hasResult: result !== undefined,
+      }
+      return attempt.offered.operations
     },
     confirmed: () => (attempt.confirmed = result ? 'with-result' : 'without-result'),
     joinedSql: () => (attempt.hasJoinedSql = true),

@@ -32,6 +32,10 @@ export const compareSql = (schema: string): string => `
         holds := holds and part_version = (parts->i->1)::bigint;
       end loop;
     end if;
+    if holds and request->'written' is not null then
+      holds := exists (select from ${schema}.entry
+        where key = decode(request->'written'->>0, 'base64') and value = decode(request->'written'->>1, 'base64'));
+    end if;
     parts := coalesce(request->'ranges', '[]');
     for i in 0 .. jsonb_array_length(parts) - 1 loop
       exit when not holds;

@@ -1,0 +1,125 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
+import { errorDetails } from '../../../foundation/error-details.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { stagingOf } from '../../../ports/key-value/sql-transaction.ts'
+import { uncommittedError } from '../../core/claim/claim.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import { afterMicrotasks } from '../../core/scheduling.ts'
+import type { ClaimedJob } from '../claim/claim-writer.ts'
+import type { JobCompleter } from '../claim/job-completer.ts'
+import {
+  type Confirmed,
+  callbackRows,
+  type EncodedOutcome,
+  endProgress,
+  lostResult,
+  NO_RESULT,
+  NOT_KEPT,
+  readConfirmed,
+  resultRow,
+  withToken,
+} from '../job-outcome.ts'
+import { type QueueRef, rowKey } from '../job-rows.ts'
+import type { Attempt, JobSettings, Outcome } from './handler-job.ts'
+import { type FailureRules, reportJob } from './job-failures.ts'
+
+/** Finishes the jobs that their handlers have completed with `tx.confirm`. */
+export class ConfirmedJobs {
+  readonly #ref: QueueRef
+  readonly #isBatched: boolean
+  readonly #completer: JobCompleter
+  readonly #failureRules: FailureRules
+
+  constructor({ ref, isBatched }: JobSettings, completer: JobCompleter, failureRules: FailureRules) {
+    this.#ref = ref
+    this.#isBatched = isBatched
+    this.#completer = completer
+    this.#failureRules = failureRules
+  }
+
+  /**
+   * Throws unless the SQL transaction in which the handler confirmed its job has committed. Storing that failure fences
+   * off a later COMMIT. `value` is what the handler returned.
+   */
+  async requireCommitted(attempt: Attempt, value: EncodedOutcome): Promise<void> {
+    if (await this.#storeIfCommitted(attempt, value)) {
+      attempt.confirmed = 'with-result'
+      return
+    }
+    const { key, version, lease } = attempt.claimed
+    // A read alone would need a commit of its own to apply the staged confirmation.
+    const check = await this.#completer.write({ claimed: { key, version }, lease, operations: [] })
+    if (check !== 'written')
+      attempt.confirmed = await this.#completer.read(lease, () => readConfirmed(this.#ref, attempt.claimed))
+    if (!attempt.confirmed) throw uncommittedError()
+  }
+
+  /** Stores what is left for a confirmed job: its progress, and its result if that is pending. */
+  async complete(claimed: ClaimedJob, outcome: Outcome, confirmed: Confirmed): Promise<void> {
+    if ('error' in outcome)
+      reportJob(
+        this.#failureRules,
+        'handler-error',
+        claimed,
+        outcome.error,
+        'is confirmed and will not be retried, but its handler threw',
+      )
+    const operations = endProgress(this.#ref, claimed)
+    if (confirmed === 'without-result') {
+      if ('value' in outcome) this.#warnOfLateResult(claimed, outcome.value)
+      const value = 'value' in outcome ? outcome.value : this.#lostTo(outcome.error)
+      operations.unshift(
+        resultRow(this.#ref, claimed, value),
+        ...callbackRows(this.#ref, claimed, withToken(value, claimed.version)),
+      )
+    }
+    if (operations.length > 0) await this.#completer.write({ lease: claimed.lease, operations })
+  }
+
+  /**
+   * Checks the confirmation and stores the result in one request, which shares the commit of the worker's next claim.
+   * Returns false if that proved nothing. The jobs of a batch are cheaper to check together.
+   */
+  async #storeIfCommitted({ claimed, offered }: Attempt, value: EncodedOutcome): Promise<boolean> {
+    const { context, queue } = this.#ref
+    const staging = stagingOf(context.store)
+    const endKey = rowKey(queue, 'end', claimed.id)
+    const written = offered?.operations.find(({ key }) => equalBytes(key, endKey))
+    if (this.#isBatched || staging.commitIfWritten === undefined || written?.kind !== 'put') return false
+    // The token lets `readConfirmed` recognize this write if its response is lost. A deletion could not be recognized.
+    const result = withToken(value, claimed.version)
+    const operations: Operation[] = offered!.hasResult
+      ? []
+      : [resultRow(this.#ref, claimed, result), ...callbackRows(this.#ref, claimed, result)]
+    if (operations[0]?.kind === 'delete') return false
+    await afterMicrotasks(context.runtime)
+    try {
+      if (!(await staging.commitIfWritten(written, operations))) return false
+    } catch (error) {
+      // The caller finds out with requests that it retries, and reports their errors.
+      if (error instanceof DureError) return false
+      throw error
+    }
+    if (!offered!.hasResult) this.#warnOfLateResult(claimed, value)
+    return true
+  }
+
+  #warnOfLateResult({ id }: ClaimedJob, value: EncodedOutcome): void {
+    if (value === NO_RESULT || value === NOT_KEPT) return
+    const where = `queue ${this.#ref.queue}`
+    logOf(this.#ref.context).warnOnce(
+      { event: 'result-not-confirmed', where, job: id },
+      `${where}: the handler returned a result after tx.confirm(job), and a crash between the two would lose it: use tx.confirm(job, { result })`,
+      `result-not-confirmed ${where}`,
+    )
+  }
+
+  #lostTo(error: unknown): EncodedOutcome {
+    return lostResult(
+      `its handler threw after tx.confirm: ${errorText(error)}`,
+      errorDetails(error, this.#ref.context.runtime),
+    )
+  }
+}
