@@ -1,7 +1,7 @@
 import { startCollector } from '../blocks/blob/collect.ts'
 import { CacheState } from '../blocks/cache/cache-state.ts'
 import { awaitIdle } from '../blocks/core/await-idle.ts'
-import { type BlockContext, pause } from '../blocks/core/block-context.ts'
+import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { isTransient } from '../blocks/core/classify-error.ts'
 import { logOf, monitorOf } from '../blocks/core/monitor.ts'
@@ -155,17 +155,9 @@ export class Components {
     const startMs = clock.monotonicMs()
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
-    // Caches close after the workers, whose handlers may use them.
-    const graceMs = startMs + timeoutMs - clock.monotonicMs()
-    if (this.caches.size > 0)
-      await Promise.all([...this.caches.values()].map((cache) => cache.close(graceMs)))
-    const { publishes } = monitorOf(this.context)
-    const flushMs = startMs + timeoutMs - clock.monotonicMs()
-    if (publishes.size > 0 && flushMs > 0) {
-      const flushed = new AbortController()
-      void Promise.allSettled(publishes).then(() => flushed.abort())
-      await pause(this.context.runtime, flushMs, flushed.signal)
-    }
+    // This follows the workers, whose handlers may start calls.
+    await this.#awaitCalls(startMs + timeoutMs - clock.monotonicMs(), timeoutMs)
+    if (this.caches.size > 0) await Promise.all([...this.caches.values()].map((cache) => cache.close()))
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
     const leftMs = Math.max(
@@ -181,5 +173,18 @@ export class Components {
     void this.#reservations?.close()
     await this.#externalLog?.[Symbol.asyncDispose]()
     await flushSpans(this.context.runtime, options?.timeoutMs)
+  }
+
+  async #awaitCalls(leftMs: number, timeoutMs: number): Promise<void> {
+    const { calls, log } = monitorOf(this.context)
+    if (calls.isClosed) return
+    const left = await calls.drain(this.context.runtime, leftMs)
+    calls.isClosed = true
+    if (left.length === 0 || timeoutMs === 0) return
+    const names = left.map(([name, count]) => `${count} of ${name}`).join(', ')
+    log.warn(
+      { event: 'close-timed-out', where: 'close' },
+      `close: calls were still in flight after ${timeoutMs} ms, and lose their store and their locks: ${names}. Pass a longer timeoutMs`,
+    )
   }
 }

@@ -127,7 +127,7 @@ describe.runIf(requirePostgres())('a confirmation in an SQL transaction', { time
     ['a result', { invoice: 1 }],
   ])('of a job whose handler returns %s needs no read before the result is stored', async (_, result) => {
     const { dure, begin } = await setUp()
-    const queue = dure.queue('q')
+    const queue = dure.queue<number, unknown>('q')
     const job = await queue.add(1)
     const get = vi.spyOn(dure.store, 'get')
     const handled = Promise.withResolvers()
@@ -145,12 +145,12 @@ describe.runIf(requirePostgres())('a confirmation in an SQL transaction', { time
 
   test('of a job that is rolled back does not overwrite the cancellation that follows it', async () => {
     const { dure, begin } = await setUp()
-    const queue = dure.queue('q')
+    const queue = dure.queue<number, unknown>('q')
     const job = await queue.add(1)
     const cancelled = Promise.withResolvers()
     const worker = await queue.work(async (claim) => {
       await (await begin(claim, 1)).query('rollback')
-      cancelled.resolve(await job.cancel('withdrawn'))
+      cancelled.resolve(await queue.get(job.id).cancel('withdrawn'))
       return 'done'
     })
     await cancelled.promise
@@ -166,7 +166,7 @@ describe.runIf(requirePostgres())('a confirmation in an SQL transaction', { time
       await commitIfWritten(row, operations)
       throw new DureError('timeout', 'the response was lost')
     })
-    const queue = dure.queue('q')
+    const queue = dure.queue<number, unknown>('q')
     const job = await queue.add(1)
     await queue.work(async (claim) => (await begin(claim, 1)).query('commit').then(() => 'done'))
     expect(await job.result()).toBe('done')

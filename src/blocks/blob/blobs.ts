@@ -18,8 +18,9 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
+import { logOf, monitorOf } from '../core/monitor.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -119,6 +120,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
     const { chunkBytes, concurrency } = transferOf(this.#context.store)
     const settings = { ...options, ...this.#retention, concurrency: options.concurrency ?? concurrency }
     const chunker = new Chunker(source, chunkBytes)
+    const end = monitorOf(this.#context).calls.begin('blobs.put')
     try {
       const metadata = await this.#serialize(options.metadata)
       await this.#createKeyspace(rows.call)
@@ -127,6 +129,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
       await this.#afterRemoval(rows)
       return { ...(await this.#infoOf(manifest)), resumedBytes: upload.progress.resumedBytes }
     } finally {
+      end()
       chunker.close()
     }
   }

@@ -2,15 +2,34 @@ import { createHash } from 'node:crypto'
 import { equalBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { aborted } from '../core/block-context.ts'
+import { monitorOf } from '../core/monitor.ts'
 import { type BlobRows, HEADER_BYTES, headerOf, type Manifest } from './blob-rows.ts'
 
 const READS_IN_FLIGHT = 4
+
+interface ByteRange {
+  readonly start: number
+  readonly end: number
+}
 
 /** Yields the verified bytes from `start` up to `end`, which is at most the blob's size. */
 export async function* download(
   rows: BlobRows,
   manifest: Manifest,
-  { start, end }: { readonly start: number; readonly end: number },
+  range: ByteRange,
+): AsyncGenerator<Uint8Array, void> {
+  const end = monitorOf(rows.context).calls.begin('blob.stream')
+  try {
+    yield* verifiedChunks(rows, manifest, range)
+  } finally {
+    end()
+  }
+}
+
+async function* verifiedChunks(
+  rows: BlobRows,
+  manifest: Manifest,
+  { start, end }: ByteRange,
 ): AsyncGenerator<Uint8Array, void> {
   if (start >= end) return
   const { chunkBytes, sizeBytes, sha256 } = manifest

@@ -2,9 +2,9 @@ import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
+import { logOf, monitorOf } from '../core/monitor.ts'
 import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { type Entry, rowKey, rowsOf } from './cache-rows.ts'
 import { evict } from './evict.ts'
@@ -14,6 +14,7 @@ const LOCAL_BYTES_MAX = 64 << 20
 /** The estimated memory of a local entry, without its key and value. */
 const LOCAL_OVERHEAD_BYTES = 300
 const RELEASE_TIMEOUT_MS = 1_000
+const WORK_NAME = 'work of a cache'
 /** Eviction leaves this fraction of `sizeBytesMax`, and runs again when a process has written the remainder. */
 export const FILL_FACTOR = 0.9
 
@@ -80,7 +81,6 @@ export class CacheState {
   tick = 0
   invalidatedAt = 0
   readonly #closing = new AbortController()
-  readonly #work = new Set<Promise<unknown>>()
   /** Eviction is due at 1. The start is random, so that short-lived processes do their share. */
   #evictionDebt: number
   #isEvicting = false
@@ -129,25 +129,15 @@ export class CacheState {
 
   /** Makes `close` wait for `work`, whose errors the caller handles. */
   track(work: Promise<unknown>): void {
-    const end = (): boolean => this.#work.delete(work)
-    this.#work.add(work)
+    const end = monitorOf(this.context).calls.begin(WORK_NAME)
     work.then(end, end)
   }
 
-  /** Gives running work `timeoutMs` to end, then aborts the computations, which release their claims. */
-  async close(timeoutMs: number): Promise<void> {
-    if (timeoutMs > 0) await this.#drain(timeoutMs)
+  /** Aborts the computations, and waits briefly until they have released their claims. */
+  async close(): Promise<void> {
     this.#closing.abort(new DureError('closed', `cache ${this.name}: the client was closed`))
     this.local.clear()
-    await this.#drain(RELEASE_TIMEOUT_MS)
-  }
-
-  async #drain(timeoutMs: number): Promise<void> {
-    const ended = new AbortController()
-    const deadline = pause(this.context.runtime, timeoutMs, ended.signal).then(() => ended.abort())
-    while (this.#work.size > 0 && !ended.signal.aborted)
-      await Promise.race([deadline, Promise.allSettled(this.#work)])
-    ended.abort()
+    await monitorOf(this.context).calls.drain(this.context.runtime, RELEASE_TIMEOUT_MS, WORK_NAME)
   }
 
   async #evict(targetBytes: number): Promise<void> {

@@ -10,6 +10,7 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { aborted, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { inFlight } from '../core/monitor.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import { clearCache, deleteCached } from './admin.ts'
@@ -63,7 +64,8 @@ export class Cache<Value = unknown, SchemaInput = never> {
    * `forbidden`; `aborted`; `closed`.
    */
   getOrCompute(key: string, compute: Compute<Value | SchemaInput>, options?: LookupOptions): Promise<Value> {
-    const run = (): Promise<Value> => this.#getOrCompute(key, compute, options?.signal)
+    const run = (): Promise<Value> =>
+      inFlight(this.#state.context, 'cache.getOrCompute', this.#getOrCompute(key, compute, options?.signal))
     return options === undefined ? run() : this.#abortable('cache.getOrCompute', options, run)
   }
 
@@ -249,6 +251,11 @@ export class Cache<Value = unknown, SchemaInput = never> {
   ): Promise<Result> {
     refuseDryRun(call, options)
     checkOptionNames(this.#state.context, options, { call, names: callNames })
-    return this.#state.invalidate(key, () => write({ signal: options.signal, timeoutMs: options.timeoutMs }))
+    const { signal, timeoutMs } = options
+    return inFlight(
+      this.#state.context,
+      call,
+      this.#state.invalidate(key, () => write({ signal, timeoutMs })),
+    )
   }
 }

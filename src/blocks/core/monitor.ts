@@ -1,5 +1,6 @@
 import type { Logger } from '../../foundation/logger.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
+import { CallsInFlight } from './calls-in-flight.ts'
 import { errorText } from './error-text.ts'
 import { type EntryFields, Log } from './log.ts'
 import type { OnTrouble } from './trouble.ts'
@@ -24,8 +25,7 @@ export class Monitor {
   readonly idleProbes = new Set<IdleProbe>()
   /** The latest time at which work that is due, but waits for a predecessor, is looked at again. */
   recheckAtMs = 0
-  /** The `publish` calls in flight, for which `dure.close` waits. */
-  readonly publishes = new Set<Promise<unknown>>()
+  readonly calls = new CallsInFlight()
 
   constructor(logger: Logger | undefined) {
     this.log = new Log(logger)
@@ -52,6 +52,10 @@ export function monitorOf({ monitor, runtime }: Monitored): Monitor {
 }
 
 export const logOf = (context: Monitored): Log => monitorOf(context).log
+
+/** Makes `dure.close` wait for a call. `name` is the public method, such as `queue.add`. */
+export const inFlight = <Result>(context: Monitored, name: string, call: Promise<Result>): Promise<Result> =>
+  monitorOf(context).calls.track(name, call)
 
 interface TroubleReport {
   readonly kind: Trouble['kind']

@@ -17,7 +17,7 @@ import { aborted, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
+import { inFlight, logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { registerSchema } from '../topic/async-api/event-schema.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
@@ -125,7 +125,11 @@ export class StreamWriter<State, Event> {
   }
 
   /** Implements `EventStore.decide`. */
-  async decide(
+  decide(stream: string, decide: Decision<State, Event>['decide'], options: DecideOptions): Promise<State> {
+    return inFlight(this.#context, 'eventStore.decide', this.#enqueueDecision(stream, decide, options))
+  }
+
+  async #enqueueDecision(
     stream: string,
     decide: Decision<State, Event>['decide'],
     options: DecideOptions,

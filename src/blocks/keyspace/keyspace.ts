@@ -31,6 +31,7 @@ import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { scopedKey } from '../core/key-scope.ts'
+import { inFlight } from '../core/monitor.ts'
 import { isDureTx, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
 import { decodeEntry, type Entry } from './entry.ts'
@@ -170,7 +171,11 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   /** Writes a value. With `ttlMs` or a `lease` the entry expires; otherwise it is permanent. */
-  async put(
+  put(key: string, value: Value | SchemaInput, options?: PutOptions & KeyspaceJoinOptions): Promise<Written> {
+    return this.#inFlight('keyspace.put', this.#put(key, value, options))
+  }
+
+  async #put(
     key: string,
     value: Value | SchemaInput,
     options?: PutOptions & KeyspaceJoinOptions,
@@ -223,7 +228,8 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   async delete(key: string, options?: WriteOptions & KeyspaceJoinOptions): Promise<Deleted> {
-    return this.#inSpan('delete', () => this.#writes.delete(this.#key(key), this.#writeOptions(options)))
+    const write = (): Promise<Deleted> => this.#writes.delete(this.#key(key), this.#writeOptions(options))
+    return this.#inFlight('keyspace.delete', this.#inSpan('delete', write))
   }
 
   /**
@@ -346,7 +352,11 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   /** Applies several changes atomically, with the guarantees of `KeyValueStore.commit`. */
-  async commit(
+  commit(changes: KeyspaceTransaction<Value | SchemaInput>, options?: SessionOptions & KeyspaceJoinOptions) {
+    return this.#inFlight('keyspace.commit', this.#commit(changes, options))
+  }
+
+  async #commit(
     changes: KeyspaceTransaction<Value | SchemaInput>,
     options?: SessionOptions & KeyspaceJoinOptions,
   ) {
@@ -395,6 +405,10 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   /** Adds a span to the current trace. A single read or write does not start a trace. */
+  #inFlight<Result>(name: string, call: Promise<Result>): Promise<Result> {
+    return this.#context === undefined ? call : inFlight(this.#context, name, call)
+  }
+
   #inSpan<Result>(verb: string, run: () => Promise<Result>): Promise<Result> {
     return inSpan({}, { name: `${verb} ${this.name}` }, run)
   }

@@ -9,6 +9,7 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import type { JoinOptions } from '../transaction/join.ts'
@@ -105,7 +106,8 @@ export class Limiter {
         `cost is ${described(cost)}`,
         `use an integer from 0 to the limiter's count, which is ${this.#rate.count}`,
       )
-    if (tx === undefined) return takes.take(usageKey(this.name, key), this.#rate, cost, call)
+    if (tx === undefined)
+      return inFlight(context, 'limiter.take', takes.take(usageKey(this.name, key), this.#rate, cost, call))
     if (isDureTx(tx)) return this.#takeIn(tx, key, cost)
     return transactions.run((own) => this.#takeIn(own, key, cost), { ...call, tx })
   }

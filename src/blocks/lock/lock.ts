@@ -13,6 +13,7 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
+import { inFlight, monitorOf } from '../core/monitor.ts'
 import { type Admission, LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import type { Held, LockRequest } from './lock-request.ts'
@@ -138,9 +139,12 @@ export class Locks {
     options = { ...options }
     const descriptor = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
     const withLock = (run: LockBody<Result>): Promise<Result> =>
-      inSpan(this.#context, descriptor, (span) =>
-        this.#withSession(() => this.#run(names, run, options, () => span?.addEvent('acquired'))),
-      )
+      inSpan(this.#context, descriptor, (span) => {
+        const locked = this.#withSession(() =>
+          this.#run(names, run, options, () => span?.addEvent('acquired')),
+        )
+        return inFlight(this.#context, 'lock', locked)
+      })
     return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
   }
 
@@ -215,6 +219,9 @@ export class Locks {
     const claim = claimOf(this.#context.store, rows, () => loss.signal)
     let wasHeld: boolean | undefined
     try {
+      // The client is about to release its locks, so the function would run without them.
+      if (monitorOf(this.#context).calls.isClosed)
+        throw new DureError('closed', `did not get the lock ${quoted(names)}: the client was closed`)
       const result = await outer.run(state, async () => body(claim))
       wasHeld = await this.#release(acquired)
       if (wasHeld) return result

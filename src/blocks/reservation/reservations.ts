@@ -13,7 +13,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
+import { inFlight, logOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
 import { Saga } from '../saga/saga.ts'
 import type { SagaRun } from '../saga/saga-run.ts'
@@ -145,7 +145,8 @@ export class Reservations {
   }
 
   run(id: string, body: (parts: Reserving) => unknown, options: ReserveOptions = {}): Promise<void> {
-    return inSpan(this.#context, { name: 'reserve' }, () => this.#run(id, body, options))
+    const reserving = inSpan(this.#context, { name: 'reserve' }, () => this.#run(id, body, options))
+    return inFlight(this.#context, 'reserve', reserving)
   }
 
   async #run(id: string, body: (parts: Reserving) => unknown, options: ReserveOptions): Promise<void> {

@@ -12,7 +12,7 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
-import { logOf } from '../core/monitor.ts'
+import { inFlight, logOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
@@ -134,7 +134,11 @@ export class SagaRun<Result = unknown> {
    *
    * Errors: `invalid` when the saga does not exist or has ended. With `tx`, a worker logs that instead.
    */
-  async send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
+  send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
+    return inFlight(this.#context, 'run.send', this.#send(name, message, options))
+  }
+
+  async #send(name: string, message: unknown, options: SendOptions): Promise<void> {
     checkOptionNames(this.#context, options, {
       call: 'run.send',
       names: sendOptionNames,

@@ -17,6 +17,7 @@ import { checkDelay } from '../core/failure-policy.ts'
 import { type Closable, closable } from '../core/graceful-close.ts'
 import { DEFAULT_GRACE_MS } from '../core/handler-run.ts'
 import { resolvedId } from '../core/key-scope.ts'
+import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
@@ -254,10 +255,11 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       name: `start ${this.name}`,
       attributes: { 'dure.saga.name': this.name, 'dure.saga.id': id },
     }
-    return inSpan(this.#context, span, async () => {
+    const starting = inSpan(this.#context, span, async () => {
       const start = await newSaga(this.#type, { id, key, input })
       return tx === undefined ? this.#start(start, call) : createInSql(this.#context, start, { ...call, tx })
     })
+    return inFlight(this.#context, 'saga.start', starting)
   }
 
   async #start(start: SagaStart, call: CallOptions): Promise<SagaRun<Result>> {

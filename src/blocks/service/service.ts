@@ -6,7 +6,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import { reportTrouble } from '../core/monitor.ts'
+import { inFlight, reportTrouble } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { breakerReporter } from './breaker-rows.ts'
@@ -112,7 +112,7 @@ export class Service {
    */
   readonly fetch = async (input: string | URL | Request, init: ServiceRequest = {}): Promise<Response> => {
     this.#client ??= this.#createClient()
-    const call = this.#client.fetch(input, init)
+    const call = inFlight(this.#context, 'service.fetch', this.#client.fetch(input, init))
     return this.#onTrouble === undefined ? call : this.#measure(call)
   }
 

@@ -22,7 +22,7 @@ import { checkWriteAccess } from '../core/check-write-access.ts'
 import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
-import { monitorOf } from '../core/monitor.ts'
+import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
@@ -204,13 +204,7 @@ export class Topic<Data, SchemaInput = never> {
       const appended = await this.#publisher.publish(event, call, idempotencyKey)
       return { cursor: positionToText(after([], appended)) }
     })
-    const { publishes } = monitorOf(this.#context)
-    publishes.add(publishing)
-    try {
-      return await publishing
-    } finally {
-      publishes.delete(publishing)
-    }
+    return inFlight(this.#context, 'topic.publish', publishing)
   }
 
   /**

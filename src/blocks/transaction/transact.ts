@@ -12,6 +12,7 @@ import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, comparisonsOf } from '../core/claim/claim.ts'
+import { inFlight } from '../core/monitor.ts'
 import { type OpenTransaction, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
@@ -76,9 +77,10 @@ export class Transactions {
   }
 
   run<Result>(body: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
-    return inSpan(this.#context, { name: 'transact' }, (span) =>
+    const running = inSpan(this.#context, { name: 'transact' }, (span) =>
       this.#run(body, options, (attempts) => span?.setAttribute('dure.transaction.runs', attempts)),
     )
+    return inFlight(this.#context, 'transact', running)
   }
 
   async #run<Result>(

@@ -4,7 +4,7 @@ import type { ClaimSession } from '../../blocks/core/claim/claim-session.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import type { Closable } from '../../blocks/core/graceful-close.ts'
-import { logOf, monitorOf } from '../../blocks/core/monitor.ts'
+import { inFlight, logOf, monitorOf } from '../../blocks/core/monitor.ts'
 import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { detached } from '../../foundation/detached.ts'
@@ -106,7 +106,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
     const name = `transact ${[...this.#databases.keys()].join(', ')}`
-    return inSpan(this.#context, { name }, () => this.#transact(run))
+    const running = inSpan(this.#context, { name }, () => this.#transact(run))
+    return inFlight(this.#context, 'databases.transact', running)
   }
 
   async #transact<Result>(

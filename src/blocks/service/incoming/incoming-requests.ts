@@ -3,7 +3,7 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { inServerSpan, recordStatus, requestSpan } from '../../../tracing/http-spans.ts'
 import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
-import { logOf } from '../../core/monitor.ts'
+import { inFlight, logOf } from '../../core/monitor.ts'
 import { CallContext } from '../call-context.ts'
 import { keysOfRequest } from '../derived-keys.ts'
 import { headers } from '../headers.ts'
@@ -114,7 +114,14 @@ export class IncomingRequests {
    * Handles one request. Returns undefined if the route's handlers have produced the response. Otherwise returns the
    * response to send instead: a stored one, or an error.
    */
-  async handle<Native extends object>(
+  handle<Native extends object>(
+    request: IncomingRequest<Native>,
+    responder: Responder,
+  ): Promise<Replacement | undefined> {
+    return inFlight(this.#context, 'incoming request', this.#handle(request, responder))
+  }
+
+  async #handle<Native extends object>(
     request: IncomingRequest<Native>,
     responder: Responder,
   ): Promise<Replacement | undefined> {

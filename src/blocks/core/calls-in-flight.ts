@@ -1,0 +1,52 @@
+import { type BlockRuntime, pause } from './block-context.ts'
+
+/**
+ * Counts the calls of one client that are in flight, so that `dure.close` can wait for them. A call is counted if it
+ * runs application code or needs several requests. The store's own `close` waits for single requests.
+ */
+export class CallsInFlight {
+  /** Set once `dure.close` has stopped waiting. */
+  isClosed = false
+  readonly #counts = new Map<string, number>()
+  readonly #waiters = new Set<() => void>()
+
+  /** Counts a call of this name until the returned function is called, which must happen once. */
+  begin(name: string): () => void {
+    this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1)
+    return () => {
+      this.#counts.set(name, this.#counts.get(name)! - 1)
+      for (const check of this.#waiters) check()
+    }
+  }
+
+  /** Counts `call` until it settles. Use the returned promise, which reports an unhandled rejection in its place. */
+  track<Result>(name: string, call: Promise<Result>): Promise<Result> {
+    const end = this.begin(name)
+    return call.then(
+      (result) => {
+        end()
+        return result
+      },
+      (error: unknown) => {
+        end()
+        throw error
+      },
+    )
+  }
+
+  /**
+   * Waits until no call is in flight, or none with the name `only`. Calls that start meanwhile count too. Returns the
+   * names and counts of those that are left after `timeoutMs`.
+   */
+  async drain(runtime: BlockRuntime, timeoutMs: number, only?: string): Promise<[string, number][]> {
+    const left = (): [string, number][] =>
+      [...this.#counts].filter(([name, count]) => count > 0 && name === (only ?? name))
+    if (timeoutMs <= 0 || left().length === 0) return left()
+    const drained = new AbortController()
+    const check = (): void => void (left().length === 0 && drained.abort())
+    this.#waiters.add(check)
+    await pause(runtime, timeoutMs, drained.signal)
+    this.#waiters.delete(check)
+    return drained.signal.aborted ? [] : left()
+  }
+}
