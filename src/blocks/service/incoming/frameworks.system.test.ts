@@ -27,9 +27,10 @@ let laterCall: () => Promise<number>
 class Counted {
   #runs = 0
 
-  /** Waits until the deadline of the request has passed. */
+  /** Waits until the deadline of the request has passed, unless that is far off. */
   async waited(): Promise<string> {
-    const { signal } = currentCall()!
+    const { signal, leftMs } = currentCall()!
+    if (leftMs > 1_000) return 'later'
     if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
     return (signal.reason as DureError).code
   }
@@ -143,13 +144,16 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect(await laterCall()).toBeGreaterThan(60_000)
     await app.close()
   })
-  test.each([undefined, 'waits'])(
-    'aborts the signal of the handler at the deadline (key: %s)',
-    async (key) => {
+  test.each([
+    [undefined, 'timeout'],
+    ['waits', 'later'],
+  ])(
+    "aborts the signal of the handler at the caller's deadline only without a key (key: %s)",
+    async (key, expected) => {
       const app = await frameworks[name]!()
       const headers = { 'dure-timeout-ms': '20', ...(key !== undefined && { 'idempotency-key': name + key }) }
       const response = await app.send('/waits', { method: 'POST', headers })
-      expect(await response.text()).toBe('timeout')
+      expect(await response.text()).toBe(expected)
       await app.close()
     },
   )
