@@ -13,6 +13,7 @@ const root = join(import.meta.dirname, '../..')
 const pages = [
   ...listPages('docs/learn/labs').filter((path) => !path.endsWith('.ko.md')),
   'docs/learn/concepts.md',
+  'docs/learn/shop.md',
 ]
 // Describing a command uses nothing else of the context.
 const context = { shell: { stdout: {} }, styles: { stderr: (_: unknown, text: string) => text } }
