@@ -219,13 +219,14 @@ export const pureUses: Readonly<Record<string, string>> = {
   'src/blocks/saga/storage/derived-ids.ts': 'node:crypto',
   'src/blocks/service/derived-keys.ts': 'node:crypto',
   // It only asks whether the caller's stream has been read.
-  'src/blocks/blob/chunker.ts': 'node:stream',
+  'src/blocks/blob/whole-source.ts': 'node:stream',
   // It only follows promises, as `node:async_hooks` does.
   'src/blocks/saga/execution/late-awaits.ts': 'node:v8',
 }
 
 /** Where texts become dates, which is a pure function; the time of now is not to be had there either. */
 export const readersOfDates: readonly string[] = [
+  'src/foundation/retry-after.ts',
   'src/blocks/keyspace/indexes/index-value.ts',
   'src/blocks/event-store/copy-state.ts',
   'src/blocks/event-store/state-classes.ts',

@@ -1,5 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
@@ -68,6 +69,7 @@ export async function trimTopic(
   handledBefore = (end: LogPosition, start: LogPosition): Promise<LogPosition> =>
     handledByAll(store, topic, end, start),
 ): Promise<number> {
+  refuseDryRun('trim', options)
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)
