@@ -9,7 +9,7 @@ import type { Application, Feature } from '../harness/feature.ts'
 import { Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, STREAMS, setup } from './generator.ts'
-import { guarantees, type History, type Row } from './guarantees.ts'
+import { guarantees, type History, isLarge, type Row } from './guarantees.ts'
 
 export const projections: Feature<Setup, Operation> = {
   setup,
@@ -18,6 +18,8 @@ export const projections: Feature<Setup, Operation> = {
   permanentRows: /^\+stream\/ledger\/|^\+topic\/.* = \[\]$/,
   create: (world, drawn) => new Ledger(world, drawn),
 }
+
+const COPIES = 130
 
 /** Marks the reads of a replay. It is never aborted. */
 const REPLAY = new AbortController().signal
@@ -62,7 +64,15 @@ class Ledger implements Application<Operation> {
       async handle({ data }, view) {
         const { value } = await view.get('all')
         if (handlerMs > 0) await sleep(connection.runtime, handlerMs)
-        view.put('all', { version, ids: [...(value?.ids ?? []), data] })
+        const copies = await view.list({ prefix: 'copy/' })
+        if (isLarge(data))
+          for (let i = 0; i < COPIES; i++)
+            view.put(`copy/${`${i}`.padStart(3, '0')}`, {
+              version,
+              ids: [...(copies[i]?.value.ids ?? []), data],
+            })
+        const found = [...new Set(copies.map((copy) => `${copy.value.ids}`))]
+        view.put('all', { version, ids: [...(value?.ids ?? []), data], found })
         if (release === 'faulty' && data % 3 === 0) throw new Error('a bug')
       },
     })

@@ -1,9 +1,14 @@
 import type { Guarantees } from '../harness/verify.ts'
 
-/** The single row of the read model: the version that wrote it, and the events that it has applied. */
+/** Such an event is also appended to more rows than one commit can write. */
+export const isLarge = (id: number): boolean => id % 7 === 0
+
+/** The main row of the read model: the version that wrote it, and the events that it has applied. */
 export interface Row {
   readonly version: number
   readonly ids: readonly number[]
+  /** The distinct lists of large events that the handler found in the other rows, before the last event. */
+  readonly found?: readonly string[]
 }
 
 export interface History {
@@ -31,6 +36,12 @@ export const guarantees: Guarantees<History> = {
     for (const { version, ids } of reads)
       if (![...origins].some((origin) => ids.every((id, at) => log[origin + at]?.id === id)))
         yield `version ${version} has ${ids}`
+  },
+  *'a large event is applied once to all its rows'({ reads }) {
+    for (const { ids, found = [] } of reads) {
+      const expected = `${ids.slice(0, -1).filter(isLarge)}`
+      if (found.join(' ') !== expected) yield `the rows have ${found.join(' and ')} instead of ${expected}`
+    }
   },
   *'a read model never goes back'({ log, reads }) {
     const offsets = reads.map(({ ids }) => log.findIndex(({ id }) => id === ids.at(-1)))
