@@ -347,7 +347,9 @@ test.each(Object.keys(programs))('%s is enough for its block', async (roles) => 
   if (isRelay) dure.topic('mails')
   await programs[roles]!(dure)
   await dure.close()
-  expect([refusals(), logger.entries]).toEqual([[], []])
+  // `trim` asks whether the topic belongs to an event store, and proceeds if it may not know.
+  const probes = roles === 'writer:+topic/orders' ? ['list "+stream/orders/" and what follows'] : []
+  expect([refusals(), logger.entries]).toEqual([probes, []])
 })
 
 test('the documentation and `dure role list` show the roles that are tested here', async () => {
