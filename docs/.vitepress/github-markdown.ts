@@ -11,8 +11,15 @@ export function githubMarkdown(md: MarkdownRenderer): void {
   md.core.ruler.push('github-markdown', ({ tokens, env }) => {
     const page: string | undefined = env.relativePath
     if (page === undefined) return
+    const imageOf = (path: string): string => `./${posix.relative(posix.dirname(`docs/${page}`), path)}`
     for (const token of tokens.flatMap((each) => [each, ...(each.children ?? [])])) {
       if (token.type.startsWith('html_') && !HTML.test(token.content)) token.type = 'text'
+      // Markdown cannot size or float an image, so the README uses a tag.
+      if (token.type.startsWith('html_'))
+        token.content = token.content.replace(/(?<=<img src=")[^"]+/g, (src) => {
+          const target = resolveLink(originOf(page), src)
+          return target === undefined ? src : imageOf(target.path)
+        })
       // Screen readers and font fallback need the language, and VitePress sets it only for a whole folder.
       if (page.endsWith('.ko.md') && token.block && token.nesting === 1) token.attrSet('lang', 'ko')
       const attribute = token.type === 'link_open' ? 'href' : token.type === 'image' ? 'src' : undefined
@@ -21,8 +28,8 @@ export function githubMarkdown(md: MarkdownRenderer): void {
       const target = resolveLink(originOf(page), href)
       if (target === undefined) continue
       const anchor = target.anchor === undefined ? '' : `#${target.anchor}`
-      const image = `./${posix.relative(posix.dirname(`docs/${page}`), target.path)}`
-      token.attrSet(attribute, token.type === 'image' ? image : `/${pageOf(target.path)}${anchor}`)
+      const isImage = token.type === 'image'
+      token.attrSet(attribute, isImage ? imageOf(target.path) : `/${pageOf(target.path)}${anchor}`)
     }
   })
 
