@@ -84,7 +84,8 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
       await using kafka = await kafkaClients({
         brokers,
         tls: { ca },
-        sasl: { mechanism: 'SCRAM-SHA-512', username: 'app', password: PASSWORD },
+        // Debian's librdkafka cannot authenticate to Kafka 4 with SCRAM.
+        sasl: { mechanism: 'PLAIN', username: 'app', password: PASSWORD },
         replicas: 3,
       })
       for (const name of ['dure', 'librdkafka']) await kafka.create(name, {}, 12)
@@ -93,7 +94,7 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
         'security.protocol': 'SASL_SSL',
         'ssl.ca.location': join(directory, 'ca.pem'),
         'ssl.endpoint.identification.algorithm': 'none',
-        'sasl.mechanism': 'SCRAM-SHA-512',
+        'sasl.mechanism': 'PLAIN',
         'sasl.username': 'app',
         'sasl.password': PASSWORD,
       })
@@ -143,6 +144,7 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
         stored: count,
         handled: count,
       })
+      expect(librdkafka.failed).toBe(0)
       expect(longestMs).toBeLessThanOrEqual(2 * librdkafka.longestMs)
     },
   )

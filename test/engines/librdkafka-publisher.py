@@ -24,7 +24,8 @@ def publish(number):
 # Connecting is not measured.
 for number in range(50):
     producer.produce(topic, key=str(number), value="-1")
-producer.flush()
+if producer.flush(60) > 0:
+    sys.exit("librdkafka cannot publish")
 print("ready", flush=True)
 
 number = 0
