@@ -14,6 +14,7 @@ export const SUMMARY_PARTS = [
   'contended-lock',
   'counter',
   'partitions',
+  'search',
   'replica-reads',
   'failover',
   'stall',

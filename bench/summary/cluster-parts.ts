@@ -9,6 +9,7 @@ import { type Figure, FULL_LOAD, type Pair, partitionedWrites } from '../benchma
 import { measureProcesses, PROCESS_GOALS, PROCESSES } from '../benchmarks/processes.ts'
 import { measureRebuild, REBUILD_SIZES } from '../benchmarks/rebuild.ts'
 import { replicaReads } from '../benchmarks/replica-reads.ts'
+import { SEARCHED_ROWS, search } from '../benchmarks/search.ts'
 import { measureSpeed } from '../benchmarks/speed.ts'
 import { stall } from '../benchmarks/stall.ts'
 import type { CoordinatorTarget } from '../contenders/coordinator.ts'
@@ -52,6 +53,25 @@ export function clusterParts({ mode }: Settings) {
           unit: '/s',
           target: { ratio: 3 },
           figures: lockRates('etcd'),
+        },
+      ],
+    }),
+    search: definePart({
+      measure: async (settings) => (await search(settings)).data,
+      rows: [
+        {
+          load: `A page of 20 from ${formatNumber(SEARCHED_ROWS[mode])} rows: bytes received`,
+          peer: 'evaluated in the client',
+          unit: 'MB',
+          target: { ratio: 0.01 },
+          figures: ({ nodes, client }) => ({ dure: nodes.receivedMB, other: client.receivedMB }),
+        },
+        {
+          load: "The same page: the client's CPU",
+          peer: 'evaluated in the client',
+          unit: 'ms',
+          target: { ratio: 0.05 },
+          figures: ({ nodes, client }) => ({ dure: nodes.clientCpuMs, other: client.clientCpuMs }),
         },
       ],
     }),

@@ -85,6 +85,7 @@ export {
   type KeyspaceWatchOptions,
 } from '../blocks/keyspace/keyspace-watch.ts'
 export type { ListedEntry, ListOptions } from '../blocks/keyspace/list-options.ts'
+export { condition } from '../blocks/keyspace/query/condition-template.ts'
 export type { QueryIndex, QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
 export type {
   KnownInput,
@@ -228,6 +229,7 @@ export { limits } from '../ports/key-value/limits.ts'
 export { numberedKey, numberOfKey } from '../ports/key-value/numbered-key.ts'
 export { prefixRange } from '../ports/key-value/prefix-range.ts'
 export type { ReadSession } from '../ports/key-value/read-session.ts'
+export type { RowSearch } from '../ports/key-value/search/row-search.ts'
 export type { SqlTransaction } from '../ports/key-value/sql-transaction.ts'
 export { absent, isNewer, type Version, versionFromText, versionToText } from '../ports/key-value/version.ts'
 export type { Change, Watch } from '../ports/key-value/watch.ts'

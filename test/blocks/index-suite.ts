@@ -49,6 +49,10 @@ export function indexSuite(clients: () => readonly [Dure, Dure]): void {
         entries: [{ key: 'a' }],
         index: 'age',
       })
+      for (const order of [{ index: 'age' }, { sort: 'age' }] as const)
+        expect((await users.query({ ...order, where: 'age > 5', limit: 1 })).entries).toMatchObject([
+          { key: 'a' },
+        ])
       expect(await indexRowCount(clients()[0], 'ix-writes', 'entry')).toBe(7)
       expect(await indexRowCount(clients()[0], 'ix-writes', 'dirty')).toBe(0)
     })

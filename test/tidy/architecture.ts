@@ -139,7 +139,6 @@ export const operatorTools = {
     'src/blocks/keyspace/keyspace-guarantees.ts',
     'src/blocks/keyspace/create-keyspace.ts',
     'src/blocks/keyspace/page-size.ts',
-    'src/blocks/keyspace/query/order.ts',
     'src/blocks/keyspace/query/query.ts',
     'src/blocks/keyspace/value-codec.ts',
     'src/blocks/queue/handle/job-state.ts',

@@ -1,10 +1,12 @@
-import type { Dure, Keyspace, QueryPage, Topic } from 'dure'
+import { condition, type Dure, type Keyspace, type QueryPage, type Topic } from 'dure'
 import { z } from 'zod'
 import { type ProductEvent, productEvents } from '../common/contract.ts'
 import { createPartitioned } from '../common/store.ts'
 import { wordsOf } from '../common/words.ts'
 
-const Name = z.string().min(1).max(100)
+/** A condition compares code points, so names are normalized in the same way as the words of a search. */
+const Name = z.string().normalize('NFKC').min(1).max(100)
+const SEARCH_WORDS_MAX = 50
 
 export const Product = z.object({
   name: z.object({ en: Name, ko: Name }),
@@ -55,17 +57,17 @@ export class Products {
   }
 
   /**
-   * Queries the partition of one category, or all partitions (scatter-gather), cheapest first. A stale or partial list
-   * is better than none, so any replica may answer, and `missing` lists the partitions that have none left.
+   * Queries the partition of one category, or all partitions (scatter-gather), cheapest first. The nodes filter and sort.
+   * A stale or partial list is better than none, so any replica may answer, and `missing` lists the partitions that
+   * have none left.
    */
   search({ q = '', category, after }: ProductSearch = {}): Promise<QueryPage<Product>> {
-    const words = wordsOf(q)
+    const conditions = wordsOf(q)
+      .slice(0, SEARCH_WORDS_MAX)
+      .map((word) => condition`(name.en contains ${word} or name.ko contains ${word})`)
     return this.#products.query({
       prefix: category === undefined ? '' : `${category}/`,
-      where({ name }) {
-        const text = wordsOf(`${name.en} ${name.ko}`).join(' ')
-        return words.every((word) => text.includes(word))
-      },
+      where: conditions.join(' and ') || undefined,
       sort: 'price',
       after,
       consistency: 'eventual',

@@ -25,6 +25,7 @@ import type {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { readNames } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
+import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
 import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
@@ -248,11 +249,12 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
    * Returns one page of the matching entries, sorted. With `select`, values contain only the selected fields.
    *
    * ```ts
-   * const { entries, next } = await products.query({ where: ({ price }) => price < 20, sort: 'createdAt:desc', limit: 20 })
+   * const { entries, next } = await products.query({ where: 'price < 20', sort: 'createdAt:desc', limit: 20 })
    * ```
    *
-   * Guarantee: each page has the guarantees of `list`. With `sort`, a query reads all entries under its `prefix`. With
-   * `index`, it reads the rows in the order of that index until the page is full, with the guarantees of `KeyspaceIndex`.
+   * Guarantee: each page has the guarantees of `list`. With `sort`, a query scans all entries under its `prefix`. A
+   * cluster's nodes do that, unless `where` is a function or the keyspace has a schema or a codec. With `index`, a query
+   * reads the rows in the order of that index until the page is full, with the guarantees of `KeyspaceIndex`.
    */
   query<Field extends keyof Value & string>(
     options: QueryOptions<Value, Indexes> & { readonly select: readonly Field[] },
@@ -262,8 +264,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const options: AnyQuery<Value> = given
     return this.#inSpan('query', async () => {
       const choice = options?.index
-      if (choice === undefined)
-        return runQuery((listing, onMissing) => this.#list(listing, onMissing), options)
+      if (choice === undefined) return runQuery((...args) => this.#list(...args), options)
       const index = declaredIndexOf(
         this.#indexes,
         this.name,
@@ -301,6 +302,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   async *#list(
     options: ListOptions,
     onMissing?: (partition: number) => void,
+    search?: RowSearch,
   ): AsyncIterable<ListedEntry<Value>> {
     checkNames('the options of a list', options, listNames, notInList)
     const { prefix, from, to, onUnreadable, ...range } = options
@@ -309,8 +311,10 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     }
     checkOnUnreadable(onUnreadable)
     const args = [this.#range(prefix, from, to), this.#readOptions(range)] as const
-    const partial = onMissing && this.#store.partialRange?.(...args, onMissing)
-    for await (const row of partial ?? this.#store.range(...args)) {
+    // Nodes see the stored JSON, whereas a schema or a codec may give the query other values.
+    const found = search && this.#isPlain ? this.#store.search?.(search, ...args, onMissing) : undefined
+    const rows = found ?? (onMissing && this.#store.partialRange?.(...args, onMissing))
+    for await (const row of rows ?? this.#store.range(...args)) {
       const { key } = decodeKey(row.key)
       const { version } = row
       let value: Value

@@ -1,16 +1,17 @@
-import type { Command } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { Keyspace } from '../../blocks/keyspace/keyspace.ts'
 import { QUERY_LIMIT_MAX } from '../../blocks/keyspace/page-size.ts'
 import type { AnyQuery } from '../../blocks/keyspace/query/query.ts'
 import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { stringifyAnyDepth } from '../../foundation/json/json-depth.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
+import { conditionLimits, parseCondition } from '../../ports/key-value/search/condition.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { type Condition, condition } from '../parse/condition.ts'
 import { writeRows } from './key-commands.ts'
 
 export function addQueryCommand(program: Command, context: CommandContext): void {
@@ -35,16 +36,38 @@ export function addQueryCommand(program: Command, context: CommandContext): void
     .action((name, own, command) => query(context, name, own, command.optsWithGlobals()))
 }
 
-/** Commander parser that combines repeated `--where` options with AND. */
-function addCondition(text: string, before: Condition = () => true): Condition {
-  const added = condition(text)
-  return (value) => before(value) && added(value)
+/** The command also accepts conditions that are too long or too deep for a node, and evaluates those itself. */
+const OWN_LIMITS = { ...conditionLimits, charactersMax: Number.POSITIVE_INFINITY, depthMax: 1_000 }
+
+type OwnOptions = Omit<AnyQuery<unknown>, 'where'> & { readonly where?: readonly string[] }
+
+/** Commander parser that collects repeated `--where` options. */
+function addCondition(text: string, before: readonly string[] = []): readonly string[] {
+  try {
+    parseCondition(text, OWN_LIMITS)
+  } catch (error) {
+    throw error instanceof DureError ? new InvalidArgumentError(error.message) : error
+  }
+  return [...before, text]
+}
+
+/** Combines conditions with `and`. */
+function allOf(texts: readonly string[]): AnyQuery<unknown>['where'] {
+  const joined = texts.map((text) => `(${text})`).join(' and ')
+  try {
+    parseCondition(joined)
+    return joined
+  } catch (error) {
+    if (!(error instanceof DureError)) throw error
+    const conditions = texts.map((text) => parseCondition(text, OWN_LIMITS))
+    return (value) => conditions.every((matches) => matches(value))
+  }
 }
 
 async function query(
   context: CommandContext,
   name: string,
-  own: AnyQuery<unknown>,
+  own: OwnOptions,
   options: GlobalOptions,
 ): Promise<void> {
   const { timeoutMs, consistency } = options
@@ -57,7 +80,7 @@ async function query(
     onUnreadable: () => void unreadable++,
   }
   const { entries, next, missing } = await withStore(context, options, 'query', (store) =>
-    new Keyspace(store, name).query({ ...own, ...reading }),
+    new Keyspace(store, name).query({ ...own, where: own.where && allOf(own.where), ...reading }),
   )
   if (options.json) return writeJson(context, { entries, next: next ?? null, missing, unreadable })
   const rows = entries.map(({ key, value, version }) => ({

@@ -28,6 +28,7 @@ import type {
 import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from '../../ports/key-value/keyspace-removal.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
+import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
 import {
   validateClaim,
   validateKey,
@@ -36,7 +37,12 @@ import {
 } from '../../ports/key-value/validation.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../wire/protocol-version.ts'
+import {
+  LINK_STAMPS_VERSION,
+  PARTITIONS_VERSION,
+  SEARCH_VERSION,
+  SHARED_LEASES_VERSION,
+} from '../wire/protocol-version.ts'
 import type { Client } from './client.ts'
 import { plainLevel } from './consistency-requirements.ts'
 import { countOnNode } from './count-on-node.ts'
@@ -61,6 +67,7 @@ import { ReroutingWatch } from './partitions/rerouting-watch.ts'
 import { scanSnapshot } from './partitions/snapshot-scan.ts'
 import type { KeyLocator } from './partitions/transaction-parts.ts'
 import { readByTarget } from './read-each.ts'
+import { isProgress } from './read-range.ts'
 import { requestRemoval } from './request-removal.ts'
 import { readCursor } from './watch/cursor-string.ts'
 
@@ -155,6 +162,10 @@ export class ClientStore implements KeyValueStore {
     return this.#first.replicas(keyspace, options)
   }
 
+  stampsLinkedWrites(options: CallOptions = {}): Promise<boolean> {
+    return this.#first.usesProtocol(LINK_STAMPS_VERSION, options)
+  }
+
   surveyReplicas(request: SurveyRequest, options?: CallOptions): Promise<readonly MemberReplicas[]> {
     return this.#first.surveyReplicas(request, options)
   }
@@ -206,6 +217,20 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
+  async *search(
+    search: RowSearch,
+    range: KeyRange,
+    options: ReadOptions = {},
+    onMissing?: (partition: number) => void,
+  ): AsyncGenerator<StoredRow, void, undefined> {
+    validateRange(range, options)
+    // A directory raises its version just after it opens, but its only node is this release.
+    const isDirectory = this.guarantees.durability === 'synced'
+    const isSupported = isDirectory || (await this.#first.usesProtocol(SEARCH_VERSION, options))
+    for await (const row of this.partialRange(range, options, onMissing, isSupported ? search : undefined))
+      if (!isProgress(row)) yield row
+  }
+
   /**
    * Reads a range, reporting unresponsive partitions to `onMissing`. Without `onMissing`, every partition must respond.
    */
@@ -213,17 +238,18 @@ export class ClientStore implements KeyValueStore {
     range: KeyRange,
     options: RangeOptions,
     onMissing?: (partition: number) => void,
+    search?: RowSearch,
   ): AsyncGenerator<StoredRow, void, undefined> {
     const { revision } = this.#maps
     let hasBegun = false
     try {
-      for await (const row of this.#range(range, options, onMissing)) {
+      for await (const row of this.#range(range, options, onMissing, search)) {
         hasBegun = true
         yield row
       }
     } catch (error) {
       if (hasBegun || !(await this.#mayHelp(error, revision, options))) throw error
-      yield* this.partialRange(range, options, onMissing)
+      yield* this.partialRange(range, options, onMissing, search)
     }
   }
 
@@ -417,15 +443,16 @@ export class ClientStore implements KeyValueStore {
     { from, to }: KeyRange,
     options: RangeOptions,
     onMissing?: (partition: number) => void,
+    search?: RowSearch,
   ): Promise<AsyncIterable<StoredRow>> {
     const needsSnapshot = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
     if (needsSnapshot && (await this.#supportsSnapshotReads(options))) {
       const stores = groups.map((group) => this.#store(group))
-      return scanSnapshot(this.#runtime, stores, { from, to: to! }, options)
+      return scanSnapshot(this.#runtime, stores, { from, to: to! }, options, search)
     }
     const views = groups.length > 1 ? new OpenViews(this.#runtime.clock) : undefined
     const sources = groups.map((group) => {
-      const rows = this.#store(group).range({ from, to }, options, { views })
+      const rows = this.#store(group).range({ from, to }, options, { views, search })
       return onMissing && group !== FIRST_GROUP ? whileResponding(rows, () => onMissing(group)) : rows
     })
     return sources.length === 1 ? sources[0]! : mergeRows(sources, options.reverse === true)
@@ -435,15 +462,17 @@ export class ClientStore implements KeyValueStore {
     range: KeyRange,
     options: RangeOptions,
     onMissing?: (partition: number) => void,
+    search?: RowSearch,
   ): AsyncGenerator<StoredRow, void, undefined> {
-    if (this.#maps.all.size === 0 || !isRange(range)) return yield* this.#first.range(range, options)
+    if (this.#maps.all.size === 0 || !isRange(range))
+      return yield* this.#first.range(range, options, { search })
     validateRange(range, options)
     const parts = rangeParts(range, this.#maps.all)
     const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
     let left = limit
     for (const { groups, ...part } of reverse ? parts.reverse() : parts) {
       const own = left === Number.POSITIVE_INFINITY ? options : { ...options, limit: left }
-      for await (const row of await this.#rowsIn(groups, part, own, onMissing)) {
+      for await (const row of await this.#rowsIn(groups, part, own, onMissing, search)) {
         yield row
         if (--left === 0) return
       }

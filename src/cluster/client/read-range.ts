@@ -1,22 +1,37 @@
 import { IN_HEAP_BYTES_MAX, smallCopy } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import type { Consistency } from '../wire/envelope/envelope.ts'
 import { splitExpiry } from '../wire/envelope/rows-codec.ts'
+import { encodeSearch } from '../wire/envelope/search-codec.ts'
 import type { Client, Page, PageRequest } from './client.ts'
 import type { OpenViews } from './partitions/open-views.ts'
 import type { RunCall } from './run-call.ts'
 
 const PAGE_ROWS = 1_000
+/** The rows that a node reads for one page of a search, unless its own budget ends the page first. */
+const SEARCHED_ROWS = 4_000
 const RENEWAL_MS_MAX = 5_000
 
-/** Options for a range read that is one part of a scan over several partitions, or of a count. */
+/** Options for a range read that is one part of a scan over several partitions, of a count or of a search. */
 export interface PartOptions {
   readonly firstPageSize?: number | undefined
   readonly views?: OpenViews | undefined
   /** The field `count` of each request. */
   readonly count?: string | undefined
+  /** Lets the nodes leave out rows. The read then also yields progress markers; see `isProgress`. */
+  readonly search?: RowSearch | undefined
 }
+
+const NO_VALUE = new Uint8Array()
+
+/**
+ * Whether a row only marks the key that a search has reached. Without such markers, a partition with few matches would
+ * read all its pages before a merge could open the snapshot, or renew the views of the other partitions.
+ */
+export const isProgress = (row: StoredRow): boolean => row.value === NO_VALUE
 
 type PagedOptions = RangeOptions &
   PartOptions & {
@@ -47,7 +62,8 @@ export async function* readRange(
   const {
     signal,
     consistency,
-    pageSize = PAGE_ROWS,
+    search,
+    pageSize = search === undefined ? PAGE_ROWS : SEARCHED_ROWS,
     reverse = false,
     views,
     sendsHints,
@@ -69,6 +85,7 @@ export async function* readRange(
     while (left > 0) {
       const limit = Math.min(left, pageSize, (snapshot === 0 && options.firstPageSize) || pageSize)
       const bounds = { from, to, limit, consistency, snapshot }
+      const searched = search && encodeSearch(search)
       const request: PageRequest = {
         kind: 'range',
         ...bounds,
@@ -77,6 +94,7 @@ export async function* readRange(
         ...(sendsHints && limit === left && { isLastPage: true }),
         ...(withExpiry && { withExpiry }),
         ...(count !== undefined && { count }),
+        ...(searched !== undefined && { search: searched }),
       }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot
@@ -95,6 +113,10 @@ export async function* readRange(
         yield withExpiry ? splitExpiry(own) : own
       }
       if (page.next === undefined) return
+      if (search !== undefined) {
+        views?.renewWhenDue()
+        yield { key: page.next, value: NO_VALUE, version: absent }
+      }
       if (reverse) to = page.next
       else from = page.next
     }

@@ -15,7 +15,7 @@
  * | 10 | claims; range requests that truncate values or need no further page |
  * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
  * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests; TTLs in leaderless keyspaces and in range responses |
- * | 13 | range requests that count rows |
+ * | 13 | range requests that count or search rows; writes to linked keyspaces are stamped in their commit |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -49,3 +49,7 @@ export const SELF_HEALING_VERSION = 12
 export const EXPIRY_VERSION = 12
 /** The first protocol version with `count` in range requests. */
 export const COUNT_VERSION = 13
+/** The first protocol version with `search` in range requests. */
+export const SEARCH_VERSION = 13
+/** The first protocol version in which the state machine stamps the writes of linked keyspaces. */
+export const LINK_STAMPS_VERSION = 13

@@ -8,6 +8,7 @@ import type { Guarantees } from './guarantees.ts'
 import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from './keyspace-removal.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import type { ReadSession } from './read-session.ts'
+import type { RowSearch } from './search/row-search.ts'
 import type { Version } from './version.ts'
 import type { Watch } from './watch.ts'
 
@@ -90,6 +91,18 @@ export interface KeyValueStore extends AsyncDisposable {
   ): AsyncIterable<StoredRow>
 
   /**
+   * Like `range`, or `partialRange` if `onMissing` is given, but the nodes may leave out the rows that the search does
+   * not need. Other rows can remain, such as those that are not JSON, so the caller must still filter and sort. Only
+   * Dure's own store implements this method.
+   */
+  search?(
+    search: RowSearch,
+    range: KeyRange,
+    options?: ReadOptions,
+    onMissing?: (partition: number) => void,
+  ): AsyncIterable<StoredRow>
+
+  /**
    * Updates a CRDT value in a counter or set keyspace. Concurrent updates on other nodes are merged, not overwritten.
    *
    * Guarantee: determined by the keyspace's settings. The update is never retried automatically; after an `unknown`
@@ -110,6 +123,12 @@ export interface KeyValueStore extends AsyncDisposable {
    * clusters implement this method.
    */
   removeKeyspace?(request: KeyspaceRemovalRequest, options?: CallOptions): Promise<KeyspaceRemovalStatus>
+
+  /**
+   * Whether the store gives each write to a linked keyspace its timestamp in the same commit. A cluster does so once all
+   * its members run 0.5.0 or later. Only Dure clusters implement this method.
+   */
+  stampsLinkedWrites?(options?: CallOptions): Promise<boolean>
 
   /** Asks the members that are up what they hold of a split keyspace. Only Dure clusters implement this method. */
   surveyReplicas?(request: SurveyRequest, options?: CallOptions): Promise<readonly MemberReplicas[]>

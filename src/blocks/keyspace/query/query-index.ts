@@ -11,7 +11,7 @@ import { LookupTypes } from '../indexes/lookup-types.ts'
 import { type Hit, hitOf, IndexRead, sortHits } from '../indexes/read-index.ts'
 import type { ListedEntry, ListOptions } from '../list-options.ts'
 import { checkOnUnreadable } from '../unreadable-entry.ts'
-import { type AnyQuery, checkQuery, isMatch, type QueryPage, selected } from './query.ts'
+import { type AnyQuery, checkQuery, filterOf, type QueryPage, selected } from './query.ts'
 
 /**
  * Runs a query in the order of an index. While the index is incomplete, it scans the keyspace instead, which gives the
@@ -36,8 +36,9 @@ export async function queryIndex<Value>(
   const range = typeof choice === 'object' ? choice : { name: index.name }
   checkNames('the index of a query', range, { ...indexRangeNames, name: true })
   const bounds = boundsOf(index.name, range, after)
+  const isMatch = filterOf(where)
   const isWanted = ({ key, value }: ListedEntry<unknown>): boolean =>
-    key.startsWith(prefix) && (where === undefined || isMatch(where(value as Value, key)))
+    key.startsWith(prefix) && isMatch(value as Value, key)
   const pageOf = (hits: readonly Hit[]): QueryPage<unknown> => ({
     entries: hits.slice(0, limit).map(({ entry }) => (select ? selected(entry, select) : entry)),
     next: hits.length > limit ? tokenOf(index.name, bounds, hits[limit - 1]!.position) : undefined,

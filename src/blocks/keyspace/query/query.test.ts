@@ -54,7 +54,9 @@ test('rejects invalid options', async () => {
     { after: 'nonsense' },
     { sort: 'price desc' },
     { limit: 0 },
-    { where: 'price < 3' },
+    { where: 'price <' },
+    { where: '' },
+    { where: { price: 3 } },
     { where: async () => false },
     { orderBy: 'price' },
   ])

@@ -3,12 +3,15 @@ import { described } from '../../../foundation/text/described.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { readNames } from '../../../ports/key-value/names.ts'
+import { parseCondition } from '../../../ports/key-value/search/condition.ts'
+import { FirstRows, type Ranked } from '../../../ports/key-value/search/first-rows.ts'
+import { fieldOf, Order } from '../../../ports/key-value/search/order.ts'
+import type { RowSearch } from '../../../ports/key-value/search/row-search.ts'
 import type { IndexRange } from '../indexes/index-range.ts'
 import type { IndexValue } from '../indexes/index-value.ts'
 import type { ListedEntry, ListOptions } from '../list-options.ts'
 import { checkPageSize } from '../page-size.ts'
 import type { OnUnreadable } from '../unreadable-entry.ts'
-import { fieldOf, Order, type Position } from './order.ts'
 
 /** The index that a query reads: its name, or its name with a range of index values. */
 export type QueryIndex<Indexes = Record<string, IndexValue>> = {
@@ -24,8 +27,11 @@ export interface QueryOptions<Value, Indexes = any> extends ReadOptions {
   readonly index?: QueryIndex<Indexes> | undefined
   /** Reads only the keys that start with this string. */
   readonly prefix?: string | undefined
-  /** A filter. By default all entries match. */
-  readonly where?: ((value: Value, key: string) => boolean) | undefined
+  /**
+   * A condition such as `'price < 500'`, which a cluster's nodes can evaluate, or a function, which runs in this
+   * process. Build a condition that contains a user's input with the `condition` tag. By default all entries match.
+   */
+  readonly where?: string | ((value: Value, key: string) => boolean) | undefined
   /** The fields to sort by, such as `createdAt:desc` or `address.city,name`. The default is key order. */
   readonly sort?: string | undefined
   /** The page size (default 100, at most 10,000). */
@@ -57,6 +63,7 @@ export type AnyQuery<Value> = QueryOptions<Value, Record<string, IndexValue>> & 
 type List<Value> = (
   options: ListOptions,
   onMissing?: (partition: number) => void,
+  search?: RowSearch,
 ) => AsyncIterable<ListedEntry<Value>>
 
 const names: Names<AnyQuery<unknown>> = {
@@ -82,7 +89,10 @@ const misplaced = {
   reverse: 'use `sort`, as in createdAt:desc, or `index: { name, reverse: true }`',
 }
 
-/** Runs a query by scanning the entries once. It holds at most two pages of results in memory. */
+/**
+ * Runs a query by scanning the entries once. It holds at most two pages of results in memory. `list` may leave out the
+ * entries that the search does not need, and the result is the same whether or not it does.
+ */
 export async function runQuery<Value>(
   list: List<Value>,
   options: AnyQuery<Value>,
@@ -95,32 +105,45 @@ export async function runQuery<Value>(
   const isByKey = sort === undefined
   const from = isByKey && last !== undefined ? `${last.key}\0` : undefined
   const missing = new Set<number>()
-  const found: { readonly entry: ListedEntry<Value>; readonly position: Position }[] = []
+  const isMatch = filterOf(where)
   // One extra entry is kept to detect whether another page follows.
-  const keepFirst = () => found.sort((a, b) => order.compare(a.position, b.position)).splice(limit + 1)
-  for await (const entry of list({ ...listing, from }, partial ? (id) => missing.add(id) : undefined)) {
-    if (where !== undefined && !isMatch(where(entry.value, entry.key))) continue
-    const position = order.positionOf(entry.key, entry.value)
-    if (!isByKey && last !== undefined && order.compare(position, last) <= 0) continue
-    found.push({ entry, position })
-    if (isByKey && found.length > limit) break
-    if (found.length > 2 * limit) keepFirst()
+  const count = limit + 1
+  const first = new FirstRows<ListedEntry<Value>>(order, count, { after: last })
+  const inKeyOrder: Ranked<ListedEntry<Value>>[] = []
+  const cutoff = (): string | undefined => {
+    const position = first.cutoff()
+    return position && order.tokenOf(position)
   }
-  if (!isByKey) keepFirst()
+  const search =
+    typeof where === 'function' ? undefined : { where, count, ...(!isByKey && { sort, after, cutoff }) }
+  for await (const row of list({ ...listing, from }, partial ? (id) => missing.add(id) : undefined, search)) {
+    if (!isMatch(row.value, row.key)) continue
+    const position = order.positionOf(row.key, row.value)
+    if (!isByKey) first.add(position, row)
+    else if (inKeyOrder.push({ position, row }) === count) break
+  }
+  const found = isByKey ? inKeyOrder : first.sorted()
   return {
-    entries: found.slice(0, limit).map(({ entry }) => (select ? selected(entry, select) : entry)),
+    entries: found.slice(0, limit).map(({ row }) => (select ? selected(row, select) : row)),
     next: found.length > limit ? order.tokenOf(found[limit - 1]!.position) : undefined,
     missing: [...missing].sort((a, b) => a - b),
   }
 }
 
-/**
- * Interprets the result of a `where` filter. Throws for a promise (from an async filter), which would always be truthy.
- */
-export const isMatch = (result: unknown): boolean =>
-  result instanceof Promise
-    ? refuseArgument('where returned a promise', 'pass a synchronous function')
-    : Boolean(result)
+/** Turns either form of `where` into a test. Throws `invalid` for a malformed condition. */
+export function filterOf<Value>(where: QueryOptions<Value>['where']): (value: Value, key: string) => boolean {
+  if (where === undefined) return () => true
+  if (typeof where === 'string') {
+    const matches = parseCondition(where)
+    return (value) => matches(value)
+  }
+  return (value, key) => {
+    const result: unknown = where(value, key)
+    // The promise of an async filter would always be truthy.
+    if (result instanceof Promise) refuseArgument('where returned a promise', 'pass a synchronous function')
+    return Boolean(result)
+  }
+}
 
 export function selected(entry: ListedEntry<unknown>, select: readonly string[]): ListedEntry<unknown> {
   const fields = select.map((name) => [name, fieldOf(entry.value, name.split('.'))] as const)
@@ -130,8 +153,8 @@ export function selected(entry: ListedEntry<unknown>, select: readonly string[])
 export function checkQuery<Value>(options: AnyQuery<Value>): void {
   checkNames('the options of a query', options, names, misplaced)
   const { where, select = [], limit = 1, partial = false } = options
-  if (where !== undefined && typeof where !== 'function')
-    refuseArgument(`where is ${described(where)}`, 'pass a function such as (value) => value.price < 10')
+  if (where !== undefined && typeof where !== 'function' && typeof where !== 'string')
+    refuseArgument(`where is ${described(where)}`, "pass a condition such as 'price < 10', or a function")
   if (!Array.isArray(select) || select.some((name) => typeof name !== 'string' || name === ''))
     refuseArgument(`select is ${described(select)}`, 'pass an array of field names')
   checkPageSize(limit)

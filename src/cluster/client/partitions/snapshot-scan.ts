@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { RowSearch } from '../../../ports/key-value/search/row-search.ts'
 import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupStore } from '../group-store.ts'
@@ -27,8 +28,9 @@ export async function* scanSnapshot(
   stores: readonly GroupStore[],
   range: BoundedRange,
   options: RangeOptions,
+  search?: RowSearch,
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { first, rest } = await openSnapshot(runtime, stores, range, options)
+  const { first, rest } = await openSnapshot(runtime, stores, range, options, search)
   try {
     if (first.done) return
     yield first.value
@@ -43,11 +45,12 @@ async function openSnapshot(
   stores: readonly GroupStore[],
   range: BoundedRange,
   options: RangeOptions,
+  search: RowSearch | undefined,
 ) {
   const { signal, timeoutMs = TIMEOUT_MS, reverse = false } = options
   const deadlineMs = clock.monotonicMs() + timeoutMs
   const asked = { from: characters(range.from), to: characters(range.to), reader: random.id() }
-  const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock) }
+  const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock), search }
   let pauseMs = 0
   const poll = (before?: readonly SnapshotReadResponse[]): Promise<SnapshotReadResponse[]> => {
     const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }

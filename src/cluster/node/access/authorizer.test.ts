@@ -171,6 +171,11 @@ const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
   range: [
     ['of a keyspace', { kind: 'range', ...all, limit: 9, consistency: 'strong', snapshot: 0 }, readers],
     [
+      'with a search',
+      { kind: 'range', ...all, limit: 9, consistency: 'strong', snapshot: 0, search: '{"count":1}' },
+      readers,
+    ],
+    [
       'to the end of all',
       { kind: 'range', from: all.from, to: undefined, limit: 9, consistency: 'strong', snapshot: 0 },
       ['administrator'],
@@ -243,6 +248,7 @@ const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], read
   'end-lease': [['', command({ kind: 'end-lease', logTimeMs: 0, lease: leaseId(7) }), everybody]],
   'advance-time': [['', command({ kind: 'advance-time', logTimeMs: 0 }), ['administrator']]],
   'raise-protocol': [['', command({ kind: 'raise-protocol', logTimeMs: 0, version: 9 }), ['administrator']]],
+  'set-wall-clock': [['', command({ kind: 'set-wall-clock', logTimeMs: 0, wallMs: 1 }), ['administrator']]],
   'compare-copies': [
     ['', command({ kind: 'compare-copies', logTimeMs: 0, from: key, bytesMax: 1 }), ['administrator']],
   ],

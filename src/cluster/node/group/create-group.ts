@@ -14,6 +14,7 @@ import type { OwnedKeyRange } from '../state-machine/catalog/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
 import { Group } from './group.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
+import { SearchQueue } from './requests/search-queue.ts'
 import type { RecoveredState } from './startup/recover.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
@@ -29,7 +30,10 @@ export type CreateGroupDependencies = Omit<
   'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'lingerMs' | 'protocolVersion'
 >
 
-export type SharedGroupDependencies = Pick<GroupDependencies, 'heartbeats' | 'budget' | 'throttle'>
+export type SharedGroupDependencies = Pick<
+  GroupDependencies,
+  'heartbeats' | 'budget' | 'throttle' | 'searches'
+>
 
 /** Creates the components that the partitions of a node share. */
 export const createSharedDependencies = (
@@ -38,6 +42,7 @@ export const createSharedDependencies = (
 ): SharedGroupDependencies => ({
   heartbeats: new CoalescedHeartbeats({ ...raftDefaults, ...options.raft, ...dependencies }),
   budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
+  searches: new SearchQueue(dependencies.runtime),
   throttle: new RebuildThrottle(
     dependencies.runtime,
     options.healing?.rebuildBytesPerSecond ?? healingDefaults.rebuildBytesPerSecond,

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Command } from '../../wire/command/command.ts'
+import type { DiskGuard } from '../options/disk-guard.ts'
 import type { MemoryBudget } from '../options/memory-budget.ts'
 import type { StoredClocks } from '../options/node-options.ts'
 import type { RebuildThrottle } from '../options/rebuild-throttle.ts'
@@ -8,6 +9,7 @@ import type { OpenRequest } from '../routing/open-requests.ts'
 import type { GroupObserver } from './group-observer.ts'
 import type { HousekeepingDependencies } from './housekeeping.ts'
 import type { MemberRequestDependencies } from './members/member-requests.ts'
+import type { SearchQueue } from './requests/search-queue.ts'
 import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** What the host gives to a Raft group and its components. */
@@ -15,7 +17,9 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly log: Log
   readonly heartbeats: CoalescedHeartbeats
   readonly budget: MemoryBudget
+  readonly diskGuard: DiskGuard
   readonly throttle: RebuildThrottle
+  readonly searches: SearchQueue
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean
   readonly electionTimeoutMs: number

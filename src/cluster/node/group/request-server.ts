@@ -38,12 +38,12 @@ export class RequestServer {
   readonly #tableReads: TableReads
 
   constructor(dependencies: GroupDependencies, group: GroupParts) {
-    const { runtime, table, stateMachine, open } = dependencies
+    const { runtime, table, stateMachine, open, searches } = dependencies
     this.#dependencies = dependencies
     this.#group = group
     this.#admission = new Admission(dependencies, group.proposals, group.snapshotReads)
     this.#ranges = new RangeSnapshots(runtime)
-    this.#tableReads = new TableReads(table, stateMachine, this.#ranges, open, group.logTimeMs)
+    this.#tableReads = new TableReads(table, stateMachine, this.#ranges, open, group.logTimeMs, searches)
   }
 
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
@@ -121,6 +121,7 @@ export class RequestServer {
   }
 
   close(): void {
+    this.#tableReads.close()
     this.#ranges.close()
   }
 

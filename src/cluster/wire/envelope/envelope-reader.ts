@@ -13,6 +13,7 @@ import {
   REQUEST_GET_EACH,
   REQUEST_LAST,
   REQUEST_PROBE,
+  REQUEST_SEARCH,
   RESPONSE_COMMAND,
   RESPONSE_EACH,
   TIMEOUT_NOW,
@@ -46,7 +47,8 @@ function readEnvelope(reader: ByteReader): Envelope {
     return { type: 'raft', group, message: readRaft(reader, kind) }
   }
   if (kind >= REQUEST_COMMAND && kind <= REQUEST_LAST) return readRequest(reader, kind)
-  if (kind === REQUEST_PROBE || kind === REQUEST_GET_EACH) return readRequest(reader, kind)
+  if (kind === REQUEST_PROBE || kind === REQUEST_GET_EACH || kind === REQUEST_SEARCH)
+    return readRequest(reader, kind)
   if (kind >= RESPONSE_COMMAND && kind <= RESPONSE_EACH) return readResponse(reader, kind)
   if (kind === WATCH) {
     const group = groupId(reader.varint())

@@ -151,6 +151,7 @@ const anyRequest: fc.Arbitrary<Request> = fc.oneof(
       isLastPage: constant(true),
       withExpiry: constant(true),
       count: fc.string(),
+      search: fc.string(),
     },
     { requiredKeys: ['kind', 'from', 'to', 'limit', 'consistency', 'snapshot'] },
   ),

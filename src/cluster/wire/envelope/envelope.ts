@@ -130,6 +130,11 @@ export type Request =
        * with their subtotals, and `limit` then bounds the rows that it reads. From protocol version 13 on.
        */
       readonly count?: string
+      /**
+       * A `RowSearch`; see `search-codec.ts`. The node may leave out the rows that it does not need, and `limit` then
+       * bounds the rows that it reads. From protocol version 13 on.
+       */
+      readonly search?: string
     }
   /**
    * Reads several keys. The `rows` response has the keys that exist, in request order. If not all keys were read, its

@@ -46,6 +46,8 @@ export const COALESCED_HEARTBEAT_RESPONSE = 52
 /** Further requests, because their range of numbers is full. */
 export const REQUEST_PROBE = 53
 export const REQUEST_GET_EACH = 54
+/** A range request with `search`, for which its flags have no room. */
+export const REQUEST_SEARCH = 55
 
 export const RESPONSE_COMMAND = 64
 export const RESPONSE_VALUE = 65

@@ -143,6 +143,18 @@ describe('the bytes of a message', () => {
     ],
     [request({ kind: 'backup', action: 'next', snapshot: 3 }), '01 29 ac02 04 8827 01 01 03'],
     [request({ kind: 'end-range', snapshot: 3 }), '01 23 ac02 04 8827 01 03'],
+    [
+      request({
+        kind: 'range',
+        from: utf8('a'),
+        to: undefined,
+        limit: 9,
+        consistency: 'strong',
+        snapshot: 0,
+        search: '{}',
+      }),
+      '01 37 ac02 04 8827 01 01 01 61 09 00 02 7b7d',
+    ],
     [request({ kind: 'status' }), '01 24 ac02 04 8827 01'],
     [request({ kind: 'cursor' }), '01 25 ac02 04 8827 01'],
     [

@@ -29,6 +29,7 @@ import {
   REQUEST_PROBE,
   REQUEST_RANGE,
   REQUEST_REPLICA,
+  REQUEST_SEARCH,
   REQUEST_STATUS,
   REQUEST_WATCH,
 } from './format.ts'
@@ -90,7 +91,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       writer.bytes(request.key)
       return
     case 'range':
-      writeHead(writer, REQUEST_RANGE, envelope)
+      writeHead(writer, request.search === undefined ? REQUEST_RANGE : REQUEST_SEARCH, envelope)
       writer.byte(
         (request.consistency === 'strong' ? STRONG : request.consistency === 'own' ? OWN : 0) |
           (request.to === undefined ? 0 : HAS_END) |
@@ -106,6 +107,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       writer.varint(request.snapshot)
       if (request.valueBytesMax !== undefined) writer.varint(request.valueBytesMax)
       if (request.count !== undefined) writer.text(request.count)
+      if (request.search !== undefined) writer.text(request.search)
       return
     case 'get-many':
       writeHead(writer, REQUEST_GET_MANY, envelope)
@@ -227,7 +229,8 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
       const consistency = readLevel(reader)
       return { kind: 'get', key: reader.bytes(), consistency }
     }
-    case REQUEST_RANGE: {
+    case REQUEST_RANGE:
+    case REQUEST_SEARCH: {
       const flags = reader.byte()
       if ((flags & (STRONG | OWN)) === (STRONG | OWN)) {
         reader.fail(`expected the flags and level of a range, found ${flags}`, 1)
@@ -244,6 +247,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
         ...((flags & LAST_PAGE) !== 0 && { isLastPage: true }),
         ...((flags & WITH_EXPIRY) !== 0 && { withExpiry: true }),
         ...((flags & COUNTS) !== 0 && { count: reader.text() }),
+        ...(kind === REQUEST_SEARCH && { search: reader.text() }),
       }
     }
     case REQUEST_GET_MANY: {

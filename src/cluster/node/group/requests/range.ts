@@ -17,6 +17,7 @@ import {
   userSpaceEnd,
 } from '../../state-machine/row.ts'
 import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
+import { searchSlice } from './search-slice.ts'
 
 /** The maximum bytes of rows in a page, even if the requested row limit has not been reached. */
 const PAGE_BYTES_MAX = 512 << 10
@@ -69,9 +70,15 @@ export function servePage(
 
 function readPage(source: Table | FrozenTable, request: PagedRequest, logTimeMs: () => number): ReadPage {
   if (request.kind === 'get-many') return readKeys(source, request.keys)
+  if (request.search !== undefined) return searchSlice(rowsIn(source, request), request.search, request.limit)
   return request.count === undefined
     ? readRange(source, request, logTimeMs)
     : countRange(source, request, request.count)
+}
+
+function* rowsIn(source: Table | FrozenTable, { from, to }: KeyRange): Generator<StoredRow> {
+  for (const row of source.scan(userRowKey(from), to === undefined ? userSpaceEnd : userRowKey(to)))
+    yield storedRow(row)
 }
 
 /** Counts only rows within the request's own bounds, because those are what its user was permitted to read. */

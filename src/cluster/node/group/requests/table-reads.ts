@@ -4,12 +4,14 @@ import { errorResponse } from '../../../client/error-response.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
+import { isTooLong } from '../../../wire/envelope/search-codec.ts'
 import type { OpenRequest, OpenRequests } from '../../routing/open-requests.ts'
 import { refuseElsewhere } from '../../state-machine/catalog/owned-key-range.ts'
 import { storedRow } from '../../state-machine/row.ts'
 import type { StateMachine } from '../../state-machine/state-machine.ts'
 import { type PagedRequest, servePage } from './range.ts'
 import type { RangeSnapshots } from './range-snapshots.ts'
+import { type SearchQueue, WAITING_SLICES_MAX } from './search-queue.ts'
 
 /** Serves reads from the current state of a group's table. */
 export class TableReads {
@@ -18,6 +20,8 @@ export class TableReads {
   readonly #ranges: RangeSnapshots
   readonly #open: OpenRequests
   readonly #logTimeMs: () => number
+  readonly #searches: SearchQueue
+  #isClosed = false
 
   constructor(
     table: Table,
@@ -25,12 +29,18 @@ export class TableReads {
     ranges: RangeSnapshots,
     open: OpenRequests,
     logTimeMs: () => number,
+    searches: SearchQueue,
   ) {
     this.#table = table
     this.#stateMachine = stateMachine
     this.#ranges = ranges
     this.#open = open
     this.#logTimeMs = logTimeMs
+    this.#searches = searches
+  }
+
+  close(): void {
+    this.#isClosed = true
   }
 
   /**
@@ -98,7 +108,23 @@ export class TableReads {
     })
   }
 
+  /** A search waits for its turn. A strong read stays linearizable, because it then sees an even later state. */
   page(request: PagedRequest, open: OpenRequest): void {
+    const search = request.kind === 'range' ? request.search : undefined
+    // An oversized search is refused at once, so that the queue does not hold it.
+    if (search === undefined || isTooLong(search)) return this.#pageNow(request, open)
+    const isQueued = this.#searches.offer(() => {
+      if (!this.#open.isOpen(open)) return
+      if (!this.#isClosed) return this.#pageNow(request, open)
+      const message = 'the replica was closed while the search waited: try again'
+      this.#open.finish(open, errorResponse('unavailable', message, { retryable: true }))
+    })
+    if (isQueued) return
+    const message = `this node already has ${WAITING_SLICES_MAX} searches waiting: try again shortly`
+    this.#open.finish(open, errorResponse('overloaded', message, { retryable: true, retryAfterMs: 250 }))
+  }
+
+  #pageNow(request: PagedRequest, open: OpenRequest): void {
     this.respond(open, () => {
       // Check that this group owns the range only for the first page. Later pages come from a snapshot that was taken
       // while it did.

@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { described } from '../../../foundation/text/described.ts'
-import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { refuseArgument } from '../limits.ts'
 
 /** The sort key of a field. Null stands for a field that is missing or cannot be ordered. */
 type SortValue = boolean | number | string | null
