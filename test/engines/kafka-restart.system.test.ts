@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { SimulatedCustomers } from '../../examples/shop/demo/simulated-customers.ts'
 import { startShop } from '../../examples/shop/demo/start-shop.ts'
@@ -102,7 +102,7 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
       const peer = spawn(PYTHON, [program, 'librdkafka', `${INTERVAL_MS}`, settings], {
         stdio: ['pipe', 'pipe', 'inherit'],
       })
-      cleanup.defer(() => void peer.kill('SIGKILL'))
+      onTestFinished(() => void peer.kill('SIGKILL'))
       const lines = createInterface(peer.stdout)[Symbol.asyncIterator]()
 
       const topic = kafka.dure.topic<number>('dure', { key: String })
