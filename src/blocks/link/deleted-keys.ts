@@ -1,10 +1,10 @@
 import { concatBytes } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
-import { tagPrefix } from './tagged-row.ts'
 
 /** Yields the tag rows whose key no longer exists, in batches that fit into a commit. */
 export async function* tagsOfDeletedKeys(

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
@@ -8,8 +9,8 @@ import { Monitor } from '../core/monitor.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { replicateChanges, sendChanges, tagChanges } from './replicate-changes.ts'
-import { type LinkedStore, TaggedRows, tagPrefix } from './tagged-row.ts'
+import { replicateChanges, sendChanges, tagUnstampedRows } from './replicate-changes.ts'
+import { type LinkedStore, TaggedRows } from './tagged-row.ts'
 
 test('keys that cannot be replicated are reported, block no others, and are replicated once repaired', () =>
   inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
@@ -58,7 +59,7 @@ test('a deletion is tagged although the change feed no longer has it', () =>
     await items.put('lamp', 1)
     await new TaggedRows(from, () => 1).read(utf8('lamp'))
     await items.delete('lamp')
-    void tagChanges({ runtime, from, to: { name: 'us' }, signal: new AbortController().signal })
+    void tagUnstampedRows({ runtime, from, to: { name: 'us' }, signal: new AbortController().signal })
     const tagKey = concatBytes([tagPrefix('items'), utf8('lamp')])
     await eventually(async () => text((await store.get(tagKey)).value!).includes('isDeleted'), true)
   }))
@@ -82,7 +83,7 @@ test.for([false, true])(
       }
       const [eu, us] = [new Keyspace(store, 'eu'), new Keyspace(store, 'us')]
       const keysOf = async (side: typeof eu) => (await collect(side.list())).map(({ key }) => key).join()
-      run(tagChanges)
+      run(tagUnstampedRows)
       const connection = run(sendChanges)
       for (const key of ['deleted', 'expired', 'renewed']) await eu.put(key, 1, { ttlMs: 10_000 })
       await eventually(() => keysOf(us), 'deleted,expired,renewed')

@@ -13,7 +13,11 @@ import type { LinkedStore } from './tagged-row.ts'
  * Each read also checks the link in `local`, because the sender notices a pause only at its next poll. It reads its
  * own row first, so no write that follows the pause is sent.
  */
-export function fencedPeer(peer: Required<LinkedStore>, link: Link, local?: KeyValueStore): LinkedStore {
+export function fencedPeer(
+  peer: LinkedStore & Required<Pick<LinkedStore, 'getMany'>>,
+  link: Link,
+  local?: KeyValueStore,
+): LinkedStore {
   const key = linkKey({ keyspace: link.keyspace, other: link.own })
   let linkVersion: Version = absent
   return {
@@ -29,6 +33,7 @@ export function fencedPeer(peer: Required<LinkedStore>, link: Link, local?: KeyV
       linkVersion = row!.version
       return rows
     },
+    stampsLinkedWrites: async (options) => (await peer.stampsLinkedWrites?.(options)) === true,
     // A range only prepares a commit, which is fenced.
     range: (range, options) => peer.range(range, options),
     commit: (transaction, options) =>

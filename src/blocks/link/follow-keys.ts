@@ -13,6 +13,8 @@ interface FollowOptions extends KeyHandlerOptions {
   readonly positionKey: Uint8Array
   /** Yields the keys that may have been deleted, which a scan of `prefix` cannot find. */
   readonly deletedKeys?: () => AsyncIterable<Uint8Array>
+  /** Handles only the keys that exist, and ends once that is recorded in `positionKey`. */
+  readonly isScanOnly?: boolean
 }
 
 /**
@@ -62,14 +64,16 @@ export async function followKeys(options: FollowOptions): Promise<void> {
       if (stored.exists) position = cursorFromText(new TextDecoder().decode(stored.value))
       isLoaded = true
     }
-    const now = await store.cursor({ signal })
     if (position === undefined) {
+      const now = await store.cursor({ signal })
       for await (const { key } of store.range(range, { signal }))
         await keys.start(key.subarray(prefix.length))
       for await (const key of options.deletedKeys?.() ?? []) await keys.start(key)
       position = checkpoint(now)
     }
     task.succeeded()
+    if (options.isScanOnly)
+      return unstored.length > 0 ? pause(context.runtime, STORE_INTERVAL_MS, signal) : stop.abort()
     let changes = 0
     try {
       for await (const { key, cursor } of store.watch(range, { from: position, signal })) {

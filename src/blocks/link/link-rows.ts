@@ -23,6 +23,11 @@ export interface Link {
    * fences off the old one and forces a resync.
    */
   readonly generation?: string | undefined
+  /**
+   * Set if both clusters already stamped writes in their commits when the link was created. A row without a tag is then
+   * older than the link.
+   */
+  readonly isStampedFromStart?: true | undefined
   /** Set if this cluster was restored from a backup: rows with smaller versions come from that backup. */
   readonly restoredVersion?: number | undefined
   /** The `restoredVersion` of the other cluster. */

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
+import { isNewer } from '../../ports/key-value/link-tags.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { isNewer, TaggedRows } from './tagged-row.ts'
+import { TaggedRows } from './tagged-row.ts'
 
 const key = utf8('lamp')
 

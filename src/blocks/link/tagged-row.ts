@@ -2,50 +2,37 @@ import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import {
+  isTag,
+  type Tag,
+  tagOfExpiry,
+  tagOfWrite,
+  tagPrefix,
+  type Writer,
+} from '../../ports/key-value/link-tags.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 
-export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit'>
+export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit' | 'stampsLinkedWrites'>
 
 /** A key that disappears at most this long before its expiry time counts as expired, because clocks differ. */
 const CLOCK_SKEW_MS = 1_000
 
+/** How long to assume that a cluster still has members of an earlier release, before asking again. */
+export const UPGRADE_POLL_MS = 1_000
+
 /** One of the two clusters that replicate a keyspace to each other. */
-export interface LinkSide {
-  readonly name: string
+export interface LinkSide extends Writer {
   readonly store: LinkedStore
   readonly keyspace: string
-  /** Whether the writes of this cluster win over concurrent writes, regardless of their timestamps. */
-  readonly isPreferred: boolean
-  /** Set for a restored cluster: rows with smaller versions come from the backup. */
-  readonly restoredVersion?: number | undefined
+  /** See `Link.isStampedFromStart`. */
+  readonly isStampedFromStart?: boolean | undefined
 }
 
-/** The conflict-resolution metadata of a key: when its value was written, and in which cluster. */
-export interface Tag {
-  /**
-   * The conflict priority of the value (default 0): a higher rank wins regardless of timestamps. Each write in the
-   * link's preferred cluster raises the rank, and a write in the other cluster keeps it.
-   */
-  readonly rank?: number
-  readonly stampMs: number
-  readonly from: string
-  /** Set if the key was deleted, which makes this tag a tombstone. */
-  readonly isDeleted?: true
-  /**
-   * The version of the value that the tag describes. If absent, the value was written in the same commit as the tag.
-   */
-  readonly of?: number
-  /** The wall-clock time at which the value's TTL ends. */
-  readonly expiresAtMs?: number | undefined
-}
-
-/**
- * The key prefix of the tag rows, which hold each key's conflict-resolution metadata. `+tag` is not a valid keyspace
- * name, so it cannot collide with one.
- */
-export const tagPrefix = (keyspace: string): Uint8Array => utf8(`+tag\0${keyspace}\0`)
+/** Whether the cluster stamps each write in its commit, which it does once all its members run 0.5.0 or later. */
+export const stampsWrites = async ({ isStampedFromStart, store }: LinkSide): Promise<boolean> =>
+  isStampedFromStart === true || (await store.stampsLinkedWrites?.()) === true
 
 /** The value of a key in one cluster, and its tag (the metadata for conflict resolution). */
 export interface TaggedRow {
@@ -53,16 +40,6 @@ export interface TaggedRow {
   readonly tag: Tag | undefined
   /** The version of the row that holds the tag. */
   readonly tagVersion: Stored['version']
-}
-
-/**
- * Returns whether `tag` wins a conflict against `other`. Tags are ordered by rank, then by timestamp, then by cluster
- * name.
- */
-export function isNewer(tag: Tag, other: Tag | undefined): boolean {
-  if (other === undefined) return true
-  if (tag.rank !== other.rank) return (tag.rank ?? 0) > (other.rank ?? 0)
-  return tag.stampMs === other.stampMs ? tag.from > other.from : tag.stampMs > other.stampMs
 }
 
 /**
@@ -74,6 +51,7 @@ export class TaggedRows {
   readonly #nowMs: () => number
   /** Set once the cluster has shown that it can report TTLs, so that none of its members has an earlier release. */
   #reportsTtls = false
+  #notUpgradedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(side: LinkSide, nowMs: () => number) {
     this.#side = side
@@ -81,7 +59,7 @@ export class TaggedRows {
   }
 
   /**
-   * Reads a key's value and its tag (conflict-resolution metadata). If the tag is missing or outdated, a new one is
+   * Reads a key's value and its tag (conflict-resolution metadata). If the cluster did not stamp the last write, a tag is
    * written first. `key` excludes the keyspace prefix. Set `isReported` if the key came from the change feed.
    */
   async read(key: Uint8Array, { isReported = false } = {}): Promise<TaggedRow> {
@@ -122,38 +100,41 @@ export class TaggedRows {
   }
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
-    if (!row.value.exists && row.tag?.expiresAtMs && row.tag.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS) {
-      // An expiry is not a new write. It is ordered just after the expired value, and so before any renewal.
-      const { of: _, ...expired } = row.tag
-      await this.#commit(key, row, { ...expired, stampMs: expired.stampMs + 0.5, isDeleted: true }, [])
+    const { value, tag: previous } = row
+    if (!value.exists && previous?.expiresAtMs && previous.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS) {
+      await this.#commit(key, row, tagOfExpiry(previous), [])
       return
     }
-    const { isPreferred, restoredVersion = 0 } = this.#side
-    // A write that was restored from a backup has an unknown age, so it gets the oldest possible timestamp and cannot
-    // overwrite newer data. A restored value is recognized by its version. A deleted key has no version: its deletion
-    // counts as restored if its tag is from the backup and the change feed did not report the deletion.
-    const isRestored = row.value.exists
-      ? row.value.version < restoredVersion
+    // A restored value is recognized by its version. A deleted key has no version: its deletion counts as restored if
+    // its tag is from the backup and the change feed did not report the deletion.
+    const { restoredVersion = 0 } = this.#side
+    const isRestored = value.exists
+      ? value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
-    // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
-    const stampMs = Math.max(
-      isRestored ? 0 : Math.floor(this.#nowMs()),
-      Math.floor(row.tag?.stampMs ?? 0) + 1,
-    )
-    // Each write in the preferred cluster raises the key's rank, and the higher rank wins a conflict. Restoring that
-    // cluster from a backup rolls its ranks back, while the other cluster still has the higher ones. New writes
-    // therefore continue from `restoredVersion`, which exceeds every rank used before the restore.
-    const previousRank = row.tag?.rank ?? 0
-    const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {
-      ...(rank > 0 && { rank }),
-      stampMs,
-      from: this.#side.name,
-      ...(row.value.exists
-        ? { of: row.value.version, expiresAtMs: await this.#expiryOf(key) }
-        : { isDeleted: true }),
+      ...(isRestored || (await this.#stampsWrites())
+        ? this.#tagOfOldWrite(previous)
+        : tagOfWrite(previous, this.#side, this.#nowMs())),
+      ...(value.exists ? { of: value.version, expiresAtMs: await this.#expiryOf(key) } : { isDeleted: true }),
     }
     await this.#commit(key, row, tag, [])
+  }
+
+  /**
+   * A write of unknown age is ordered directly after the value that it replaced, so that it cannot undo a later write.
+   * If it precedes the link, the preferred cluster wins only against another such write.
+   */
+  #tagOfOldWrite(previous: Tag | undefined): Tag {
+    const { name, isPreferred, isStampedFromStart = false } = this.#side
+    const tag = tagOfWrite(previous, { name, isPreferred: isPreferred && !isStampedFromStart }, 0)
+    return isPreferred ? { ...tag, stampMs: tag.stampMs + 1 } : tag
+  }
+
+  async #stampsWrites(): Promise<boolean> {
+    if (Math.abs(this.#nowMs() - this.#notUpgradedAtMs) < UPGRADE_POLL_MS) return false
+    if (await stampsWrites(this.#side)) return true
+    this.#notUpgradedAtMs = this.#nowMs()
+    return false
   }
 
   async #expiryOf(key: Uint8Array): Promise<number | undefined> {
@@ -196,8 +177,6 @@ export class TaggedRows {
     return concatBytes([tagPrefix(this.#side.keyspace), key])
   }
 }
-
-const isTag = ({ stampMs, from }: Tag): boolean => Number.isFinite(stampMs) && typeof from === 'string'
 
 /** Whether the tag describes the current value of the key rather than an earlier one. */
 function isTagged({ value, tag, tagVersion }: TaggedRow): boolean {

@@ -1,8 +1,16 @@
 import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
-import { deleteLink, forgetDeletions, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
+import {
+  deleteLink,
+  forgetDeletions,
+  forgetRanks,
+  getLink,
+  putLink,
+  type StoredLink,
+} from '../../blocks/link/admin.ts'
 import { readLinks } from '../../blocks/link/inspect.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -10,6 +18,10 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { pausedLink } from '../../ports/key-value/restore-markers.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'
+
+/** A new cluster needs a moment to agree on its protocol version. */
+const UPGRADE_POLLS = 30
+const UPGRADE_POLL_MS = 100
 
 interface ChangeOptions extends PairOptions {
   readonly conflicts?: Link['conflicts']
@@ -49,7 +61,11 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
     if (links.length === 0) await forgetDeletions(store, keyspace, { timeoutMs })
     others.push(...links.filter((link) => link.other !== peer.cluster.name))
   }
-  await connectSides(context, clusters, sides, { ...options, conflicts })
+  const isNew = sides.every(({ link }) => link === undefined)
+  if (isNew && others.length === 0)
+    for (const { store } of sides) await forgetRanks(store, keyspace, { timeoutMs })
+  const isStampedFromStart = (await stampWrites(context, sides, options)) && sides.every(hasOnlyStampedWrites)
+  await connectSides(context, clusters, sides, { ...options, conflicts, isStampedFromStart })
   // This is only a warning, because the rule of a keyspace is changed one link at a time.
   const created = { own: one.name, other: other.name, conflicts }
   for (const link of others.filter((link) => contradicts(link, created) || contradicts(created, link))) {
@@ -59,6 +75,29 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
       `${context.styles.stderr('warn', 'warning')}  ${found}: create all links of ${keyspace} with one rule`,
     )
   }
+}
+
+/** Whether both clusters stamp writes in their commits. Warns of one that does not. */
+async function stampWrites(
+  context: CommandContext,
+  sides: readonly Side[],
+  { timeoutMs }: ChangeOptions,
+): Promise<boolean> {
+  const found = await Promise.all(
+    sides.map(async ({ store, cluster }) => {
+      for (let polls = 0; store.stampsLinkedWrites !== undefined && polls < UPGRADE_POLLS; polls++) {
+        if (await store.stampsLinkedWrites({ timeoutMs })) return true
+        await sleep(UPGRADE_POLL_MS)
+      }
+      const effect = `until all members of ${cluster.name} run 0.5.0 or later, an earlier write can win against a later one`
+      say(
+        context,
+        `${context.styles.stderr('warn', 'warning')}  ${effect}: upgrade them, and start any that are down`,
+      )
+      return false
+    }),
+  )
+  return found.every(Boolean)
 }
 
 type LinkRule = Pick<Link, 'own' | 'other' | 'conflicts'>
@@ -75,7 +114,11 @@ export async function resumeLink(context: CommandContext, pair: Pair, options: C
   const sides = await readSides(clusters, pair, options)
   const { conflicts } = requireLink(sides[0], pair[1], options)
   requireLink(sides[1], pair[0], options)
-  await connectSides(context, clusters, sides, { ...options, conflicts })
+  await connectSides(context, clusters, sides, {
+    ...options,
+    conflicts,
+    isStampedFromStart: sides.every(hasOnlyStampedWrites),
+  })
 }
 
 export async function pauseLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
@@ -125,6 +168,9 @@ function requireLink({ link, cluster }: Side, other: NamedCluster, { keyspace }:
   throw new DureError('invalid', `${cluster.name} has no link of ${keyspace} with ${other.name}: ${advice}`)
 }
 
+const hasOnlyStampedWrites = ({ link }: Side): boolean =>
+  link === undefined || link.isStampedFromStart === true
+
 const isRestored = ({ link }: Side): boolean => link?.paused?.by === 'restore'
 
 /** Writes the record of an active link to both clusters. After an error, the command can safely be repeated. */
@@ -132,9 +178,9 @@ async function connectSides(
   context: CommandContext,
   clusters: LinkedClusters,
   sides: readonly [Side, Side],
-  options: ChangeOptions & Pick<Link, 'conflicts'>,
+  options: ChangeOptions & Pick<Link, 'conflicts'> & { readonly isStampedFromStart: boolean },
 ): Promise<void> {
-  const { keyspace, conflicts } = options
+  const { keyspace, conflicts, isStampedFromStart } = options
   const [one, other] = sides
   const isSamePair =
     sides.every((side) => side.link !== undefined && !isRestored(side)) &&
@@ -151,6 +197,7 @@ async function connectSides(
       addresses: clusters.addressesOf(peer.cluster),
       conflicts,
       generation,
+      ...(isStampedFromStart && { isStampedFromStart }),
       restoredVersion: own.link?.restoredVersion,
       otherRestoredVersion: peer.link?.restoredVersion,
     }

@@ -1,10 +1,13 @@
 import type { BlockContext } from '../../blocks/core/block-context.ts'
+import { pause } from '../../blocks/core/block-context.ts'
+import { type Link as LinkRow, linkKey } from '../../blocks/link/link-rows.ts'
 import { replicateChanges } from '../../blocks/link/replicate-changes.ts'
 import type { LinkedStore } from '../../blocks/link/tagged-row.ts'
 import { Client } from '../../cluster/client/client.ts'
 import { ClientStore } from '../../cluster/client/client-store.ts'
 import { remoteGuarantees } from '../../cluster/client/remote/connect-remote.ts'
 import { RemoteTransport } from '../../cluster/client/remote/remote-transport.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -27,6 +30,7 @@ const NODES = 3
 const CYCLE_MS = 6_000
 /** How long replication between the two clusters gets to catch up after the faults end and before the final reads. */
 const CATCH_UP_MS = 20_000
+const RETRY_MS = 100
 
 interface Link {
   readonly keyspace: string
@@ -88,9 +92,23 @@ function startLink(
   for (const [i, from] of sides.entries()) {
     const other = sides[1 - i]!
     const to = { ...other, store: overTheLine(other.store, isCut) }
-    void replicateChanges({ runtime: from.runtime, from, to, signal: new AbortController().signal })
+    const row = { keyspace, own: from.name, other: other.name, addresses: [], conflicts } as LinkRow
+    const { signal } = new AbortController()
+    void storeLink(from, row, signal).then(() =>
+      replicateChanges({ runtime: from.runtime, from, to, signal }),
+    )
   }
   return sides.map(({ store }) => store)
+}
+
+/** Stores the link, so that the cluster stamps the keyspace's writes. Faults start with the run, so it may need retries. */
+async function storeLink(
+  { store, runtime }: BlockContext,
+  link: LinkRow,
+  signal: AbortSignal,
+): Promise<void> {
+  const put = () => store.put(linkKey(link), utf8(JSON.stringify(link)))
+  while (!(await put().catch(() => undefined))) await pause(runtime, RETRY_MS, signal)
 }
 
 /** Creates a client in a new simulated process, because a simulated process can host only one client. */
@@ -108,6 +126,7 @@ function overTheLine(store: KeyValueStore, isCut: () => boolean): LinkedStore {
   return {
     getMany: (keys) => (isCut() ? cut() : getMany(store, keys)),
     range: (range, options) => store.range(range, options),
+    stampsLinkedWrites: async () => (isCut() ? cut() : (await store.stampsLinkedWrites?.()) === true),
     commit: (transaction) => (isCut() ? cut() : store.commit(transaction)),
   }
 }

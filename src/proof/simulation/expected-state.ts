@@ -10,7 +10,9 @@ import { unreachable } from '../../foundation/assert.ts'
 import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { isChunkKey } from '../../ports/key-value/blob-keys.ts'
+import { TAGS } from '../../ports/key-value/link-tags.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
+import { LINKS } from '../../ports/key-value/restore-markers.ts'
 
 /**
  * At the end of a run, the simulation waits for rows to expire, except those whose TTL is at least this long (such as
@@ -73,6 +75,7 @@ export class ExpectedState {
    * The last number that each sequence has assigned to an appended row. It is kept even after those rows are deleted.
    */
   readonly #counts = new Map<string, number>()
+  readonly #linked = new Set<string>()
   readonly #expiredPerEntryMax: number
   readonly #events: StepEvents
   /** Keys whose TTL may expire during a run, with that TTL. */
@@ -117,10 +120,35 @@ export class ExpectedState {
         throw new UnexpectedStep(`entry ${index} reported a wrong number of changes`)
     }
     const ending = command.kind === 'end-lease' ? command.lease : undefined
-    this.#remove(index, changes.slice(0, removedCount), ending)
+    const firstRemoved = changes.slice(0, removedCount).findLastIndex(({ value }) => value !== undefined) + 1
+    const removed = changes.slice(firstRemoved, removedCount)
+    const stamps = changes.slice(0, firstRemoved)
+    this.#checkStamps(index, stamps, [...removed, ...all])
+    this.#remove(index, removed, ending)
+    // The tags of removed keys are written before the command's comparisons are checked, and all others afterwards.
+    const removedTags = new Set(removed.map(({ key }) => TAGS + keyText(key)))
+    this.#putStamps(stamps.filter(({ key }) => removedTags.has(keyText(key))))
     const reported = isInFeed ? changes.slice(removedCount) : undefined
     if (happened) this.#commit(index, { ...command, operations: all }, result, operations, reported)
+    this.#putStamps(stamps)
     this.#answer(index, command, result)
+  }
+
+  /** An entry may add the tags of the keys that it changes in linked keyspaces. The links' workload judges their times. */
+  #checkStamps(index: number, stamps: readonly WireChange[], changed: readonly { key: Uint8Array }[]): void {
+    for (const stamp of stamps) {
+      const key = keyText(stamp.key)
+      if (stamp.value === undefined || !changed.some((each) => TAGS + keyText(each.key) === key))
+        throw new UnexpectedStep(`entry ${index} changed ${key} without a command`)
+      if (!this.#linked.has(key.split('\0')[1]!))
+        throw new UnexpectedStep(`entry ${index} wrote ${key}, although the keyspace was never linked`)
+    }
+  }
+
+  #putStamps(stamps: readonly WireChange[]): void {
+    const lasting = { expiresAtMs: Number.POSITIVE_INFINITY, lease: undefined }
+    for (const { key, value, version } of stamps)
+      this.rows.set(keyText(key), { version, value: text(value!), ...lasting })
   }
 
   isLive(lease: LeaseId): boolean {
@@ -290,6 +318,7 @@ export class ExpectedState {
       this.rows.set(key, { version: result.version, value, expiresAtMs, lease })
       if (ttlMs !== undefined && ttlMs < LONG_TTL_MS) this.#timed.set(key, ttlMs)
       if (lease !== undefined) this.leases.get(lease)!.keys.add(key)
+      if (key.startsWith(LINKS)) this.#linked.add(key.split('\0')[1]!)
     }
   }
 
@@ -340,6 +369,7 @@ export class ExpectedState {
       case 'advance-time':
       case 'raise-protocol':
       case 'compare-copies':
+      case 'set-wall-clock':
         return
       default:
         return unreachable(command)

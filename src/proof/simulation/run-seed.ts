@@ -28,6 +28,7 @@ import { PartitionMaps } from './invariants/partition-maps.ts'
 import { RestartCost } from './invariants/restart-cost.ts'
 import { SingleVote } from './invariants/single-vote.ts'
 import { LateVotes } from './late-votes.ts'
+import { withClockSkew } from './load/clock-skew.ts'
 import { MixedLoad } from './load/mixed-load.ts'
 import type { SeedLoad } from './load/seed-load.ts'
 import { WorkloadLoad } from './load/workload-load.ts'
@@ -102,7 +103,7 @@ export async function runWorkloadSeed(
   workload: Workload,
 ): Promise<SeedReport> {
   const without = [...(options.without ?? []), ...(workload.trustsDisks ? (['wipe', 'rot'] as const) : [])]
-  const drawn = drawScenario(seed, { ...options, without })
+  const drawn = withClockSkew(drawScenario(seed, { ...options, without }), seed, workload.clockSkewMs)
   const scenario = workload.appends ? { ...drawn, firstProtocolVersion: undefined } : drawn
   const life = lifeOf(seed, options, (world) => new WorkloadLoad(world, scenario, workload), scenario)
   let step = life.next()

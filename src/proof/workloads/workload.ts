@@ -35,6 +35,11 @@ export interface Workload {
    * node's data.
    */
   readonly trustsDisks?: true
+  /**
+   * Set if the check relies on wall clocks that differ by at most this much. The simulator then keeps the clocks of most
+   * runs within that bound, and sets `hasSkewedClocks` in the others.
+   */
+  readonly clockSkewMs?: number
   /** Creates the plan of one run. */
   plan(options: WorkloadOptions): WorkloadPlan
 }
@@ -44,6 +49,8 @@ export interface WorkloadOptions {
   readonly workers: number
   /** The key prefix of the workload's rows. It ends with `/`. */
   readonly prefix: string
+  /** True if the nodes' wall clocks may differ by more than the workload's `clockSkewMs`. */
+  readonly hasSkewedClocks?: boolean
 }
 
 export interface WorkloadPlan {

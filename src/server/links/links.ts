@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import type { BlockContext } from '../../blocks/core/block-context.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
@@ -8,7 +9,7 @@ import { fencedPeer } from '../../blocks/link/fenced-peer.ts'
 import { readLinks } from '../../blocks/link/inspect.ts'
 import type { LinkProgress } from '../../blocks/link/link-progress.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
-import { sendChanges, tagChanges } from '../../blocks/link/replicate-changes.ts'
+import { sendChanges, tagUnstampedRows } from '../../blocks/link/replicate-changes.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'
@@ -103,16 +104,24 @@ export class Links {
     const end = new AbortController()
     const { signal } = end
     const ended = Promise.all([
-      tagChanges(this.#optionsOf(link, signal)),
+      // A paused link has nothing left to do after its scan, but must not be started again at each poll.
+      once(signal, 'abort'),
+      tagUnstampedRows(this.#optionsOf(link, signal)),
       link.paused === undefined && this.#send(link, signal),
     ]).then(() => void this.#running.delete(name))
     this.#running.set(name, { end, ended })
   }
 
   #optionsOf(link: Link, signal: AbortSignal) {
-    const { keyspace, conflicts, generation } = link
+    const { keyspace, conflicts, generation, isStampedFromStart } = link
     const side = (name: string, restoredVersion: number | undefined) => {
-      return { name, keyspace, isPreferred: conflicts === `prefer:${name}`, restoredVersion }
+      return {
+        name,
+        keyspace,
+        isPreferred: conflicts === `prefer:${name}`,
+        restoredVersion,
+        isStampedFromStart,
+      }
     }
     return {
       runtime: nodeTime,

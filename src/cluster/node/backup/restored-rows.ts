@@ -10,6 +10,7 @@ import { memberHealthKey } from '../../../protocols/placement/member-health.ts'
 import type { Row } from '../../storage/table/table.ts'
 import { leavingMembersKey } from '../state-machine/catalog/leaving-members.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
+import { lastBackupKey } from './last-backup.ts'
 
 /**
  * Which kinds of table row are restored from a backup. Rows tied to the old cluster's sessions and log are dropped, so
@@ -37,6 +38,8 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   refusal: true,
   refusalExpiry: true,
   sequence: true,
+  // Each leader announces its own wall clock.
+  wallClock: false,
   user: true,
 }
 
@@ -45,10 +48,10 @@ const takenSpaces: ReadonlySet<number> = new Set(
 )
 const maps = prefixRange(partitionsKey(''))
 /**
- * The keys of the lists of drained, leaving and dead nodes. They are not restored, because they name nodes of the old
- * cluster.
+ * The keys of the lists of drained, leaving and dead nodes, and of the time of the last backup. They are not restored,
+ * because they describe the old cluster.
  */
-const nodeRows = [drainedKey, leavingMembersKey, memberHealthKey].map((key) => userRowKey(key))
+const nodeRows = [drainedKey, leavingMembersKey, memberHealthKey, lastBackupKey].map((key) => userRowKey(key))
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 

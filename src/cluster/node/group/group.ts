@@ -32,6 +32,7 @@ import { SnapshotReads } from './requests/snapshot-reads.ts'
 import { SnapshotTransfers } from './snapshot-transfers.ts'
 import { LeaderTime } from './time/leader-time.ts'
 import { TickTimer } from './time/tick-timer.ts'
+import { WallClock } from './time/wall-clock.ts'
 
 /**
  * Hosts one Raft group: feeds events to the Raft core, which does no I/O, and performs the core's effects, in order, on
@@ -51,6 +52,7 @@ export class Group {
   readonly #reads: Reads
   readonly #transfers: SnapshotTransfers
   readonly #time: LeaderTime
+  readonly #wallClock: WallClock
   readonly #flushes: Flushes
   readonly #housekeeping: Housekeeping
   readonly #tickTimer: TickTimer
@@ -87,6 +89,7 @@ export class Group {
     this.#time = new LeaderTime(dependencies.runtime, this.stateMachine, dependencies.wake, (resume) =>
       this.#snapshotReads.afterOldest(resume),
     )
+    this.#wallClock = new WallClock(dependencies)
     this.#proposals = new Proposals(dependencies.open)
     this.#linger = new Linger(dependencies.runtime, dependencies.lingerMs, dependencies.wake)
     this.#reads = new Reads(dependencies.open)
@@ -213,7 +216,12 @@ export class Group {
   runIteration(): void {
     if (this.#isClosed) return
     this.#memberRequests.runIteration()
-    if (this.#isProposalDue()) {
+    const isProposalDue = this.#isProposalDue()
+    if (this.stateMachine.hasLinks && (isProposalDue || this.#housekeeping.hasPending || this.#time.isDue))
+      this.#wallClock.announce(this.#time.nowMs(), (command) =>
+        this.#step({ type: 'propose', nowMs: this.#nowMs(), token: ++this.#lastToken, commands: [command] }),
+      )
+    if (isProposalDue) {
       const token = ++this.#lastToken
       const commands = detachCommands(this.#proposals.takePending(token), this.#slab)
       const logTimeMs = this.#time.nowMs()
@@ -227,6 +235,7 @@ export class Group {
     if (this.#housekeeping.hasPending) {
       const commands = this.#housekeeping.takePending(this.#time.nowMs())
       this.#step({ type: 'propose', nowMs: this.#nowMs(), token: ++this.#lastToken, commands })
+      this.#wallClock.proposedHousekeeping()
     }
     if (this.#time.isDue) {
       const token = ++this.#lastToken
@@ -269,7 +278,8 @@ export class Group {
    */
   #isProposalDue(): boolean {
     const { pending, inFlight } = this.#proposals
-    return pending > 0 && (this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight))
+    if (pending === 0 || this.#wallClock.holdsWrites) return false
+    return this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight)
   }
 
   #step(event: RaftEvent): void {
@@ -316,6 +326,7 @@ export class Group {
         if (effect.leader !== undefined) this.#memberRequests.heardOfLeader(effect.leader, effect.term)
         if (effect.role === 'leader') {
           this.#time.start(this.#dependencies.storedClocks?.resume(this.id, this.stateMachine.logTimeMs))
+          this.#wallClock.start()
           return this.#housekeeping.start()
         }
         this.#time.stop()

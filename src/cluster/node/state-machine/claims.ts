@@ -7,6 +7,7 @@ import type { ClaimCommand, CommandResult, RowOperation, SelectedCount } from '.
 import type { Keyspaces } from './catalog/keyspaces.ts'
 import { destinationOf, selectRows, sourcesOf } from './commit/claim-selection.ts'
 import { ComparedRows } from './commit/compared-rows.ts'
+import type { LinkedKeyspaces } from './commit/linked-keyspaces.ts'
 import { overlap, type TrackedKeyspaces } from './commit/tracked-keyspaces.ts'
 import type { ChangeFeed } from './feed/change-feed.ts'
 import type { Work } from './work.ts'
@@ -37,6 +38,7 @@ interface ClaimDependencies {
   /** The map of all keyspaces. Only the system group has it; undefined in other groups. */
   readonly keyspaces: Keyspaces | undefined
   readonly tracked: TrackedKeyspaces | undefined
+  readonly linked: LinkedKeyspaces | undefined
   /** Applies a put or delete in the same way as an operation of a commit. */
   readonly operate: (operation: RowOperation, version: Version, work: Work) => void
 }
@@ -46,12 +48,12 @@ interface ClaimDependencies {
  * client to emulate the claim with a range read and a commit.
  */
 export function applyClaim(
-  { table, keyspaces, tracked, operate }: ClaimDependencies,
+  { table, keyspaces, tracked, linked, operate }: ClaimDependencies,
   command: ClaimCommand,
   work: Work,
 ): CommandResult {
   const refusal = keyspaces
-    ? refusalOfClaim(keyspaces, tracked, command)
+    ? refusalOfClaim(keyspaces, [tracked, linked], command)
     : 'only the system group applies claims'
   if (refusal !== undefined) return { kind: 'elsewhere', message: refusal }
   const { hold, found } = new ComparedRows(table, command.comparisons)
@@ -116,14 +118,14 @@ function claimed(
 
 function refusalOfClaim(
   keyspaces: Keyspaces,
-  tracked: TrackedKeyspaces | undefined,
+  observed: readonly (TrackedKeyspaces | LinkedKeyspaces | undefined)[],
   command: ClaimCommand,
 ): string | undefined {
   const isOrdinary = (prefix: Uint8Array): boolean => {
     if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
-    // Refuse claims in keyspaces with secondary indexes. Unlike a commit, a claim does not flag the rows that it
-    // changes for reindexing, so the indexes would become stale.
-    if (tracked?.overlaps(prefix)) return false
+    // Refuse claims in keyspaces with secondary indexes or links. Unlike a commit, a claim neither flags the rows that
+    // it changes for reindexing, nor stamps them.
+    if (observed.some((each) => each?.overlaps(prefix))) return false
     const range = prefixRange(prefix)
     return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined
   }

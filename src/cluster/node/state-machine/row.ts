@@ -35,6 +35,8 @@ export const space = {
   sequence: 0x0d,
   /** Key prefix of the rows that record when a partition ended each lease. Used only in partitions. */
   endedLease: 0x0e,
+  /** Key prefix of the single row that relates log time to the leader's wall clock. Used only by clusters with links. */
+  wallClock: 0x0f,
   /** Key prefix of user rows. It is the highest prefix, so that a scan to the last user key needs no upper bound. */
   user: 0x10,
 } as const

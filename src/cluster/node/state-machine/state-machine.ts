@@ -20,6 +20,7 @@ import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts
 import {
   CHANGE_TRACKING_VERSION,
   EXPIRY_VERSION,
+  LINK_STAMPS_VERSION,
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
@@ -30,6 +31,7 @@ import { Members } from './catalog/members.ts'
 import type { OwnedKeyRange } from './catalog/owned-key-range.ts'
 import { Users } from './catalog/users.ts'
 import { withoutRows, withRows } from './claims.ts'
+import { LinkedKeyspaces } from './commit/linked-keyspaces.ts'
 import { LockedKeys } from './commit/locked-keys.ts'
 import { TrackedKeyspaces } from './commit/tracked-keyspaces.ts'
 import { IdempotencyRecords } from './deduplication/idempotency.ts'
@@ -94,6 +96,8 @@ export class StateMachine {
   readonly lockedKeys: LockedKeys | undefined
   /** The keyspaces with secondary indexes. Set only in the system group. */
   readonly #tracked: TrackedKeyspaces | undefined
+  /** The keyspaces that are replicated to other clusters. Set only in the system group. */
+  readonly #linked: LinkedKeyspaces | undefined
   /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
   readonly #expiry: Expiry
@@ -120,6 +124,7 @@ export class StateMachine {
     this.ownedRange = partition ?? this.keyspaces
     this.lockedKeys = partition && new LockedKeys(table)
     this.#tracked = partition ? undefined : new TrackedKeyspaces(table)
+    this.#linked = partition ? undefined : new LinkedKeyspaces(table)
     this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
     this.#hasClosedTime = bounds.hasClosedTime === true
@@ -135,6 +140,7 @@ export class StateMachine {
       users: this.users,
       lockedKeys: this.lockedKeys,
       tracked: this.#tracked,
+      linked: this.#linked,
       expiry: this.#expiry,
       logTimeMs: () => this.#logTimeMs,
     })
@@ -156,6 +162,11 @@ export class StateMachine {
 
   get logTimeMs(): number {
     return this.#logTimeMs
+  }
+
+  /** Whether any keyspace is replicated to another cluster. */
+  get hasLinks(): boolean {
+    return this.#linked?.hasLinks === true
   }
 
   /** The row that stores log time. A partition that replaces this one starts with it. */
@@ -183,6 +194,7 @@ export class StateMachine {
     this.keyspaces.load(this.#table)
     this.lockedKeys?.load()
     this.#tracked?.load()
+    this.#linked?.load()
     if (this.lockedKeys !== undefined) this.ownedRange.isSealed = this.get(sealKey).exists
     this.users.load(this.#table)
     this.#expiry.load()
@@ -220,12 +232,13 @@ export class StateMachine {
   apply(data: Uint8Array, position: TablePosition): CommandResult {
     const work = newWork(data, position)
     const result = this.#run(work)
-    if (work.commits || work.removed.length > 0) {
+    if (work.commits || work.removed.length > 0 || work.stamps !== undefined) {
       const commit = work.commits ? data : undefined
       this.feed.append(work.index, encodeExtra(work), commit, work.changes)
     }
     this.feed.passed(data.length)
     this.#table.commit(work.changes, position)
+    this.#linked?.end(work)
     return result
   }
 
@@ -273,6 +286,9 @@ export class StateMachine {
     if (this.ownedRange.isSealed) return this.respondWhenSealed(command)
     this.#expiry.closedTime.advance(command.logTimeMs - this.#logTimeMs)
     if (command.logTimeMs > this.#logTimeMs) this.#logTimeMs = command.logTimeMs
+    this.#linked?.begin(command.logTimeMs)
+    // The clock is set before expiry runs, because the end of a lease is stamped.
+    if (command.kind === 'set-wall-clock') this.#linked?.setWallClock(command.wallMs, work)
     if (this.#expiry.isDue(this.#logTimeMs)) this.#expire(work)
     switch (command.kind) {
       case 'commit':
@@ -288,7 +304,7 @@ export class StateMachine {
       case 'keep-leases':
         return this.#keepLeases(command)
       case 'end-lease':
-        return this.#expiry.end(command.lease, this.#logTimeMs, work)
+        return this.#endLease(command.lease, work)
       case 'end-session':
         return { kind: 'session-ended', existed: this.#sessions.end(command.session) }
       case 'raise-protocol':
@@ -296,6 +312,7 @@ export class StateMachine {
         return { kind: 'time-advanced' }
       case 'advance-time':
       case 'compare-copies':
+      case 'set-wall-clock':
         return { kind: 'time-advanced' }
       default:
         return unreachable(command)
@@ -335,6 +352,7 @@ export class StateMachine {
     this.keyspaces.protocolVersion = version
     if (version >= SHARED_LEASES_VERSION) this.#expiry.share()
     if (this.#tracked !== undefined) this.#tracked.isInUse = version >= CHANGE_TRACKING_VERSION
+    if (this.#linked !== undefined) this.#linked.isInUse = version >= LINK_STAMPS_VERSION
   }
 
   #raiseProtocol(version: number, work: Work): void {
@@ -355,7 +373,15 @@ export class StateMachine {
   #expire(work: Work): void {
     const changes: RowChange[] = []
     this.#expiry.expire(this.#logTimeMs, changes, work.removed)
+    this.#linked?.stampRemoved(0, work, changes)
     if (changes.length > 0) this.#table.commit(changes, this.#table.position)
+  }
+
+  #endLease(lease: LeaseId, work: Work): CommandResult {
+    const expiredCount = work.removed.length
+    const result = this.#expiry.end(lease, this.#logTimeMs, work)
+    this.#linked?.stampRemoved(expiredCount, work, work.changes)
+    return result
   }
 
   #once(command: CommitCommand | ClaimCommand | GrantLeaseCommand, work: Work): CommandResult {

@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { RowChange, TablePosition } from '../../storage/table/table.ts'
 import type { ComparedRows } from './commit/compared-rows.ts'
+import type { Stamp } from './commit/linked-keyspaces.ts'
 import type { Mark } from './commit/tracked-keyspaces.ts'
 import type { Moved } from './feed/feed-entry.ts'
 
@@ -23,6 +24,8 @@ export interface Work {
   moved: Moved | undefined
   /** The change marks (rows that flag a key for reindexing) written because this commit bypassed a secondary index. */
   marks: readonly Mark[] | undefined
+  /** The tags written for changed keys of linked keyspaces. */
+  stamps: Stamp[] | undefined
   compared: ComparedRows | undefined
 }
 
@@ -37,5 +40,6 @@ export const newWork = (data: Uint8Array, { index, membership }: TablePosition):
   numbers: undefined,
   moved: undefined,
   marks: undefined,
+  stamps: undefined,
   compared: undefined,
 })

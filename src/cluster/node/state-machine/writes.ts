@@ -16,6 +16,7 @@ import type { Users } from './catalog/users.ts'
 import { applyClaim } from './claims.ts'
 import { numberAppends, numbered } from './commit/append-numbering.ts'
 import { ComparedRows, rowBefore } from './commit/compared-rows.ts'
+import type { LinkedKeyspaces } from './commit/linked-keyspaces.ts'
 import type { LockedKeys } from './commit/locked-keys.ts'
 import { rangeMatches } from './commit/range-comparison.ts'
 import type { TrackedKeyspaces } from './commit/tracked-keyspaces.ts'
@@ -33,6 +34,7 @@ interface WritesDependencies {
   readonly users: Users
   readonly lockedKeys: LockedKeys | undefined
   readonly tracked: TrackedKeyspaces | undefined
+  readonly linked: LinkedKeyspaces | undefined
   readonly expiry: Expiry
   readonly logTimeMs: () => number
 }
@@ -45,6 +47,7 @@ export class Writes {
   readonly #users: Users
   readonly #lockedKeys: LockedKeys | undefined
   readonly #tracked: TrackedKeyspaces | undefined
+  readonly #linked: LinkedKeyspaces | undefined
   readonly #expiry: Expiry
   readonly #logTimeMs: () => number
 
@@ -55,6 +58,7 @@ export class Writes {
     this.#users = dependencies.users
     this.#lockedKeys = dependencies.lockedKeys
     this.#tracked = dependencies.tracked
+    this.#linked = dependencies.linked
     this.#expiry = dependencies.expiry
     this.#logTimeMs = dependencies.logTimeMs
   }
@@ -62,7 +66,11 @@ export class Writes {
   claim(command: ClaimCommand, work: Work): CommandResult {
     const keyspaces = this.#ownedRange === this.#keyspaces ? this.#keyspaces : undefined
     const operate = this.#operate.bind(this)
-    return applyClaim({ table: this.#table, keyspaces, tracked: this.#tracked, operate }, command, work)
+    return applyClaim(
+      { table: this.#table, keyspaces, tracked: this.#tracked, linked: this.#linked, operate },
+      command,
+      work,
+    )
   }
 
   commit(command: CommitCommand, work: Work): CommandResult {
@@ -128,6 +136,7 @@ export class Writes {
     work.marks = this.#tracked?.marksFor(operations, existed)
     if (work.marks !== undefined)
       for (const { key } of work.marks) this.#operate({ kind: 'put', key, value: noValue }, version, work)
+    this.#linked?.stampOperations(operations, work)
     return { kind: 'committed', version, existed }
   }
 
@@ -150,6 +159,7 @@ export class Writes {
       this.#keyspaces.changed(operation.key, value, version)
       this.#users.changed(operation.key, value)
       this.#tracked?.changed(operation.key, value !== undefined)
+      this.#linked?.changed(operation.key)
     }
     this.#lockedKeys?.changed(operation.key, value !== undefined)
     const detached = before === undefined ? undefined : rowAttachment(before)

@@ -32,7 +32,7 @@ export interface Identity {
  * | 11 | protocol version 10 is in use; the log and the change feed may hold claims |
  * | 12 | protocol version 11 is in use; the change feed may hold change marks |
  * | 13 | protocol version 12 is in use; the placement of replicas depends on dead members and zones; leaderless values may expire |
- * | 14 | protocol version 13 is in use |
+ * | 14 | protocol version 13 is in use; the change feed may hold the tags of linked keys |
  *
  * A directory gets format 3 from its first start on, and a later one only when its cluster raises its protocol version:
  * until then the previous release can still start on it.

@@ -20,6 +20,7 @@ import {
   LOG_TIME_OFFSET,
   OPEN_SESSION,
   RAISE_PROTOCOL,
+  SET_WALL_CLOCK,
 } from './format.ts'
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
 import { UnknownCommandError } from './unknown-command-error.ts'
@@ -99,6 +100,11 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.uint48(command.logTimeMs)
       writer.varint(command.session)
       break
+    case 'set-wall-clock':
+      writer.byte(SET_WALL_CLOCK)
+      writer.uint48(command.logTimeMs)
+      writer.varint(command.wallMs)
+      break
     default:
       unreachable(command)
   }
@@ -145,6 +151,8 @@ function readCommand(reader: ByteReader, kind: CommandKind, logTimeMs: number): 
       return { kind: 'compare-copies', logTimeMs, from: reader.bytes(), bytesMax: reader.varint() }
     case END_SESSION:
       return { kind: 'end-session', logTimeMs, session: sessionId(reader.varint()) }
+    case SET_WALL_CLOCK:
+      return { kind: 'set-wall-clock', logTimeMs, wallMs: reader.varint() }
     default:
       return unreachable(kind)
   }
@@ -162,6 +170,7 @@ type CommandKind =
   | typeof END_SESSION
   | typeof COMMIT_WITH_RANGES
   | typeof CLAIM
+  | typeof SET_WALL_CLOCK
 
 /**
  * Whether an encoded command is a lease renewal. Reads only the first two bytes, because it may be called for every
@@ -175,7 +184,7 @@ export function readCommandKind(reader: ByteReader): CommandKind {
   const format = reader.byte()
   if (format !== COMMAND_FORMAT) throw new UnknownCommandError('format', format, 0)
   const kind = reader.byte()
-  if (kind < OPEN_SESSION || kind > CLAIM) throw new UnknownCommandError('kind', kind, 1)
+  if (kind < OPEN_SESSION || kind > SET_WALL_CLOCK) throw new UnknownCommandError('kind', kind, 1)
   return kind as CommandKind
 }
 
@@ -262,6 +271,8 @@ function sizeBytesMax(command: Command): number {
       return (
         size + varintSizeBytes(command.from.length) + command.from.length + varintSizeBytes(command.bytesMax)
       )
+    case 'set-wall-clock':
+      return size + varintSizeBytes(command.wallMs)
     case 'end-lease':
       return size + varintSizeBytes(command.lease)
     case 'end-session':

@@ -2,7 +2,7 @@ import type { LeaseId, SessionId } from '../../../foundation/ids.ts'
 import type { Selected, Selection } from '../../../ports/key-value/claim.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
-import { CLAIMS_VERSION } from '../protocol-version.ts'
+import { CLAIMS_VERSION, LINK_STAMPS_VERSION } from '../protocol-version.ts'
 
 /** The payload of a Raft entry of kind `command`: the input of the replicated state machine. */
 export type Command =
@@ -16,10 +16,12 @@ export type Command =
   | RaiseProtocolCommand
   | CompareReplicasCommand
   | EndSessionCommand
+  | SetWallClockCommand
 
 /** The protocol version that a cluster must use before its log may hold a command of this kind. */
 export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append'): number {
   if (kind === 'claim') return CLAIMS_VERSION
+  if (kind === 'set-wall-clock') return LINK_STAMPS_VERSION
   if (kind === 'append') return 4
   return kind === 'compare-copies' || kind === 'end-session' || kind === 'commit with ranges' ? 3 : 2
 }
@@ -150,6 +152,15 @@ export interface EndSessionCommand extends Timed {
   readonly session: SessionId
 }
 
+/**
+ * States the leader's wall-clock time at this command's log time. The timestamps of linked keyspaces are derived from
+ * it. Only the leader proposes it.
+ */
+export interface SetWallClockCommand extends Timed {
+  readonly kind: 'set-wall-clock'
+  readonly wallMs: number
+}
+
 export type CommandOperation = RowOperation | AppendOperation
 
 /** A put or delete. Unlike an append, it carries its complete key. */
@@ -183,6 +194,7 @@ export type CommandResult =
   | {
       readonly kind: 'committed'
       readonly version: Version
+      /** One entry per operation. A change of a CRDT has a second, true one if nodes of several zones stored it. */
       readonly existed: readonly boolean[]
       /**
        * One entry per operation: the last sequence number assigned to it if it is an append, else 0. Omitted if nothing

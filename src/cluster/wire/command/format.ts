@@ -12,6 +12,7 @@
  * |   | of a keep-alive: the ids of leases; of an end: the id of the lease |
  * |   | of a raise: the protocol version; of a comparison: the key of the row to begin with, bytes |
  * |   | of the end of a session: its id |
+ * |   | of a wall clock: its time |
  * |   | of a claim: session, sequence, low water, comparisons, label, skip marker, selections |
  *
  * An operation consists of its kind, its key, the count of numbers (appends only), the value (puts and
@@ -39,6 +40,7 @@ export const COMPARE_REPLICAS = 8
 export const END_SESSION = 9
 export const COMMIT_WITH_RANGES = 10
 export const CLAIM = 11
+export const SET_WALL_CLOCK = 12
 
 export const LOG_TIME_OFFSET = 2
 export const LOG_TIME_BYTES = 6

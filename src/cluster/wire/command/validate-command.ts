@@ -34,6 +34,7 @@ import {
   PUT_WITH_LEASE,
   PUT_WITH_TTL,
   RAISE_PROTOCOL,
+  SET_WALL_CLOCK,
 } from './format.ts'
 import { readOperationKind } from './operation-codec.ts'
 
@@ -47,6 +48,7 @@ export function validateCommand(command: Command): void {
       return
     case 'raise-protocol':
     case 'compare-copies':
+    case 'set-wall-clock':
       return refuseLeadersOwn()
     case 'grant-lease':
       return checkTtl(command.ttlMs)
@@ -98,7 +100,7 @@ export function validateCommand(command: Command): void {
 export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   const reader = new ByteReader(bytes, 'command')
   const kind = readCommandKind(reader)
-  if (kind === RAISE_PROTOCOL || kind === COMPARE_REPLICAS) refuseLeadersOwn()
+  if (kind === RAISE_PROTOCOL || kind === COMPARE_REPLICAS || kind === SET_WALL_CLOCK) refuseLeadersOwn()
   if (kind === END_SESSION) checkVersion('end-session', protocolVersion)
   if (kind === COMMIT_WITH_RANGES) checkVersion('commit with ranges', protocolVersion)
   if (kind === CLAIM) checkVersion('claim', protocolVersion)

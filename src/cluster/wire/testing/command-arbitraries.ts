@@ -148,6 +148,14 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   {
     weight: 1,
     arbitrary: fc.record({
+      kind: fc.constant('set-wall-clock' as const),
+      logTimeMs: anyLogTime,
+      wallMs: anyLogTime,
+    }),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.record({
       kind: fc.constant('compare-copies' as const),
       logTimeMs: anyLogTime,
       from: fc.uint8Array({ maxLength: 40 }),

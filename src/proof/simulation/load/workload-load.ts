@@ -13,6 +13,7 @@ import { Load } from '../../workloads/run/load.ts'
 import { unansweredIn } from '../../workloads/run/run-plan.ts'
 import type { Workload, WorkloadPlan } from '../../workloads/workload.ts'
 import type { Scenario } from '../scenario.ts'
+import { isWithin } from './clock-skew.ts'
 import { drainPeriodically } from './drains.ts'
 import type { LoadClient, LoadVerdict, SeedLoad } from './seed-load.ts'
 import { startAt } from './start-at.ts'
@@ -57,7 +58,8 @@ export class WorkloadLoad implements SeedLoad {
     this.#scenario = scenario
     this.#workload = workload
     this.#workers = scenario.clientCount
-    this.#plan = workload.plan({ workers: this.#workers, prefix: PREFIX })
+    const hasSkewedClocks = !isWithin(scenario.faults.clock, workload.clockSkewMs ?? 0)
+    this.#plan = workload.plan({ workers: this.#workers, prefix: PREFIX, hasSkewedClocks })
     this.#log = new EventLog(
       () => world.nowMs,
       (event) => this.#count(event),

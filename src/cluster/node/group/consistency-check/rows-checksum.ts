@@ -14,6 +14,7 @@ const isCompared: Readonly<Record<keyof typeof space, boolean>> = {
   lease: false,
   leaseKey: true,
   endedLease: true,
+  wallClock: true,
   expiry: true,
   change: false,
   changeStart: false,

@@ -23,6 +23,7 @@ const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
   lease: 'none',
   leaseKey: 9,
   endedLease: 'each',
+  wallClock: 'none',
   // The change feed is not inherited, because watches read changes from before the split in the old partition.
   change: 'none',
   changeStart: 'none',

@@ -11,6 +11,7 @@ import type { ClaimCommand } from '../../../wire/command/command.ts'
 import type { WireChange } from '../../../wire/envelope/change-batch.ts'
 import { numbered } from '../commit/append-numbering.ts'
 import { type Move, sourcesOf } from '../commit/claim-selection.ts'
+import { type Stamp, tagKeyOf } from '../commit/linked-keyspaces.ts'
 import type { Mark } from '../commit/tracked-keyspaces.ts'
 
 /** The changes of one log entry. */
@@ -29,6 +30,8 @@ export const ENTRY_HEADER_BYTES = 14
  * maximum number of operations in a commit.
  */
 const MARKED = 1_024
+/** Precedes the tags of an entry. It would mean one removed key that is empty, so no other entry starts with it. */
+const STAMPED = [1, 0] as const
 const noValue = new Uint8Array(0)
 
 /** An empty array shared by all feed entries that have no extra data, which is the common case. */
@@ -48,6 +51,7 @@ export interface Extra {
   readonly numbers: readonly number[] | undefined
   readonly moved: Moved | undefined
   readonly marks?: readonly Mark[] | undefined
+  readonly stamps?: readonly Stamp[] | undefined
 }
 
 /**
@@ -60,9 +64,36 @@ export interface Moved {
 
 /**
  * Encodes the effects of a log entry that its command does not show: the expired keys, each append's sequence number,
- * the deletes that found no row, and the operations that wrote a change mark.
+ * the deletes that found no row, the operations that wrote a change mark, and the tags of linked keys.
  */
-export function encodeExtra({ removed, missed, numbers, moved, marks }: Extra): Uint8Array {
+export function encodeExtra(extra: Extra): Uint8Array {
+  const effects = encodeEffects(extra)
+  return extra.stamps === undefined ? effects : concatBytes([encodeStamps(extra.stamps), effects])
+}
+
+/** The tag of a removed key refers to that key, so that the end of a large lease still fits into one message. */
+function encodeStamps(stamps: readonly Stamp[]): Uint8Array {
+  const writer = new ByteWriter(256)
+  for (const byte of STAMPED) writer.byte(byte)
+  writer.varint(stamps.length)
+  for (const { key, value, removedAt } of stamps) {
+    writer.varint(removedAt === undefined ? 0 : removedAt + 1)
+    if (removedAt === undefined) writer.bytes(key)
+    writer.bytes(value)
+  }
+  return writer.take()
+}
+
+/** Each key is either the key of the tag, or the position of the tagged key among the removed ones. */
+function decodeStamps(reader: ByteReader): { key: Uint8Array | number; value: Uint8Array }[] {
+  for (const _ of STAMPED) reader.byte()
+  return Array.from({ length: reader.count(1) }, () => {
+    const removedAt = reader.varint() - 1
+    return { key: removedAt < 0 ? reader.bytes() : removedAt, value: reader.bytes() }
+  })
+}
+
+function encodeEffects({ removed, missed, numbers, moved, marks }: Extra): Uint8Array {
   if (moved !== undefined) return encodeMoves(removed, moved)
   if (removed.length === 0 && missed === undefined && numbers === undefined && marks === undefined)
     return noExtra
@@ -122,7 +153,12 @@ export function decodeChanges(
     changes.push({ key, value, version, ordinal: changes.length + 1 })
   }
   const reader = extra.length > 0 ? new ByteReader(extra, 'entry of the change feed') : undefined
-  for (let left = reader?.count(1) ?? 0; left > 0; left--) change(reader!.bytes(), undefined)
+  const stamps = extra[0] === STAMPED[0] && extra[1] === STAMPED[1] ? decodeStamps(reader!) : []
+  const removed: Uint8Array[] = []
+  for (let left = reader?.atEnd === false ? reader.count(1) : 0; left > 0; left--)
+    removed.push(reader!.bytes())
+  for (const { key, value } of stamps) change(typeof key === 'number' ? tagKeyOf(removed[key]!) : key, value)
+  for (const key of removed) change(key, undefined)
   const decoded = command && decodeCommand(command)
   if (decoded?.kind === 'claim') decodeMoves(reader!, decoded, change)
   else if (decoded !== undefined) {
