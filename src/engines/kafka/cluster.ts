@@ -18,6 +18,8 @@ export const [METADATA_MS, FRESH_MS] = [5_000, 10]
 export const BACKOFF: Backoff = { firstMs: 20, maxMs: 250 }
 /** How long to wait for a broker before the next one is asked too. */
 const HEDGE_MS = 250
+/** One connection timeout can use up the time for retries, so this many are made in any case. */
+const RETRIES_MIN = 2
 /** Every so many retries, metadata comes from another broker, because one that has lost the controller is stale. */
 const RETRIES_PER_SOURCE = 8
 
@@ -127,7 +129,7 @@ export class Cluster {
         return await attempt(retries === 0 ? METADATA_MS : FRESH_MS)
       } catch (error) {
         this.checkOpen()
-        if (!isRetriable(error) || performance.now() >= endMs) throw error
+        if (!isRetriable(error) || (retries >= RETRIES_MIN && performance.now() >= endMs)) throw error
       }
       await this.sleep(this.backOff(retries))
     }

@@ -5,6 +5,9 @@ import type { KafkaOptions } from './options.ts'
 export type KafkaPackage = typeof Driver
 export type Broker = Driver.Broker
 
+/** Includes TLS and SASL, which are slow on a broker that has just started. The Java client waits as long. */
+const CONNECT_TIMEOUT_MS = 10_000
+
 /** The requests that Dure sends, each in the newest version that it knows. Older versions take the same arguments. */
 const NEWEST = {
   metadata: 12,
@@ -48,6 +51,7 @@ export class Connections {
     this.#driver = driver
     this.#pool = new driver.ConnectionPool('dure', {
       requestTimeout,
+      connectTimeout: CONNECT_TIMEOUT_MS,
       ...(tls && { tls }),
       ...(sasl && { sasl }),
     })

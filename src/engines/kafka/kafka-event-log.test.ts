@@ -112,6 +112,13 @@ describe('publishing', () => {
     expect(kafka.values).toEqual([[], ['2', '3']])
   })
 
+  test('a connection that times out is retried', async () => {
+    const { kafka, append } = start([1, 1], { brokers: ['fake:1'] })
+    kafka.dead.add(1)
+    setTimeout(() => kafka.dead.clear(), 4_000)
+    expect(await append(6_000, eventIn(0, '1'))).toHaveLength(1)
+  })
+
   test('a dead first broker delays only the first request, and briefly', async () => {
     const { kafka, append } = start([1, 1])
     kafka.dead.add(3)
