@@ -23,7 +23,9 @@ export function addCertificatesCommand(program: Command, context: CommandContext
   ])
     .description('create TLS certificates for nodes and clients')
     .command('create')
-    .description('create a certificate authority and certificates for nodes and clients; run again to renew')
+    .description(
+      'create a certificate authority and certificates for nodes and clients; run again to renew all',
+    )
     .option('--nodes <number>', 'number of nodes', wholeNumber(1, 1_000), 3)
     .option('--hosts <names>', 'comma-separated HTTP host names, one per node', names, [])
     .option('--shared-hosts <names>', 'HTTP host names of every node, such as a load balancer', names, [])
@@ -48,12 +50,23 @@ function create(context: CommandContext, options: CreateOptions): void {
       `there are ${nodes} nodes and ${hosts.length} hosts: name one for each node, or use --shared-hosts`,
     )
   }
-  const { isRenewal, names } = createCertificates({ directory, nodes, hosts, sharedHosts, users, days })
+  const { isRenewal, names, foreign } = createCertificates({
+    directory,
+    nodes,
+    hosts,
+    sharedHosts,
+    users,
+    days,
+  })
   const { stderr } = context.styles
   say(
     context,
     `${stderr('good', isRenewal ? 'renewed' : 'created')}  ${names.join(', ')} in ${directory}, valid for ${days} days`,
   )
+  if (foreign.length > 0) {
+    const files = foreign.map((name) => `${name}.crt`).join(', ')
+    say(context, `${stderr('warn', 'skipped')}  ${files}: renew with the tool that issued them`)
+  }
   say(
     context,
     'Each node needs authority.crt and its own two files. Each application needs authority.crt and a token (dure user add). Administrators use client.crt and client.key.',

@@ -1,13 +1,15 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DureError } from '../../foundation/errors.ts'
 import { isResourceName } from '../../foundation/resource-name.ts'
+import { UNIT_MS } from '../../foundation/text/parse-duration.ts'
 import { nodeOfName } from '../../runtime/node/network/tls.ts'
 import { toFileName } from '../../runtime/node/platform/files.ts'
 import { type CertificateRequest, type Issued, issueCertificate } from './issue-certificate.ts'
 
 const AUTHORITY = 'authority'
+const AUTHORITY_NAME = 'Dure authority'
 const AUTHORITY_DAYS = 3_650
 const LOOPBACK = ['localhost', '127.0.0.1']
 
@@ -27,26 +29,58 @@ export interface Created {
   /** Whether the certificate authority already existed. */
   readonly isRenewal: boolean
   readonly names: readonly string[]
+  /** The certificates in the directory that this command cannot renew. */
+  readonly foreign: readonly string[]
 }
 
-/** Creates a certificate authority if there is none, and issues new certificates for nodes and clients. */
+/**
+ * Creates a certificate authority if there is none, and issues the certificates of the plan. It also renews every
+ * other certificate in the directory that the authority has signed.
+ */
 export function createCertificates(plan: CertificatesPlan): Created {
   const { directory, nodes, hosts, sharedHosts = [], users = [], days } = plan
   users.forEach(checkUser)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
-  const isRenewal = existsSync(join(directory, `${AUTHORITY}.crt`))
+  const pathOf = (name: string): string => join(directory, `${name}.crt`)
+  const isRenewal = existsSync(pathOf(AUTHORITY))
   const authority = isRenewal
     ? readAuthority(directory)
-    : issueCertificate({ name: 'Dure authority', days: AUTHORITY_DAYS })
+    : issueCertificate({ name: AUTHORITY_NAME, days: AUTHORITY_DAYS })
   if (!isRenewal) write(directory, AUTHORITY, authority)
-  const requests = Array.from({ length: nodes }, (_, i): CertificateRequest => {
-    const name = `node-${i + 1}`
-    const own = hosts[i] === undefined ? hostsIn(join(directory, `${name}.crt`)) : [hosts[i]]
+  const existing = readdirSync(directory)
+    .flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? [])
+    .filter((name) => name !== AUTHORITY)
+    .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+  const planned = [...Array.from({ length: nodes }, (_, i) => `node-${i + 1}`), 'client', ...users]
+  const foreign = existing.filter((name) => !planned.includes(name) && !isOwn(pathOf(name), name, authority))
+  const names = [...new Set([...planned, ...existing])].filter((name) => !foreign.includes(name))
+  const requests = names.map((name): CertificateRequest => {
+    const node = nodeOfName(name)
+    if (node === undefined) return { name, days }
+    const own = hosts[node - 1] === undefined ? hostsIn(pathOf(name)) : [hosts[node - 1]!]
     return { name, hosts: [...new Set([...LOOPBACK, ...own, ...sharedHosts])], days }
   })
-  for (const name of ['client', ...users]) requests.push({ name, days })
   for (const request of requests) write(directory, request.name, issueCertificate(request, authority))
-  return { isRenewal, names: requests.map(({ name }) => name) }
+  const endsMs = Date.parse(readCertificate(pathOf(AUTHORITY)).validTo)
+  if (!isRenewal || endsMs >= Date.now() + days * UNIT_MS.d) return { isRenewal, names, foreign }
+  // A file with several certificates is in the middle of a rotation, or holds a chain.
+  if (authority.name !== AUTHORITY_NAME || authority.certificate.split('BEGIN CERTIFICATE').length > 2)
+    return { isRenewal, names, foreign: [...foreign, AUTHORITY] }
+  // With the same name and key, the old and the new authority accept each other's certificates.
+  const renewed = issueCertificate({ name: authority.name, key: authority.key, days: AUTHORITY_DAYS })
+  writeFileSync(pathOf(AUTHORITY), renewed.certificate)
+  return { isRenewal, names: [...names, AUTHORITY], foreign }
+}
+
+/** Whether the authority issued this file under its name. Renewing any other file would grant access to its name. */
+function isOwn(path: string, name: string, { key }: Issued): boolean {
+  try {
+    const certificate = readCertificate(path)
+    return certificate.subject === `CN=${name}` && certificate.verify(createPublicKey(key))
+  } catch {
+    // The command names the file as not renewed.
+    return false
+  }
 }
 
 function readCertificate(path: string): X509Certificate {

@@ -22,6 +22,8 @@ export interface CertificateRequest {
   /** Host names and IP addresses for the subject alternative name. */
   readonly hosts?: readonly string[]
   readonly days: number
+  /** The private key to certify. By default, a new one. */
+  readonly key?: KeyObject
 }
 
 const oid = {
@@ -43,12 +45,18 @@ const DAY_MS = 24 * 60 * 60_000
 const TRUE = der(0x01, Buffer.of(0xff))
 
 /**
- * Issues a certificate (RFC 5280) with a new P-256 key. Without an issuer, the result is a self-signed certificate
+ * Issues a certificate (RFC 5280) for a P-256 key. Without an issuer, the result is a self-signed certificate
  * authority. The encoding is implemented here because Node cannot create certificates, and a package for that would add
  * a dozen dependencies.
  */
-export function issueCertificate({ name, hosts = [], days }: CertificateRequest, issuer?: Issued): Issued {
-  const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+export function issueCertificate(request: CertificateRequest, issuer?: Issued): Issued {
+  const {
+    name,
+    hosts = [],
+    days,
+    key = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey,
+  } = request
+  const publicKey = createPublicKey(key)
   const algorithm = sequence(objectId(oid.ecdsaWithSha256))
   const now = Date.now()
   const extensions =

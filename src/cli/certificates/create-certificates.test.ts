@@ -1,0 +1,40 @@
+import { X509Certificate } from 'node:crypto'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { UNIT_MS } from '../../foundation/text/parse-duration.ts'
+import { createCertificates } from './create-certificates.ts'
+import { issueCertificate } from './issue-certificate.ts'
+
+function folder() {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const read = (name: string) => new X509Certificate(readFileSync(join(directory, `${name}.crt`)))
+  const daysOf = (name: string) => Math.round((Date.parse(read(name).validTo) - Date.now()) / UNIT_MS.d)
+  return { plan: { directory, nodes: 3, hosts: [], days: 365 }, read, daysOf }
+}
+
+test('a renewal covers every certificate of the authority, keeps their hosts, and names the others', () => {
+  const { plan, read, daysOf } = folder()
+  createCertificates({ ...plan, nodes: 5, users: ['billing'], sharedHosts: ['db.example'], days: 7 })
+  const stranger = issueCertificate({ name: 'admin', days: 7 }, issueCertificate({ name: 'other', days: 7 }))
+  writeFileSync(join(plan.directory, 'admin.crt'), stranger.certificate)
+  const { names, foreign } = createCertificates(plan)
+  expect(names).toEqual(['node-1', 'node-2', 'node-3', 'client', 'billing', 'node-4', 'node-5'])
+  expect(names.map(daysOf)).toEqual(names.map(() => 365))
+  expect(read('node-5').checkHost('db.example')).toBe('db.example')
+  expect([foreign, daysOf('admin')]).toEqual([['admin'], 7])
+})
+
+test('an authority that would expire first is renewed, and old and new certificates accept each other', () => {
+  const { plan, read, daysOf } = folder()
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 3_500 * UNIT_MS.d)
+  createCertificates(plan)
+  clock.mockRestore()
+  const old = { authority: read('authority'), node: read('node-1') }
+  expect(createCertificates(plan).names).toContain('authority')
+  expect(daysOf('authority')).toBe(3_650)
+  expect(old.node.checkIssued(read('authority')) && old.node.verify(read('authority').publicKey)).toBe(true)
+  expect(read('node-1').verify(old.authority.publicKey)).toBe(true)
+})
