@@ -89,6 +89,58 @@ groups:
           summary: "More than 5 % of the requests to {{ $labels.instance }} fail"
           description: The error responses give the cause. dure status shows the state of the cluster.
 
+  # The nodes apply the thresholds, so these rules fire together with dure status, the webhook and the dashboard.
+  - name: dure-warnings
+    rules:
+      - alert: DureCertificateExpiring
+        expr: max without (instance) (dure_warning{kind="certificate-expiring"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate {{ $labels.subject }} on node {{ $labels.node }} expires within 30 days"
+          description: Renew with dure certificates create, and copy the files to nodes and clients.
+      - alert: DureDiskFilling
+        expr: max without (instance) (dure_warning{kind="disk-filling"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of node {{ $labels.node }} is filling up"
+          description: Add space or delete data, before writes are refused.
+      - alert: DureDiskFull
+        expr: max without (instance) (dure_warning{kind="disk-full"})
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of node {{ $labels.node }} is nearly full"
+          description: Add space or delete data. New data is refused unless a majority has room.
+      - alert: DureLinkDown
+        expr: max without (instance) (dure_warning{kind="link-down"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The link {{ $labels.subject }} is down"
+          description: dure link list shows the error.
+      - alert: DureLinkBehind
+        expr: max without (instance) (dure_warning{kind="link-behind"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The link {{ $labels.subject }} is more than a minute behind"
+          description: Check the network between the clusters, and their load.
+      - alert: DureBackupOld
+        expr: max without (instance) (dure_warning{kind="backup-old"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The last backup is too old"
+          description: Check the job that runs dure backup, and the space for its files.
+      - alert: DureFrequentElections
+        expr: max without (instance) (dure_warning{kind="frequent-elections"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster holds frequent elections"
+          description: Check CPU, disks and network, or raise --election-timeout.
+      - alert: DureLearnerStalled
+        expr: max without (instance) (dure_warning{kind="learner-stalled"})
+        labels: { severity: warning }
+        annotations:
+          summary: "The learner {{ $labels.node }} makes no progress"
+          description: Check its log, disk and network.
+
   - name: dure-application
     rules:
       - alert: DureProcessDown

@@ -25,8 +25,11 @@ export type SendOutcome = 'accepted' | 'full' | 'unreachable'
 export interface Network {
   /** Sets the single handler for incoming messages. The handler owns `message`, and may keep or modify it. */
   onMessage(handler: (from: Endpoint, message: Uint8Array) => void): void
-  /** Sets the handler for the loss of a connection opened by `connect`, or of a client's connection to us. */
-  onDisconnect(handler: (from: Endpoint) => void): void
+  /**
+   * Sets the handler for the loss of a connection opened by `connect`, or of a client's connection to us.
+   * `isUnsent` is true if the connection could not be established, so that none of its messages was sent.
+   */
+  onDisconnect(handler: (from: Endpoint, isUnsent?: boolean) => void): void
   /**
    * Sets a handler that is called when another cluster member's host has closed or reset its last connection to us
    * (`isConnected` is false), and when that member connects again (true). A member that merely stops responding, as

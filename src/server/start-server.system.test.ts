@@ -71,6 +71,7 @@ const start = async (options: { allowFaults: boolean; httpPort?: number }) =>
       status: () => current,
       metrics: () => [{ name: 'dure_x', help: 'X.', kind: 'gauge', value: 7 }],
       openBackup: async () => unreachable(0 as never),
+      recordBackup: async () => unreachable(0 as never),
       timeline: () => unreachable(0 as never),
     },
     serveUser: () => 'there are no users',

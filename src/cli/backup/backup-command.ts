@@ -5,7 +5,7 @@ import { formatCount } from '../../foundation/text/counted.ts'
 import { clientCertificatesIn } from '../../runtime/node/network/tls.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import { createNodeFetch } from '../../transfer/backup/node-fetch.ts'
-import { takeBackup } from '../../transfer/backup/take-backup.ts'
+import { recordBackup, takeBackup } from '../../transfer/backup/take-backup.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { contentsJson, contentsText, warnOfMissing } from '../copy/show-contents.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -72,19 +72,29 @@ async function backup(
     ...(await backupDirectory(options.directory, common)),
     from: { name: options.directory },
   })
-  const fromCluster = () =>
-    takeBackup({
+  const fromCluster = async () => {
+    const nodes = backupNodes(options, own.http)
+    const ask = createNodeFetch(
+      options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
+      shell.env.DURE_USER_TOKEN,
+    )
+    const taken = await takeBackup({
       ...common,
-      nodes: backupNodes(options, own.http),
-      ask: createNodeFetch(
-        options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
-        shell.env.DURE_USER_TOKEN,
-      ),
+      nodes,
+      ask,
       onNext: (failed, error) => {
         progress.abandon()
         say(context, `${styles.stderr('warn', 'no backup')} from ${failed.name}: ${error.message}`)
       },
     })
+    if (taken.contents.missing.length > 0) return taken
+    await recordBackup(taken.from, { ask, timeoutMs: options.timeoutMs }).catch((error: Error) => {
+      progress.abandon()
+      const problem = `the file is complete, but the cluster may still warn of an old backup: ${error.message}`
+      say(context, `${styles.stderr('warn', 'not recorded')}  ${problem}`)
+    })
+    return taken
+  }
   const isDirectory = own.http === undefined && isProcessDirectory(options)
   const taken = await (isDirectory ? fromDirectory() : fromCluster()).catch((error: unknown) => {
     progress.abandon()

@@ -1,10 +1,11 @@
 import type { NodeAddress } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import type { ProcessInfo, ProcessState } from '../../cluster/supervisor/control-protocol.ts'
-import { authoritativeStatus, type NodeStatus } from '../../cluster/wire/node-status.ts'
+import { authoritativeStatus, type NodeStatus, warningsOf } from '../../cluster/wire/node-status.ts'
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount, namedList } from '../../foundation/text/counted.ts'
+import { isCritical } from '../../server/alerts/warning-kinds.ts'
 import { formatBytes } from '../../terminal/format.ts'
 import type { Cell, Column } from '../../terminal/table.ts'
 import { NodeHttp } from '../node-http.ts'
@@ -127,6 +128,8 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
     notices.push({ text, tone: 'bad' })
   }
   notices.push(...partitionNotices(nodes))
+  for (const warning of warningsOf(nodes.flatMap(({ status }) => status ?? [])))
+    notices.push({ text: warning.message, tone: isCritical(warning) ? 'bad' : 'warn' })
   const status = clusterStatus(nodes)
   if (status !== undefined) notices.push(...healthNotices(status))
   notices.push(...networkNotices(nodes))

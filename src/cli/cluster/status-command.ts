@@ -30,7 +30,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     ['dure status --json', 'the full status of each node'],
     ['dure status --connect db1:7001 --certificates ./certificates', 'a remote cluster'],
   ])
-    .description('show each node, and the keyspaces that lack replicas')
+    .description('show each node, the keyspaces that lack replicas, and warnings')
     .option('--strict', 'exit with code 1 if a keyspace is under-replicated')
     .action((_own, command) => {
       const options: StatusOptions = command.optsWithGlobals()

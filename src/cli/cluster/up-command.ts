@@ -17,7 +17,11 @@ import {
   NODES_MAX,
   type NodeAddress,
 } from '../../cluster/local/layout.ts'
-import { DEAD_AFTER_MS_MIN } from '../../cluster/node/options/node-options.ts'
+import {
+  DEAD_AFTER_MS_MIN,
+  ELECTION_TIMEOUT_ADVICE,
+  isElectionTimeout,
+} from '../../cluster/node/options/node-options.ts'
 import { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -44,6 +48,7 @@ interface UpOptions {
   readonly nodes?: number
   readonly zones?: readonly string[]
   readonly deadAfter?: number
+  readonly electionTimeout?: number
   readonly import?: string
   readonly key?: string
   readonly firstUser?: string
@@ -85,6 +90,11 @@ export function addUpCommand(program: Command, context: CommandContext): void {
     .option(
       '--dead-after <time>',
       'rebuild the replicas of a node that has been down for this long (default: 5m)',
+      duration,
+    )
+    .option(
+      '--election-timeout <time>',
+      'silence of the leader before an election; raise it on a busy machine (default: 400ms)',
       duration,
     )
     .option('--import <file>', 'import this JSON file once (needs --key)')
@@ -209,7 +219,7 @@ async function run(
   }
 }
 
-function checkOptions({ import: file, key, firstUser, zones, deadAfter }: UpOptions): void {
+function checkOptions({ import: file, key, firstUser, zones, deadAfter, electionTimeout }: UpOptions): void {
   const refuse = (message: string): never => {
     throw new DureError('invalid', message)
   }
@@ -220,6 +230,8 @@ function checkOptions({ import: file, key, firstUser, zones, deadAfter }: UpOpti
     refuse(`--zones has an invalid name: ${ZONE_NAME_ADVICE}, as in --zones a,b,c`)
   if (deadAfter !== undefined && deadAfter < DEAD_AFTER_MS_MIN)
     refuse('--dead-after is too short: use at least 1s')
+  if (electionTimeout !== undefined && !isElectionTimeout(electionTimeout))
+    refuse(`--election-timeout ${ELECTION_TIMEOUT_ADVICE}`)
   if (key !== undefined) parseKeyTemplate(key)
   if (firstUser !== undefined) checkResourceName('user', firstUser)
 }
@@ -287,6 +299,7 @@ function nodeCommand(directory: string, file: ClusterFile, node: number, own: Up
       ...monitoringArguments(own),
       ...(file.zones === undefined ? [] : [`--zone=${roundRobinZone(file.zones, node)}`]),
       ...(own.deadAfter === undefined ? [] : ['--dead-after', `${own.deadAfter}ms`]),
+      ...(own.electionTimeout === undefined ? [] : ['--election-timeout', `${own.electionTimeout}ms`]),
       '--allow-faults',
       '--end-with-stdin',
       ...(file.initialized.includes(node) ? [] : [first]),

@@ -159,6 +159,12 @@ export class Call<Value> {
   }
 
   #refused({ code, message, outcome, retryable, retryAfterMs }: ErrorResponse): DureError {
+    // A replaced partition refuses the retry of a write that it may have applied. That is an outage, which the next
+    // call survives, whereas `unsupported` would tell the caller to give up.
+    if (code === 'unsupported' && this.#isUnknown) {
+      const problem = `an earlier attempt got no response, and its retry was refused (${message}): read to find out whether it was applied`
+      return new DureError('unavailable', problem, { outcome: 'unknown', retryable: true })
+    }
     return new DureError(code, message, {
       outcome: this.#isUnknown ? 'unknown' : outcome,
       retryable,

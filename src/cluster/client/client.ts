@@ -10,7 +10,6 @@ import type {
   Stored,
   StoredRow,
   Transaction,
-  Written,
 } from '../../ports/key-value/key-value-store.ts'
 import {
   type KeyspaceRemovalRequest,
@@ -36,7 +35,7 @@ import type { NodeStatus } from '../wire/node-status.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, Call, type CallDependencies, type Done, unexpected } from './call.ts'
 import { claimWrite } from './claim-call.ts'
-import { completeWrite } from './complete-write.ts'
+import { type CommittedResult, completeWrite } from './complete-write.ts'
 import { contextOf } from './consistency-requirements.ts'
 import { ExpiringWrites } from './expiring-writes.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
@@ -232,7 +231,7 @@ export class Client {
    * Changes a counter or a set. It is not retried after an attempt whose outcome is unknown, because the change could
    * be applied twice.
    */
-  update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<Written>): void {
+  update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<CommittedResult>): void {
     const call = new Call(this.#dependencies, timeoutMs, done, { repeatsUnknown: false, route: { key } })
     const end = key.indexOf(0)
     const [name, rest] = [text(key.subarray(0, Math.max(end, 0))), text(key.subarray(end + 1))]
@@ -240,7 +239,7 @@ export class Client {
       () => ({ kind: 'keyspace', action: 'update', name, key: rest, changes }),
       (response) => {
         const isDone = response.status === 'command' && response.result.kind === 'committed'
-        if (isDone) call.succeed({ version: response.result.version })
+        if (isDone) call.succeed(response.result)
         else call.fail(unexpected(response))
       },
     )

@@ -8,7 +8,7 @@ import type { Call } from './call.ts'
 import { leaseExpired } from './lease/renewed-lease.ts'
 import { keyLockedError } from './partitions/locked-key.ts'
 
-type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
+export type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
 
 /**
  * Completes a write call with the state machine's result. The result is final even if the outcome of earlier attempts

@@ -27,7 +27,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { prefersLeader } from '../../ports/key-value/prefer-leader.ts'
-import { writesOf } from '../../ports/key-value/read-session.ts'
+import { IN_SEVERAL_ZONES, writesOf } from '../../ports/key-value/read-session.ts'
 import {
   validateCallOptions,
   validateCommitOptions,
@@ -54,6 +54,7 @@ import {
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
 import { ClusterProtocol } from './cluster-protocol.ts'
 import { commandRange } from './command-range.ts'
+import type { CommittedResult } from './complete-write.ts'
 import {
   hasRequirements,
   plainLevel,
@@ -232,11 +233,11 @@ export class GroupStore implements KeyValueStore {
     validateKey(key)
     validateCommitOptions(options)
     const json = JSON.stringify(changes)
-    const written = await this.#calls.run<Written>(options, true, (timeoutMs, done) =>
+    const { version, existed } = await this.#calls.run<CommittedResult>(options, true, (timeoutMs, done) =>
       this.#client.update(key, json, timeoutMs, done),
     )
-    writesOf(options.session)?.wrote(key, written.version)
-    return written
+    writesOf(options.session)?.wrote(key, existed.length > 1 ? IN_SEVERAL_ZONES : version)
+    return { version }
   }
 
   replicas(keyspace: string, options: CallOptions = {}): Promise<number> {
@@ -442,9 +443,11 @@ export class GroupStore implements KeyValueStore {
     }
     const result = await this.#send(isKnown ? { ...transaction, requirements } : transaction, options)
     if (!result.committed) return result
-    for (const { key } of operations) writesOf(options.session)?.wrote(key, result.version)
-    if (result.numbers !== undefined) writesOf(options.session)?.transacted()
-    return result
+    const spansZones = result.existed.length > operations.length
+    const session = writesOf(options.session)
+    for (const { key } of operations) session?.wrote(key, spansZones ? IN_SEVERAL_ZONES : result.version)
+    if (result.numbers !== undefined) session?.transacted()
+    return spansZones ? { ...result, existed: result.existed.slice(0, 1) } : result
   }
 
   /** Returns a check for whether a read missed a committed cross-partition write. `eventual` reads skip the check. */

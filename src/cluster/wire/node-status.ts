@@ -44,6 +44,21 @@ export interface NodeStatus {
   readonly system_group?: KeyspaceStatus
   /** Whether the maintenance switch suspends self-healing. Older releases omit it. */
   readonly maintenance?: boolean
+  /** The outages that this node foresees; absent if there are none. They change no other field. */
+  readonly warnings?: readonly NodeWarning[]
+}
+
+export interface NodeWarning {
+  /** A key of `warningKinds`, unless a newer release sent it. */
+  readonly kind: string
+  /** The node that is affected. Null if the warning is about the whole cluster. */
+  readonly node: number | null
+  /** The certificate's file, or the link as `keyspace/cluster`. Otherwise empty. */
+  readonly subject: string
+  /** The measurement that crossed the threshold: seconds, bytes or a count, depending on the kind. */
+  readonly value: number
+  /** What is wrong and what to do. */
+  readonly message: string
 }
 
 /** The health of a keyspace, which is that of its worst key. Older releases send only `name`, `replicas` and `warning`. */
@@ -116,3 +131,14 @@ export function authoritativeStatus(statuses: readonly NodeStatus[]): NodeStatus
       b.applied_index - a.applied_index,
   )[0]
 }
+
+/** Identifies a warning for as long as it lasts. */
+export const warningId = ({ kind, node, subject }: Pick<NodeWarning, 'kind' | 'node' | 'subject'>): string =>
+  `${kind} ${node} ${subject}`
+
+/** The warnings of all nodes, each once. */
+export const warningsOf = (statuses: readonly Pick<NodeStatus, 'warnings'>[]): NodeWarning[] => [
+  ...new Map(
+    statuses.flatMap(({ warnings = [] }) => warnings).map((each) => [warningId(each), each]),
+  ).values(),
+]

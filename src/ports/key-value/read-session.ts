@@ -6,6 +6,13 @@ import { refuseArgument } from './limits.ts'
 const RECENT_MAX = 8
 const FILTER_BYTES = 32
 
+/**
+ * The version that a session records for a change of a CRDT that nodes of several zones have stored. A CRDT's version
+ * does not show which changes it contains, so nothing is lost by that. As the lowest version, it remains the key's
+ * upper bound only while all of the session's changes to the key are of this kind.
+ */
+export const IN_SEVERAL_ZONES = 1
+
 // The format version of a session token. The token holds: a checksum, this number, flags, the highest version among
 // older writes, a Bloom filter of their keys, and then the hash and version of each recently written key.
 const FORMAT = 1

@@ -34,6 +34,11 @@ export class WriteRound {
     this.#substitutes = [...plan.substitutes]
   }
 
+  /** The nodes that have stored the write. */
+  get holders(): readonly NodeId[] {
+    return [...this.#written]
+  }
+
   start(): RoundEffect[] {
     return this.#plan.homes.map((home) => this.#send(home))
   }

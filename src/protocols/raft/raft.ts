@@ -33,6 +33,8 @@ export interface FollowerProgress {
   readonly state: ProgressState
   readonly isLearner: boolean
   readonly lastHeardMs: number
+  /** The chunks of a snapshot that it has acknowledged. Undefined unless it is receiving one. */
+  readonly snapshotChunks?: number | undefined
 }
 
 /**
@@ -202,6 +204,7 @@ export class Raft {
       state: progress.state,
       isLearner: progress.isLearner,
       lastHeardMs: progress.lastHeardMs,
+      snapshotChunks: progress.transfer?.acknowledged,
     }))
   }
 

@@ -3,8 +3,16 @@ import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
 import { NodeAlerts, type WatchedStatus } from './node-alerts.ts'
+import { warning } from './warning-kinds.ts'
 
-const leading = { state: 'leader', leader_id: 1, unreachable: [], members: [], copies_differ: false } as const
+const leading = {
+  node_id: 1,
+  state: 'leader',
+  leader_id: 1,
+  unreachable: [],
+  members: [],
+  copies_differ: false,
+} as const
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
 afterEach(() => void vi.useRealTimers())
@@ -136,4 +144,42 @@ test('after a slow count the next one waits, and other alerts do not', () =>
     expect(range).not.toHaveBeenCalled()
     await toldIn(5)
     expect(range).toHaveBeenCalled()
+  }))
+
+test('a node reports partitions without a leader only if no other alert covers them', () =>
+  inVirtualTime(async ({ start }) => {
+    const partitions = { total: 1, kept: [1], led: [], without_leader: [1] }
+    const keyspaces = [keyspaceInState('visits', 'unavailable', { kind: 'split' })]
+    const toldIn = nodeOn(start().dure)
+    expect(await toldIn(60, { state: 'follower', partitions, keyspaces })).toEqual([])
+    expect(await toldIn(60, { state: 'follower', partitions })).toEqual([
+      'partitions have lost their majority',
+    ])
+  }))
+
+test('a warning is sent once, and a disk that gets fuller is not reported as recovered', () =>
+  inVirtualTime(async ({ start }) => {
+    const toldIn = nodeOn(start().dure)
+    const disk = (kind: 'disk-filling' | 'disk-full', mebibytes: number) =>
+      ({ state: 'follower', warnings: [warning(kind, { node: 1, value: mebibytes << 20 })] }) as const
+    expect(await toldIn(10, disk('disk-filling', 400))).toEqual(['the disk of node 1 has only 400 MiB free'])
+    expect(await toldIn(10, disk('disk-filling', 300))).toEqual([])
+    expect(await toldIn(10, disk('disk-full', 90))).toEqual([
+      'the disk of node 1 is nearly full, with 90 MiB free',
+    ])
+    expect(await toldIn(10, disk('disk-filling', 300))).toEqual([
+      'the disk of node 1 is no longer nearly full',
+    ])
+    expect(await toldIn(10)).toEqual(['the disk of node 1 has enough free space again'])
+  }))
+
+test('only the leader sends a warning about the cluster, and its end is not guessed by a former leader', () =>
+  inVirtualTime(async ({ start }) => {
+    const toldIn = nodeOn(start().dure)
+    const warnings = [warning('backup-old', { value: 3 * 86_400 })]
+    expect(await toldIn(10, { state: 'follower', warnings })).toEqual([])
+    expect(await toldIn(10, { warnings })).toEqual(['the last backup is 3 days old'])
+    expect(await toldIn(10, { state: 'follower' })).toEqual([])
+    expect(await toldIn(10, { warnings })).toEqual(['the last backup is 3 days old'])
+    expect(await toldIn(10)).toEqual(['there is a recent backup again'])
   }))

@@ -1,9 +1,10 @@
 import { countFailedJobs } from '../../blocks/queue/inspect.ts'
-import type { NodeStatus } from '../../cluster/wire/node-status.ts'
+import { type NodeStatus, warningId } from '../../cluster/wire/node-status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { blockMetrics, LOCAL_READ } from '../../metrics/block-metrics.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
+import { warningKinds } from './warning-kinds.ts'
 
 const POLL_MS = 5_000
 /** A problem must last this long before it is reported, so that elections and restarts cause no alerts. */
@@ -29,6 +30,8 @@ export type WatchedStatus = Pick<
   | 'partitions'
   | 'members'
   | 'keyspaces'
+  | 'warnings'
+  | 'node_id'
 >
 
 export const clusterTrouble = (
@@ -44,6 +47,8 @@ interface Condition {
   readonly begun: string
   readonly ended: string
   readonly afterMs: number
+  /** Whether only the leader can tell that it has ended. */
+  readonly needsLeader?: boolean
 }
 
 /** Alerts on cluster problems: once when a problem has persisted, and once when it is resolved. */
@@ -85,10 +90,10 @@ export class NodeAlerts {
     const status = this.#status()
     const isLeading = status.state === 'leader'
     const holding = conditionsOf(status)
-    for (const [name, { isTold, ended }] of this.#conditions) {
+    for (const [name, { isTold, ended, needsLeader }] of this.#conditions) {
       if (holding.has(name)) continue
       this.#conditions.delete(name)
-      if (isTold) this.#notify(ended)
+      if (isTold && (isLeading || !needsLeader)) this.#notify(ended)
     }
     for (const [name, condition] of holding) {
       const known = this.#conditions.get(name) ?? { ...condition, sinceMs: nowMs, isTold: false }
@@ -143,7 +148,12 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     )
   }
   if (!status.disk_hung && status.partitions?.without_leader.length) {
-    add('partitions have lost their majority', 'all partitions have a leader again', DURATION_MS_MIN)
+    // The alert of a missing leader, or the leader's alert of an unavailable keyspace, already covers these.
+    const isCovered =
+      status.leader_id === null ||
+      status.keyspaces?.some(({ kind, state }) => kind === 'split' && state === 'unavailable')
+    const afterMs = isCovered ? NEVER : DURATION_MS_MIN
+    add('partitions have lost their majority', 'all partitions have a leader again', afterMs)
   }
   if (status.copies_differ) {
     add('replicas have diverged, and no majority agrees: back up each node', 'the replicas agree again', 0)
@@ -161,6 +171,19 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     if (isUnavailable) add(warning, `keyspace ${name} is no longer unavailable`, afterMs)
     // An outage does not end the under-replication, but needs no second alert.
     add(warning, `keyspace ${name} is no longer under-replicated`, isUnavailable ? NEVER : afterMs)
+  }
+  for (const warning of status.warnings ?? []) {
+    const needsLeader = warning.node !== status.node_id
+    const afterMs = needsLeader && status.state !== 'leader' ? NEVER : 0
+    for (const [kind, { ended, worsensTo }] of Object.entries(warningKinds)) {
+      // The milder kind has not ended, but needs no alert of its own.
+      if (kind !== warning.kind && worsensTo !== warning.kind) continue
+      const condition = { begun: warning.message, ended: ended(warning), needsLeader }
+      found.set(warningId({ ...warning, kind }), {
+        ...condition,
+        afterMs: kind === warning.kind ? afterMs : NEVER,
+      })
+    }
   }
   return found
 }

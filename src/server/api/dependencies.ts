@@ -34,6 +34,8 @@ export interface ServedNode {
   status(): NodeStatus
   metrics(): readonly Metric[]
   openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
+  /** Stores the current time as that of the last backup. */
+  recordBackup(timeoutMs: number): Promise<void>
   timeline(range: TimelineRange): TimelineJson
   /** Resolves when the node's timeline has new data. Without this method, `/v1/timeline` is not served as a stream. */
   timelineChanged?(): Promise<void>

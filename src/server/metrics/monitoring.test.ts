@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { warningKinds } from '../alerts/warning-kinds.ts'
 
 const here = import.meta.dirname
 const monitoring = join(here, '../../../monitoring')
@@ -9,7 +10,7 @@ test('the alerts and the board ask for metrics that nodes or clients export', ()
   const sources = readdirSync(here)
     .concat(readdirSync(join(here, '../../metrics')).map((name) => `../../metrics/${name}`))
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-    .concat('../traces/trace-metrics.ts', '../../app/client-metrics.ts')
+    .concat('../traces/trace-metrics.ts', '../../app/client-metrics.ts', '../alerts/warning-monitor.ts')
     .map((name) => readFileSync(join(here, name), 'utf8'))
     .join('\n')
   const asked = readdirSync(monitoring).flatMap(
@@ -30,4 +31,14 @@ test('queries take the maximum of the gauges that every process reports', () => 
   ]
   expect(uses.length).toBeGreaterThan(10)
   expect(uses.filter(([, maximum]) => maximum === undefined).map(([use]) => use)).toEqual([])
+})
+
+test('each kind of warning has its alert and its row in the manual', () => {
+  const rules = readFileSync(join(monitoring, 'prometheus-rules.yml'), 'utf8')
+  const found = [...rules.matchAll(/alert: (\w+)\s+expr: .*dure_warning\{kind="([\w-]+)"\}/g)]
+  expect(found.map(([, alert, kind]) => [kind, alert])).toEqual(
+    Object.entries(warningKinds).map(([kind, { alert }]) => [kind, alert]),
+  )
+  const manual = readFileSync(join(monitoring, '../docs/operating/monitoring.md'), 'utf8')
+  expect(Object.keys(warningKinds).filter((kind) => !manual.includes(`| \`${kind}\` |`))).toEqual([])
 })

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { authoritativeStatus, type NodeStatus } from '../../cluster/wire/node-status.ts'
+import { authoritativeStatus, type NodeStatus, warningsOf } from '../../cluster/wire/node-status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/network/tls.ts'
 import { ListHistory } from '../timeline/list-history.ts'
@@ -118,11 +118,11 @@ export class ClusterObserver {
     const statuses = [...this.#nodes.values()].flatMap(({ status }) => status ?? [])
     const newest = statuses.toSorted((a, b) => b.applied_index - a.applied_index)[0]
     // The last status of a node that has stopped responding is out of date.
-    const current = authoritativeStatus(
-      [...this.#nodes.values()].flatMap(({ status, lives }) =>
-        status && lives.last?.fact.life === 'running' ? [status] : [],
-      ),
+    const running = [...this.#nodes.values()].flatMap(({ status, lives }) =>
+      status && lives.last?.fact.life === 'running' ? [status] : [],
     )
+    const current = authoritativeStatus(running)
+    const warnings = warningsOf(running)
     return {
       now_ms: nowMs(),
       began_ms: this.#beganMs,
@@ -131,7 +131,7 @@ export class ClusterObserver {
       voters: newest?.members.filter(({ role }) => role === 'voter').map(({ node_id }) => node_id) ?? [],
       commands: this.#options.commands,
       nodes: [...this.#nodes].map(([node, memory]) => nodeUpdate(node, memory, after)),
-      ...(current && { health: healthOf(current) }),
+      ...(current && { health: { ...healthOf(current), ...(warnings.length > 0 && { warnings }) } }),
     }
   }
 

@@ -1,4 +1,4 @@
-import type { KeyspaceStatus, NodeStatus } from '../../cluster/wire/node-status.ts'
+import type { KeyspaceStatus, NodeStatus, NodeWarning } from '../../cluster/wire/node-status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockStatistics, SecondStatistics, StateChange } from '../timeline/timeline-json.ts'
 
@@ -55,6 +55,8 @@ export interface ClusterHealth {
   readonly keyspaces: readonly KeyspaceStatus[]
   readonly dead: readonly number[]
   readonly maintenance: boolean
+  /** The warnings of all nodes that respond; absent if there are none. */
+  readonly warnings?: readonly NodeWarning[]
 }
 
 export interface StoreState {

@@ -2,14 +2,17 @@ import { parseArgs } from 'node:util'
 import * as z from 'zod'
 import {
   DEAD_AFTER_MS_MIN,
+  ELECTION_TIMEOUT_ADVICE,
   type HealingOptions,
   healingDefaults,
+  isElectionTimeout,
 } from '../../cluster/node/options/node-options.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { described } from '../../foundation/text/described.ts'
-import { parseDuration } from '../../foundation/text/parse-duration.ts'
+import { parseDuration, UNIT_MS } from '../../foundation/text/parse-duration.ts'
 import { isZoneName, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts'
+import { raftDefaults } from '../../protocols/raft/config.ts'
 import { type LogLevel, logLevels } from '../log/log.ts'
 import { isLoopback } from '../transport/is-loopback.ts'
 import { advertisedAddress } from './advertised-address.ts'
@@ -40,6 +43,9 @@ export interface NodeArguments {
   readonly webhook: URL | undefined
   readonly zone: string | undefined
   readonly healing: HealingOptions
+  readonly electionTimeoutMs: number
+  /** The age of the last backup at which the leader warns. Infinity if it never does. */
+  readonly backupAgeMsMax: number
   readonly allowFaults: boolean
   /** A simulated disk fault. `unsynced` loses unsynced writes when the process exits. */
   readonly faultDisk: FaultDisk | undefined
@@ -92,6 +98,8 @@ Self-healing:
   --dead-after 5m              rebuild the replicas of a node that has been down
                                for this long; use one value on all nodes
   --rebuild-rate 8             MiB per second that it sends to new replicas
+  --election-timeout 400ms     silence of the leader before an election; raise
+                               it on all nodes for slow disks or distant zones
 
 Security:
   --certificates ./dir         enable mutual TLS, with the directory from
@@ -104,7 +112,8 @@ Security:
 Monitoring:
   --log-level info             ${logLevels.join(', ')}
   --webhook https://…          URL that receives alerts: lost majority,
-                               diverged replicas, dead letters
+                               diverged replicas, warnings, dead letters
+  --backup-warning 2d          warn when the last backup is this old, or off
   --otlp-port 4318             also receive OpenTelemetry traces on this port of
                                127.0.0.1; one node per machine holds it
   --traces-to http://…         export failed and slow traces to an OpenTelemetry
@@ -131,6 +140,8 @@ const options = {
   zone: { type: 'string' },
   'dead-after': { type: 'string' },
   'rebuild-rate': { type: 'string' },
+  'election-timeout': { type: 'string' },
+  'backup-warning': { type: 'string' },
   initialize: { type: 'boolean' },
   join: { type: 'boolean' },
   found: { type: 'boolean' },
@@ -198,6 +209,16 @@ const given = z.object({
     .regex(/^[1-9]\d{0,4}$/, 'is not a rate: write a whole number of MiB per second, from 1 to 99999')
     .transform((text) => Number(text) * 2 ** 20)
     .default(healingDefaults.rebuildBytesPerSecond),
+  'election-timeout': z
+    .string()
+    .transform((text) => parseDuration(text) ?? 0)
+    .refine(isElectionTimeout, ELECTION_TIMEOUT_ADVICE)
+    .default(raftDefaults.electionTimeoutMs),
+  'backup-warning': z
+    .string()
+    .transform((text) => (text === 'off' ? Number.POSITIVE_INFINITY : (parseDuration(text) ?? 0)))
+    .refine((ms) => ms > 0, 'is not a time: write 26h or 8d, or off')
+    .default(2 * UNIT_MS.d),
   'log-level': z.enum(logLevels, `must be one of ${logLevels.join(', ')}`).default('info'),
   initialize: z.boolean().default(false),
   join: z.boolean().default(false),
@@ -273,6 +294,8 @@ export function parseNodeArguments(args: readonly string[]): NodeArguments {
     webhook: found.webhook,
     zone: found.zone,
     healing: { deadAfterMs: found['dead-after'], rebuildBytesPerSecond: found['rebuild-rate'] },
+    electionTimeoutMs: found['election-timeout'],
+    backupAgeMsMax: found['backup-warning'],
     allowFaults: found['allow-faults'],
     faultDisk: found['fault-disk'],
     initialize: found.initialize,

@@ -2,15 +2,17 @@ import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { errorOf } from '../../cluster/client/error-response.ts'
 import { ADMINISTRATOR, type Authorizer } from '../../cluster/node/access/authorizer.ts'
+import { lastBackupKey } from '../../cluster/node/backup/last-backup.ts'
 import type { NodeObserver } from '../../cluster/node/dispatcher/node-observer.ts'
 import { embeddedMembers, embeddedStore, storeFor } from '../../cluster/node/host/embedded-store.ts'
 import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import { openNode } from '../../cluster/node/host/node.ts'
-import type { CallerSource } from '../../cluster/node/options/node-options.ts'
+import type { NodeOptions } from '../../cluster/node/options/node-options.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
 import type { ErrorResponse } from '../../cluster/wire/envelope/envelope.ts'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import type { Caller } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nodeId } from '../../foundation/ids.ts'
@@ -18,7 +20,10 @@ import { certificatesIn, hostNamesOf } from '../../runtime/node/network/tls.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { webhook } from '../../webhook/webhook.ts'
+import { certificateCheck } from '../alerts/certificate-check.ts'
 import { clusterTrouble, NodeAlerts } from '../alerts/node-alerts.ts'
+import { nodeChecks } from '../alerts/node-checks.ts'
+import { WarningMonitor } from '../alerts/warning-monitor.ts'
 import { sampleLists } from '../api/console/sample-lists.ts'
 import type { ServePage } from '../api/dependencies.ts'
 import { AuditLog } from '../audit/audit-log.ts'
@@ -96,7 +101,9 @@ export async function runNode(
     const disturbable = allowFaults ? onFaultyDisk(runtime, stall, given.faultDisk) : runtime
     const timeline = new Timeline(given.nodeId)
     const observer = { ...timeline.observer, ...elections.observer }
-    const opened = await open(disturbable, given, observer, runtime.network)
+    let monitor: WarningMonitor | undefined
+    const warnings = () => monitor?.warnings ?? []
+    const opened = await open(disturbable, given, observer, { callers: runtime.network, warnings })
     node = opened
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
@@ -113,11 +120,17 @@ export async function runNode(
     timeline.start(status, store, sampleLists)
     const isLeading = (): boolean => opened.groups[0]!.raft.role === 'leader'
     const links = new Links({ store, log, isLeading, directory: given.certificates ?? directory })
+    const checks = {
+      certificates: certificateCheck({ node: self, directory: given.certificates ?? directory, tls }),
+      ...nodeChecks({ node: opened, store, network: runtime.network, backupAgeMsMax: given.backupAgeMsMax }),
+    }
+    monitor = new WarningMonitor(checks, log)
     const server = await startServer({
       node: {
         status,
         metrics: () => [
           ...statusMetrics(status()),
+          ...monitor.metrics,
           ...watchMetrics(opened.watchStatistics),
           ...userMetrics(opened.authorizer.statistics),
           ...keyspaceMetrics(opened.leaderlessStatistics),
@@ -126,6 +139,8 @@ export async function runNode(
           ...processMetrics.read(),
         ],
         openBackup: (timeoutMs, options) => opened.backups.opened(timeoutMs, options),
+        recordBackup: async (timeoutMs) =>
+          void (await store.put(lastBackupKey, utf8(`${Date.now()}`), { timeoutMs })),
         timeline: (range) => timeline.read(range),
         timelineChanged: () => timeline.nextChange(),
       },
@@ -168,6 +183,7 @@ export async function runNode(
     const notify = given.webhook && webhook(given.webhook)
     const alerts = notify && new NodeAlerts(status, store, (text) => notify(clusterTrouble(given, text)))
     alerts?.start()
+    monitor.start()
     const retention = new RetentionService({ store, log, isLeading })
     const stopped = new AbortController()
     if (given.firstUser)
@@ -178,6 +194,7 @@ export async function runNode(
         stopped.abort()
         opened.transferLeadership()
         alerts?.close()
+        monitor.close()
         retention.close()
         await links.close()
         await server.close({ timeoutMs: HTTP_CLOSE_TIMEOUT_MS })
@@ -245,11 +262,12 @@ function open(
     found: foundsCluster,
     zone,
     healing,
+    electionTimeoutMs,
     join: joins,
     http,
   }: NodeArguments,
   observer: NodeObserver,
-  callers: CallerSource,
+  hooks: Pick<NodeOptions, 'callers' | 'warnings'>,
 ): Promise<EmbeddedNode> {
   return new Promise((resolve, reject) => {
     openNode(
@@ -267,7 +285,8 @@ function open(
         foundsCluster,
         zone,
         healing,
-        callers,
+        raft: { electionTimeoutMs },
+        ...hooks,
         openTables: (done) =>
           openLmdbTables(
             { directory: join(directory, 'tables'), abort: (reason) => runtime.abort(reason) },

@@ -17,6 +17,7 @@ beforeEach(async () => {
     node: {
       status: () => ({}),
       metrics: () => [],
+      recordBackup: async () => {},
       openBackup: async () => {
         backups++
         throw new Error('not here')

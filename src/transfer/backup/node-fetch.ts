@@ -5,7 +5,12 @@ import { DureError } from '../../foundation/errors.ts'
 import { type TlsSource, tlsOptions } from '../../runtime/node/network/tls.ts'
 
 /** Sends an HTTP request to a node. It replaces `fetch`, which cannot present a client certificate. */
-export type NodeFetch = (http: string, path: string, signal: AbortSignal) => Promise<Response>
+export type NodeFetch = (
+  http: string,
+  path: string,
+  signal: AbortSignal,
+  method?: 'POST',
+) => Promise<Response>
 
 /** Uses HTTPS if `tls` is given, and authenticates as the user of `token`. */
 export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
@@ -18,16 +23,18 @@ export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
     )
   const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
   if (tls !== undefined) return fetchWith(tls, headers)
-  return (http, path, signal) => fetch(`http://${http}${path}`, { signal, headers })
+  return (http, path, signal, method) =>
+    fetch(`http://${http}${path}`, { signal, headers, method: method ?? 'GET' })
 }
 
 const fetchWith =
   (tls: TlsSource, headers: Readonly<Record<string, string>>): NodeFetch =>
-  (http, path, signal) =>
+  (http, path, signal, method) =>
     new Promise((resolve, reject) => {
       const asked = request(`https://${http}${path}`, {
         ...tlsOptions(tls.current()),
         signal,
+        method,
         headers,
         agent: false,
       })

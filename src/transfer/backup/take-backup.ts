@@ -56,6 +56,18 @@ export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   })
 }
 
+/** Tells the cluster that it has a recent backup. Nodes of older releases keep no record, which is not an error. */
+export async function recordBackup(
+  { http }: BackupNode,
+  { ask, timeoutMs }: Pick<TakeOptions, 'ask' | 'timeoutMs'>,
+): Promise<void> {
+  const silence = AbortSignal.timeout(timeoutMs + 1_000)
+  const path = `/v1/backup/verified?timeout_ms=${Math.min(timeoutMs, 60_000)}`
+  const response = await reached(ask(http, path, silence, 'POST'), silence)
+  if (!response.ok && response.status !== 404) throw await refusal(response)
+  await response.body?.cancel()
+}
+
 async function* download(
   from: BackupNode,
   { ask, allowIncomplete, timeoutMs, signal }: TakeOptions,

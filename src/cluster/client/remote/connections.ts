@@ -93,7 +93,7 @@ export class Connections {
       },
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
-    runtime.network.onDisconnect((from) => this.#disconnected(from))
+    runtime.network.onDisconnect((from, isUnsent) => this.#disconnected(from, isUnsent))
   }
 
   get isClosed(): boolean {
@@ -212,11 +212,13 @@ export class Connections {
     for (const [address, known] of this.#endpoints) if (known === from) this.#endpoints.delete(address)
   }
 
-  #disconnected(from: Endpoint): void {
+  /** A write that was never sent has certainly failed, so its caller may send it to another partition. */
+  #disconnected(from: Endpoint, isUnsent = false): void {
     const reason = this.#whyLost(from)
+    if (isUnsent) this.#outboxes.delete(from)
     this.watches.disconnected(from)
-    for (const [id, waiting] of this.#waiting) {
-      if (waiting.endpoint === from) this.#lost(id, reason)
+    for (const [id, waiting] of [...this.#waiting]) {
+      if (waiting.endpoint === from) this.#lost(id, reason, isUnsent)
     }
     for (const requester of this.#requesters) requester.disconnected(from)
   }
@@ -250,23 +252,24 @@ export class Connections {
     done(response)
   }
 
-  #lost(id: number, reason: string): void {
-    const outcome = this.#waiting.get(id)?.changes ? 'unknown' : 'failed'
+  #lost(id: number, reason: string, isUnsent = false): void {
+    const outcome = this.#waiting.get(id)?.changes && !isUnsent ? 'unknown' : 'failed'
     this.#finish(id, errorResponse('unavailable', reason, { outcome, retryable: true }))
   }
 
   /**
    * Keeps a write that timed out while its connection was opening from being sent afterwards. A leaderless keyspace
-   * does not deduplicate it, so it would replace what the caller has written since. The other requests that wait for
-   * the connection are retried.
+   * does not deduplicate it, so it would replace what the caller has written since.
    */
-  #discardUnsent(to: Endpoint): void {
+  #discardUnsent(to: Endpoint): boolean {
     this.#flush()
-    if (!this.#runtime.network.discardUnsent?.(to)) return
+    return this.#runtime.network.discardUnsent?.(to) === true
+  }
+
+  #retryUnsent(to: Endpoint): void {
     const reason = `${this.#addressOf(to)} did not complete the connection in time`
     for (const [id, { endpoint }] of [...this.#waiting])
       if (endpoint === to) this.#finish(id, errorResponse('unavailable', reason, { retryable: true }))
-    this.#disconnected(to)
   }
 
   #sweepLater(): void {
@@ -277,13 +280,15 @@ export class Connections {
       for (const [id, waiting] of this.#waiting) {
         if (waiting.deadlineMs > nowMs) continue
         const { requester, endpoint, changes } = waiting
-        const outcome = changes ? 'unknown' : 'failed'
+        const isUnsent = changes && this.#discardUnsent(endpoint)
+        const outcome = changes && !isUnsent ? 'unknown' : 'failed'
         this.#finish(
           id,
           errorResponse('timeout', 'the node did not respond in time', { outcome, retryable: true }),
         )
+        if (isUnsent) this.#retryUnsent(endpoint)
         requester.leave?.(endpoint)
-        if (changes) this.#discardUnsent(endpoint)
+        if (isUnsent) this.#disconnected(endpoint)
       }
       if (this.#waiting.size > 0 && !this.#isSweeping) this.#sweepLater()
     })

@@ -41,6 +41,7 @@ export function describeNode({
   const { raft, appliedIndex, table, stateMachine, comparison } = group
   const { voters, votersOutgoing, learners } = raft.membership
   const { nodeId } = options
+  const warnings = health === undefined ? [] : (options.warnings?.() ?? [])
   const matches = new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
   const nodes = [...new Set([...voters, ...votersOutgoing, ...learners])]
   const matchOf = (node: NodeId) =>
@@ -82,5 +83,6 @@ export function describeNode({
     ...(partitions && { partitions }),
     ...health,
     maintenance: memberHealth.isPaused,
+    ...(warnings.length > 0 && { warnings }),
   }
 }

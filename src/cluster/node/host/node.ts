@@ -35,6 +35,7 @@ import { DataHandover } from '../membership/data-handover.ts'
 import { HealthMonitor } from '../membership/health-monitor.ts'
 import { KeyspaceHealth } from '../membership/keyspace-health.ts'
 import { SlowMembers } from '../membership/slow-members.ts'
+import { DiskGuard } from '../options/disk-guard.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from '../options/node-options.ts'
 import { Partitions } from '../replication/partitions/partitions.ts'
 import { historyOf } from '../replication/primary/initial-placement.ts'
@@ -106,6 +107,7 @@ export class EmbeddedNode {
   readonly primaries: Primaries
   readonly handover: DataHandover
   readonly backups: ClusterBackups
+  readonly diskGuard: DiskGuard
   readonly #leaderless: Leaderless
   readonly #removals: KeyspaceRemovals
   readonly #addresses: AddressBook
@@ -142,6 +144,15 @@ export class EmbeddedNode {
       wake: () => scheduler.wake(),
     })
     this.#groups = new HostedGroups(scheduler)
+    this.diskGuard = new DiskGuard({
+      clock: runtime.clock,
+      self: options.nodeId,
+      tables: () => [...this.#groups.all, ...this.primaries.groups.all].map(({ table }) => table),
+      isPeerFull: (node) => {
+        const report = this.#slowMembers.of(node)
+        return report && report.isDiskFull === true
+      },
+    })
     for (const found of recovered.groups) this.#host(found)
     const system = this.#system
     this.authorizer = createAuthorizer(
@@ -434,6 +445,7 @@ export class EmbeddedNode {
   #groupDependencies(id: GroupId): CreateGroupDependencies {
     return {
       ...this.#shared,
+      diskGuard: this.diskGuard,
       runtime: this.#runtime,
       log: this.#log,
       router: this.#router,

@@ -6,6 +6,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
+import type { DiskGuard } from '../options/disk-guard.ts'
 import type { OpenRequests, Reply } from '../routing/open-requests.ts'
 import type { Router } from '../routing/router.ts'
 
@@ -35,6 +36,8 @@ export interface LatencyReport {
   readonly latencyMs: number
   readonly isSlow: boolean
   readonly mayLead: boolean
+  /** Older releases omit it. */
+  readonly isDiskFull?: boolean
 }
 
 interface SlowMembersDependencies {
@@ -47,6 +50,7 @@ interface SlowMembersDependencies {
   readonly wake: () => void
   /** Whether this node cannot serve as a leader, however fast it is. */
   readonly isCutOff: () => boolean
+  readonly diskGuard: Pick<DiskGuard, 'isFull'>
   /** Called in each round in which this node should not lead. */
   readonly handOver: () => void
 }
@@ -73,9 +77,14 @@ export class SlowMembers {
   }
 
   get report(): LatencyReport {
-    const { runtime, isCutOff } = this.#dependencies
+    const { runtime, isCutOff, diskGuard } = this.#dependencies
     const isSlow = runtime.clock.monotonicMs() < this.#slowUntilMs
-    return { latencyMs: this.#latencyMs, isSlow, mayLead: !isSlow && !isCutOff() }
+    return {
+      latencyMs: this.#latencyMs,
+      isSlow,
+      mayLead: !isSlow && !isCutOff(),
+      isDiskFull: diskGuard.isFull,
+    }
   }
 
   /** The members that count as slow. */

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { raftDefaults } from '../../../protocols/raft/config.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { TableStore } from '../../storage/table/table.ts'
+import type { NodeWarning } from '../../wire/node-status.ts'
 import type { StateMachineBounds } from '../state-machine/state-machine.ts'
 
 export interface NodeOptions {
@@ -36,6 +37,8 @@ export interface NodeOptions {
   /** The group of nodes that may fail together with this one. Replicas are spread over zones. */
   readonly zone?: string | undefined
   readonly healing?: Partial<HealingOptions> | undefined
+  /** The warnings that the node's status includes. */
+  readonly warnings?: () => readonly NodeWarning[]
   /** Identifies clients with restricted permissions. Omit it if all clients have full access. */
   readonly callers?: CallerSource
   /** Lets log time pass while the node is stopped. Only for a directory, which has a single wall clock. */
@@ -73,6 +76,10 @@ export interface HealingOptions {
 export const healingDefaults: HealingOptions = { deadAfterMs: 5 * 60_000, rebuildBytesPerSecond: 8 << 20 }
 
 export const DEAD_AFTER_MS_MIN = 1_000
+
+/** From two heartbeats up to the time after which a leader with a hung disk steps down. */
+export const isElectionTimeout = (ms: number): boolean => ms >= 100 && ms <= 5_000
+export const ELECTION_TIMEOUT_ADVICE = 'is not a time from 100ms to 5s: write 400ms or 2s'
 
 export interface StorageOptions {
   /** Size limits of the replicated state machine. They must be the same on all nodes, so only tests override them. */

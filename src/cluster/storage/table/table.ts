@@ -32,8 +32,8 @@ export interface Table {
   /** Bytes of committed rows that are not yet durable: what a flush would write. */
   readonly unflushedBytes: number
 
-  /** Estimates the disk space that remains after the next flush. A table in memory omits it. */
-  spareBytes?(): number
+  /** Measures the disk that the table is on. A table in memory omits it. */
+  diskSpace?(): DiskSpace | undefined
 
   /**
    * Returns the key's current value, or undefined if it has none. If `bytesMax` is given, the table is allowed to
@@ -106,4 +106,10 @@ export interface TableStore {
   /** Opens the table of a group; an unknown group starts empty at index 0 with `initial` as its membership. */
   open(group: GroupId, initial: Membership): Table
   close(done: () => void): void
+}
+
+export interface DiskSpace {
+  /** The space that new rows can use, including that of deleted rows. */
+  readonly freeBytes: number
+  readonly sizeBytes: number
 }

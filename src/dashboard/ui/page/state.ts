@@ -1,10 +1,17 @@
 import { computed, signal } from '@preact/signals'
 import type { DashboardState } from '../../../server/observer/dashboard-state.ts'
-import { conditionOf, conditionSince, whyMinorityStopped, withHealth } from '../view/condition.ts'
+import {
+  conditionOf,
+  conditionSince,
+  whyMinorityStopped,
+  withHealth,
+  withWarnings,
+} from '../view/condition.ts'
 import { momentsOf, type NodeHistory } from '../view/histories.ts'
+import { warningMessages } from '../view/messages/warning-messages.ts'
 import { outageOf, partitionsOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
-import { messages } from './language.tsx'
+import { localized, messages } from './language.tsx'
 import { consoleInfo, isReadOnly } from './shell/console-info.ts'
 
 /** The latest state from the server. Undefined before the first response. */
@@ -41,11 +48,17 @@ export const hasNodes = computed(() => consoleInfo.value?.has_cluster ?? false)
 export const health = computed(() =>
   selectedAt.value === undefined ? dashboardState.value?.health : undefined,
 )
+export const warnings = computed(() => health.value?.warnings ?? [])
+export const warningText = localized(warningMessages)
 export const nodesCondition = computed(() =>
   conditionOf(moments.value, voters.value, messages.value, outage.value),
 )
 export const condition = computed(() => ({
-  ...withHealth(nodesCondition.value, health.value, messages.value),
+  ...withWarnings(
+    withHealth(nodesCondition.value, health.value, messages.value),
+    warnings.value.length,
+    warningText.value.headline,
+  ),
   ...(dashboardState.value?.store && storeCondition(dashboardState.value.store, messages.value)),
 }))
 export const since = computed(() => conditionSince(histories.value, voters.value, shownAt.value))

@@ -106,6 +106,17 @@ export function withHealth(
     : { ...nodes, meaning: sentences(meaning, `${problem}.`) }
 }
 
+/** A cluster with warnings is not shown as healthy. Any present problem is the greater one. */
+export function withWarnings(
+  present: Condition,
+  count: number,
+  headline: (count: number) => string,
+): Condition {
+  if (count === 0 || present.level !== 'well') return present
+  const meaning = sentences(`${present.headline}.`, present.meaning)
+  return { ...present, level: 'going-on', headline: headline(count), meaning }
+}
+
 const sentences = (...all: readonly string[]): string => all.filter((text) => text !== '').join(' ')
 
 /** When the current condition started: the last time that the headline changed. */

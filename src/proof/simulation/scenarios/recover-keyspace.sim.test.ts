@@ -51,6 +51,31 @@ describe.for(testSeeds(process.env.DURE_SEED, [1]))('seed %i', (seed) => {
       expect(await read(dure, 'd')).toBe(1)
     }))
 
+  test('a write whose outcome the lost majority took with it fails as unavailable, and the next one succeeds', () =>
+    play(async (cluster, dure) => {
+      for (const id of [1, 2]) cluster.process(id).pause()
+      const cut = dure.keyspace('visits').put('a', 2, { timeoutMs: 120_000 })
+      const failed = expect(cut).rejects.toMatchObject({ code: 'unavailable', outcome: 'unknown' })
+      await cluster.open(4).recoverKeyspace('visits', call)
+      await failed
+      await write(dure, 'a', 3)
+    }))
+
+  test('a node that returns after its replicas were rebuilt reports no partition without a leader', () => {
+    const cluster = new DrivenCluster(seed, { nodeCount: 4, deadAfterMs: 4_000 })
+    return cluster.play(async () => {
+      await cluster.open().createKeyspace('visits', { split: 'ring', partitions: 2 }, call)
+      await cluster.sleep(2_000)
+      expect(cluster.node(2).status.partitions!.kept).not.toEqual([])
+      cluster.kill(2)
+      await cluster.sleep(20_000)
+      cluster.start(2)
+      await cluster.sleep(2_000)
+      for (let second = 0; second < 3; second++, await cluster.sleep(1_000))
+        expect(cluster.node(2).status.partitions!.without_leader).toEqual([])
+    })
+  })
+
   test('an acknowledged write survives although the survivor never learned that it was committed', () =>
     play(async (cluster, dure) => {
       cluster.kill(2)

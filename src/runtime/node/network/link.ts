@@ -37,7 +37,7 @@ export interface LinkOptions {
   onOpen(): void
   onPayload(payload: Uint8Array): void
   /** Called when a client's link breaks or cannot be established. */
-  onLost(): void
+  onLost(wasOpen: boolean): void
   /** Called when the other side has closed or reset the open connection. */
   onClosedByPeer(): void
   onProblem(problem: DureError): void
@@ -298,7 +298,7 @@ export class Link {
       const delayMs = backoffMs(REDIAL_BACKOFF, this.#redials++)
       this.#retry = setTimeout(() => this.#scheduleRedial(), delayMs)
     }
-    if (!this.#options.persistent) this.#options.onLost()
+    if (!this.#options.persistent) this.#options.onLost(wasOpen)
   }
 
   /** Called when the backoff delay has passed. A link to a member is redialed now; a client's link on its next send. */

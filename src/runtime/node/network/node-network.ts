@@ -91,7 +91,7 @@ export class NodeNetwork implements Network {
   #warnedUnknownPeerAtMs = Number.NEGATIVE_INFINITY
   #closed = false
   #onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
-  #onDisconnect: (from: Endpoint) => void = () => {}
+  #onDisconnect: (from: Endpoint, isUnsent?: boolean) => void = () => {}
   #onMemberConnection: (member: Endpoint, isConnected: boolean) => void = () => {}
   #onCaller: (from: Endpoint, caller: Caller) => void = () => {}
 
@@ -182,7 +182,7 @@ export class NodeNetwork implements Network {
     for (const socket of early) this.#accept(socket)
   }
 
-  onDisconnect(handler: (from: Endpoint) => void): void {
+  onDisconnect(handler: (from: Endpoint, isUnsent?: boolean) => void): void {
     this.#onDisconnect = handler
   }
 
@@ -314,8 +314,9 @@ export class NodeNetwork implements Network {
         if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },
-      onLost: () => {
-        if (!this.#closed && this.#links.has(id)) this.#onDisconnect(id)
+      onLost: (wasOpen) => {
+        // A message that an injected fault delays may still be sent on the next connection.
+        if (!this.#closed && this.#links.has(id)) this.#onDisconnect(id, !wasOpen && !this.faults.isActive)
       },
       onProblem: (problem) => this.#problem(problem),
     })

@@ -64,6 +64,7 @@ function application(open: () => Promise<BackupSource>, pace = { graceMs: 60_000
     status: () => ({}) as NodeStatus,
     metrics: () => [],
     openBackup: vi.fn(open),
+    recordBackup: vi.fn(),
     timeline: () => ({ node_id: 1, now_ms: 0, states: [], seconds: [], blocks: [] }),
   }
   const served = {

@@ -53,6 +53,23 @@ export const backupRoute = nodeRoute({
   },
 })
 
+/** A node cannot tell whether a download has reached a disk, so the client reports that. */
+export const backupVerifiedRoute = nodeRoute({
+  operationId: 'recordBackup',
+  method: 'POST',
+  path: '/v1/backup/verified',
+  tag: 'cluster',
+  summary: 'Records that a complete backup was just stored. The leader warns when the last one is too old.',
+  access: 'write',
+  permission: 'backup',
+  query: callQuery,
+  response: z.object({ recorded: z.literal(true) }),
+  async handle({ query }, { node }) {
+    await node.recordBackup(query.timeout_ms ?? TIMEOUT_MS)
+    return { recorded: true as const }
+  },
+})
+
 /** Streams a backup. Each chunk is read on demand, and the snapshot is released however the stream ends. */
 function toReadableStream(
   source: BackupSource,

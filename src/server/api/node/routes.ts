@@ -4,7 +4,7 @@ import { leaseRoutes } from '../keys/lease-routes.ts'
 import { rangeRoute } from '../keys/range-route.ts'
 import { watchRoute } from '../keys/watch-route.ts'
 import type { NodeRoute } from '../node-route.ts'
-import { backupRoute } from './backup-route.ts'
+import { backupRoute, backupVerifiedRoute } from './backup-route.ts'
 import { faultRoutes } from './fault-routes.ts'
 import { memberRoutes } from './member-routes.ts'
 import { documentRoute, statusRoutes } from './node-routes.ts'
@@ -23,6 +23,7 @@ export const nodeRoutes: readonly NodeRoute[] = [
   watchRoute,
   ...leaseRoutes.map(takingFirstValue),
   takingFirstValue(backupRoute),
+  backupVerifiedRoute,
   ...faultRoutes,
   ...traceRoutes.map(takingFirstValue),
   traceIntakeRoute,

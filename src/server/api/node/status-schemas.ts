@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
+import { warningKinds } from '../../alerts/warning-kinds.ts'
 import type { JsonOf } from '../../transport/json-of.ts'
 import { count } from '../schemas.ts'
 
@@ -30,6 +31,16 @@ const keyspace = z.object({
     .meta({ description: 'Null unless missing replicas are being rebuilt.' }),
   survives_zone_loss: z.boolean().nullable().meta({ description: 'Null if no node has a zone.' }),
   warning: z.string().nullable().meta({ description: 'What is wrong and what to do. Null if healthy.' }),
+})
+
+const warning = z.object({
+  kind: z
+    .string()
+    .meta({ description: `One of ${Object.keys(warningKinds).join(', ')}. Later releases may add more.` }),
+  node: nodeNumber.nullable().meta({ description: 'The affected node. Null for the whole cluster.' }),
+  subject: z.string().meta({ description: "A certificate's file, a link as `keyspace/cluster`, or empty." }),
+  value: z.number().meta({ description: 'Seconds, bytes or a count, depending on the kind.' }),
+  message: z.string().meta({ description: 'What is wrong and what to do.' }),
 })
 
 export const nodeStatus = z.object({
@@ -89,6 +100,10 @@ export const nodeStatus = z.object({
     .meta({ description: 'Keyspaces that were created with settings. Omitted if there are none.' }),
   system_group: keyspace.optional().meta({ description: 'All other keyspaces, and jobs, topics and sagas.' }),
   maintenance: z.boolean().optional().meta({ description: 'Self-healing is suspended.' }),
+  warnings: z
+    .array(warning)
+    .optional()
+    .meta({ description: 'Outages that this node foresees. Omitted if there are none.' }),
 }) satisfies z.ZodType<NodeStatus>
 
 export const members = z.object({

@@ -1,20 +1,17 @@
-import { textAfter } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
-import { BLOB_KEYSPACE_PREFIX } from '../../../../ports/key-value/blob-keys.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { Command } from '../../../wire/command/command.ts'
+import type { Command, CommandOperation } from '../../../wire/command/command.ts'
 import { checkCommand } from '../../../wire/command/validate-command.ts'
+import { addsData } from '../../options/disk-guard.ts'
 import type { OpenRequest } from '../../routing/open-requests.ts'
 import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/catalog/owned-key-range.ts'
 import type { GroupDependencies } from '../group-dependencies.ts'
 import type { Proposals } from './proposals.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
-/** The smallest full chunk of a blob. Smaller commands are spared the cost of checking the disk. */
+/** The smallest full chunk of a blob. Smaller blobs count as ordinary data. */
 const CHUNK_BYTES_MIN = 64 << 10
-/** The disk space that blobs leave for the log and for other writes. */
-const RESERVE_MIB = 256
 
 /** The checks that an external command must pass before the leader proposes it. */
 export class Admission {
@@ -59,7 +56,7 @@ export class Admission {
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }
     checkCommand(bytes, stateMachine.protocolVersion)
-    if (bytes.length >= CHUNK_BYTES_MIN) this.#checkDiskSpace(bytes)
+    this.#checkDiskSpace(bytes)
     const { ownedRange } = stateMachine
     if (!ownedRange.isDivided) return undefined
     const command = decodeCommand(bytes)
@@ -67,17 +64,17 @@ export class Admission {
     return ownedRange.isPartition || this.#dependencies.id === 0 ? command : undefined
   }
 
-  /** A full disk stops the node, so one upload must not be able to fill it. */
   #checkDiskSpace(bytes: Uint8Array): void {
-    const spareBytes = this.#dependencies.table.spareBytes?.()
-    if (spareBytes === undefined || spareBytes >= RESERVE_MIB << 20) return
-    const command = decodeCommand(bytes)
-    if (command.kind !== 'commit') return
-    if (command.operations.some(({ key }) => textAfter(BLOB_KEYSPACE_PREFIX, key) !== undefined))
-      throw new DureError(
-        'disk',
-        `the disk is nearly full, and blobs must leave ${RESERVE_MIB} MiB free: delete blobs, or add space`,
-      )
+    const { diskGuard, raft } = this.#dependencies
+    // The command is decoded only if a disk is nearly full.
+    const operations = (): readonly CommandOperation[] => {
+      const command = decodeCommand(bytes)
+      return command.kind === 'commit' ? command.operations : []
+    }
+    if (bytes.length >= CHUNK_BYTES_MIN) diskGuard.checkBlobs(operations)
+    const { voters } = raft.membership
+    const refusal = diskGuard.refusal(voters, (voters.length >> 1) + 1)
+    if (refusal !== undefined && addsData(operations())) throw refusal
   }
 
   #enqueue(bytes: Uint8Array, request: OpenRequest): void {

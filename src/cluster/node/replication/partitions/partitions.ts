@@ -156,8 +156,10 @@ export class Partitions {
   get status(): PartitionsStatus | undefined {
     if (this.#known.size === 0) return undefined
     const { self, groups } = this.#dependencies
+    // A replica that was replaced while this node was down still lists it as a voter, and will never hear a leader.
     const kept = groups.all.filter(
-      ({ id, raft }) => this.#known.has(id) && raft.membership.voters.includes(self),
+      ({ id, raft }) =>
+        this.#known.has(id) && raft.membership.voters.includes(self) && this.localReplica(id) !== undefined,
     )
     const idsOf = (found: readonly Group[]): readonly GroupId[] => found.map(({ id }) => id)
     return {

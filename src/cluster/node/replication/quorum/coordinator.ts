@@ -6,10 +6,12 @@ import { type Version, versionFromNumber } from '../../../../ports/key-value/ver
 import { slotOf } from '../../../../protocols/placement/placement.ts'
 import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.ts'
 import { type ReplicaValue, valueAt } from '../../../../protocols/quorum/replica-value.ts'
+import type { RoundPlan } from '../../../../protocols/quorum/round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { readLogTime } from '../../../wire/command/log-time.ts'
 import type { GetEachRequest, Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { DiskGuard } from '../../options/disk-guard.ts'
 import type { OpenRequest, OpenRequests } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -35,6 +37,7 @@ interface CoordinatorDependencies {
   readonly plans: RoundPlans
   readonly rounds: Rounds
   readonly changes: CrdtUpdater
+  readonly diskGuard: DiskGuard
 }
 
 /** A request that is being coordinated, and where its response goes. */
@@ -133,6 +136,7 @@ export class Coordinator {
       const expiresAtMs = ttlMs === undefined ? undefined : Math.ceil(clock.wallMs + ttlMs)
       const copy: ReplicaValue = { stamp: clock.stamp(newerThan), writer: self, value, expiresAtMs }
       const plan = plans.write(key, settings, acknowledge)
+      if (value !== undefined && this.#refusesData(plan, asked.open)) return
       rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
     }
     clock.whenCompared(() => {
@@ -163,7 +167,9 @@ export class Coordinator {
     const { runtime, self, router, wake, peers, clock, plans } = this.#dependencies
     const { request, isForwarded, open } = asked
     open.outcomeOnTimeout = 'unknown'
-    const { homes } = plans.write(key, settings)
+    const plan = plans.write(key, settings)
+    const { homes } = plan
+    if (changes.some(isAddition) && this.#refusesData(plan, open)) return
     const apply = (seen?: ReplicaValue): void =>
       clock.whenCompared(() =>
         this.#isExpired(asked)
@@ -227,7 +233,7 @@ export class Coordinator {
         copy,
         plan,
         (late) => late,
-        (end) => this.#written(end, true, open),
+        (end, holders) => this.#written(end, true, open, plans.spansZones(holders)),
       )
     } catch (error) {
       if (!(error instanceof DureError)) throw error
@@ -260,10 +266,18 @@ export class Coordinator {
     rounds.readInSession(key, plans.session(key, settings, after), ended)
   }
 
-  #written(end: RoundEnd, existed: boolean, open: OpenRequest): void {
+  /** Refuses the request if too few of the key's replicas have room, and returns whether it did. */
+  #refusesData({ homes, needed }: RoundPlan, open: OpenRequest): boolean {
+    const refusal = this.#dependencies.diskGuard.refusal(homes, needed)
+    if (refusal !== undefined) this.#finish(open, errorResponse(refusal.code, refusal.message))
+    return refusal !== undefined
+  }
+
+  #written(end: RoundEnd, existed: boolean, open: OpenRequest, spansZones = false): void {
     if (end.type === 'failed') return this.#finish(open, this.#tooFew(end, 'write'))
     const version = versionFromNumber(end.copy!.stamp)
-    this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: [existed] } })
+    const flags = spansZones ? [existed, true] : [existed]
+    this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: flags } })
   }
 
   /** Whether the client may have given up this attempt, and written the key again. See `ExpiringWrites`. */
@@ -294,6 +308,9 @@ export class Coordinator {
     this.#dependencies.wake()
   }
 }
+
+const isAddition = ([method, value]: ValueChange): boolean =>
+  method !== 'delete' && method !== 'supersede' && value !== null
 
 function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: ReplicaValue | undefined): Response {
   const shown = visibleValues(copy)

@@ -77,8 +77,15 @@ export class KeyspaceRings {
     )
   }
 
-  /** Whether some acknowledged write may be only on the `silent` ones of the cluster's `members`. */
-  mayBeOnlyOn(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
+  /**
+   * Whether some acknowledged write may be only on the `silent` ones of the cluster's `members`. `isSurvivable` accepts
+   * the sets of nodes outside which the writes in question are known to have a replica.
+   */
+  mayBeOnlyOn(
+    silent: readonly NodeId[],
+    members: readonly NodeId[],
+    isSurvivable: (gone: readonly NodeId[]) => boolean = () => false,
+  ): boolean {
     if (silent.length === 0) return false
     const groups = usesSloppyQuorum(this.#settings)
       ? this.#sloppyGroups()
@@ -89,7 +96,8 @@ export class KeyspaceRings {
       )
       return (
         gone.length >= Math.min(this.#settings.write, placed.length) &&
-        gone.some((node) => silent.includes(node))
+        gone.some((node) => silent.includes(node)) &&
+        !isSurvivable(gone)
       )
     })
   }

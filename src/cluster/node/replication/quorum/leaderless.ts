@@ -23,6 +23,7 @@ import type {
 } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { RecoveredQuorumReplicas } from '../../group/startup/recover.ts'
+import type { DiskGuard } from '../../options/disk-guard.ts'
 import type { StorageOptions } from '../../options/node-options.ts'
 import type { RebuildThrottle } from '../../options/rebuild-throttle.ts'
 import type { OpenRequest, OpenRequests, Reply } from '../../routing/open-requests.ts'
@@ -80,6 +81,7 @@ interface LeaderlessDependencies {
   readonly log: Log
   readonly storage: StorageOptions
   readonly throttle: RebuildThrottle
+  readonly diskGuard: DiskGuard
   readonly router: Router
   readonly open: OpenRequests
   readonly wake: () => void
@@ -125,7 +127,7 @@ export class Leaderless {
     ]
     const isFenced = (epoch: number): boolean => this.#moves.isFenced(epoch)
     const rounds = new Rounds({ runtime, self, replicaTable, peers, isFenced })
-    const plans = new RoundPlans({ self, peers, preferenceLists })
+    const plans = new RoundPlans({ self, peers, preferenceLists, keyspaces })
     const changes = new CrdtUpdater({ random: runtime.random, self, replicaTable, clock })
     this.#changes = changes
     this.#coordinator = new Coordinator({

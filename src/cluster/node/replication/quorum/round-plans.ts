@@ -4,9 +4,11 @@ import {
   quorumsOverlap,
   usesSloppyQuorum,
 } from '../../../../ports/cluster/keyspace-settings.ts'
+import { IN_SEVERAL_ZONES } from '../../../../ports/key-value/read-session.ts'
 import type { ReadPlan } from '../../../../protocols/quorum/read-round.ts'
 import type { Quorum, RoundPlan } from '../../../../protocols/quorum/round.ts'
 import type { SessionPlan } from '../../../../protocols/quorum/session-round.ts'
+import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
 import type { Owners } from './keyspace-rings.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
@@ -16,6 +18,7 @@ interface RoundPlansDependencies {
   readonly self: NodeId
   readonly peers: Peers
   readonly preferenceLists: PreferenceLists
+  readonly keyspaces: Pick<Keyspaces, 'memberHealth'>
 }
 
 /** A plan with the epoch of the rings from which it was made. Each of its requests to a replica carries the epoch. */
@@ -80,13 +83,25 @@ export class RoundPlans {
     const { epoch, homes } = this.write(key, settings)
     const rings = preferenceLists.ringsOf(locationOf(key).keyspace, settings)
     const { members } = preferenceLists
+    const survivable = after === IN_SEVERAL_ZONES && this.spansZones(homes) ? this.#isOneZone : undefined
     return {
       epoch,
       homes,
       substitutes: this.#nearestFirst(members, homes),
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
-      mayBeOnlyOn: (silent) => rings.mayBeOnlyOn(silent, members),
+      mayBeOnlyOn: (silent) => rings.mayBeOnlyOn(silent, members, survivable),
     }
+  }
+
+  /** Whether some of the nodes are known to be in different zones. */
+  spansZones(nodes: readonly NodeId[]): boolean {
+    const { zones } = this.#dependencies.keyspaces.memberHealth
+    return new Set(nodes.flatMap((node) => zones[node] ?? [])).size > 1
+  }
+
+  readonly #isOneZone = (nodes: readonly NodeId[]): boolean => {
+    const { zones } = this.#dependencies.keyspaces.memberHealth
+    return nodes.every((node) => zones[node] !== undefined) && !this.spansZones(nodes)
   }
 
   /** A plan that needs `count` owners on each ring, so that it overlaps the calls that used any one of them. */

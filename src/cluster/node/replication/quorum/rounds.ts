@@ -64,10 +64,10 @@ export class Rounds {
     copy: ReplicaValue,
     plan: Fenced<RoundPlan>,
     restamp: Restamp,
-    ended: (end: RoundEnd) => void,
+    ended: (end: RoundEnd, holders: readonly NodeId[]) => void,
   ): void {
     const round = new WriteRound(plan, copy, restamp)
-    this.#start(key, plan.epoch, round, round.start(), ended)
+    this.#start(key, plan.epoch, round, round.start(), (end) => ended(end, round.holders))
   }
 
   #start(

@@ -1,4 +1,4 @@
-import { mkdirSync, statfsSync } from 'node:fs'
+import { mkdirSync, type StatsFs, statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { RootDatabase } from 'lmdb'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
@@ -6,6 +6,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { nativePackage } from '../../../../runtime/node/native-package.ts'
 import { syncDirectorySync } from '../../../../runtime/node/platform/files.ts'
 import { REPLACE_NODE } from '../../identity/replace-node.ts'
+import type { DiskSpace } from '../table.ts'
 import { FORMAT_KEY } from './key.ts'
 
 export type Database = RootDatabase<Uint8Array, Uint8Array>
@@ -68,19 +69,21 @@ type PageCounts = Record<
   number
 >
 
-/** The free space of the disk and of the database file. The latter counts for at most half, because logs cannot use it. */
-export function freeBytes(database: Database, directory: string): number {
-  let diskBytes: number
+/** Free pages of the database file make up at most half of the free space, because logs cannot use them. */
+export function diskSpaceOf(database: Database, directory: string): DiskSpace | undefined {
+  let disk: StatsFs
   try {
-    const { blocks, bavail, bsize } = statfsSync(directory)
-    diskBytes = blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+    disk = statfsSync(directory)
   } catch {
     // Not every file system reports its size. If the disk is faulty, the next write reports that.
-    return Number.POSITIVE_INFINITY
+    return undefined
   }
+  if (disk.blocks === 0) return undefined
+  const diskBytes = disk.bavail * disk.bsize
   const pages = database.getStats() as PageCounts
   const used = pages.treeBranchPageCount + pages.treeLeafPageCount + pages.overflowPages
-  return diskBytes + Math.min(diskBytes, (pages.lastPageNumber - used) * pages.pageSize)
+  const freeBytes = diskBytes + Math.min(diskBytes, (pages.lastPageNumber - used) * pages.pageSize)
+  return { freeBytes, sizeBytes: disk.blocks * disk.bsize }
 }
 
 function checkFormat(directory: string, found: string): void {

@@ -3,6 +3,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { GroupId } from '../../../../foundation/ids.ts'
 import { decodeChunk } from '../chunk-codec.ts'
 import type {
+  DiskSpace,
   FrozenTable,
   Row,
   RowChange,
@@ -13,7 +14,7 @@ import type {
   TableSnapshot,
 } from '../table.ts'
 import { EmptyRanges } from './empty-ranges.ts'
-import { type Database, freeBytes } from './environment.ts'
+import { type Database, diskSpaceOf } from './environment.ts'
 import { HotRowCache } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
@@ -99,9 +100,9 @@ export class LmdbTable implements Table {
     return this.#active.sizeBytes + (this.#flushing?.sizeBytes ?? 0)
   }
 
-  spareBytes(): number {
+  diskSpace(): DiskSpace | undefined {
     const { database, directory } = this.#dependencies
-    return freeBytes(database, directory) - this.unflushedBytes
+    return diskSpaceOf(database, directory)
   }
 
   get(key: Uint8Array, bytesMax: number = Number.POSITIVE_INFINITY): Uint8Array | undefined {

@@ -11,6 +11,7 @@ import { NodesTable } from './nodes-table.tsx'
 import { Replicas } from './replicas.tsx'
 import { Ring } from './ring.tsx'
 import { UsersPage } from './users.tsx'
+import { Warnings } from './warnings.tsx'
 
 /** `#/cluster` has the health of the nodes, their timeline and the guided tour, and `#/cluster/users` the users. */
 export function ClusterSection({ path: [page] }: SectionProps) {
@@ -40,7 +41,8 @@ function Cluster() {
     <>
       <Headline />
       {moments.value.length > 0 && <Nodes />}
-      {/* Below the nodes, so that their buttons do not move when it appears. */}
+      {/* Below the nodes, so that their buttons do not move when these appear. */}
+      <Warnings />
       <Replicas />
       {isWhole && <Lanes />}
     </>

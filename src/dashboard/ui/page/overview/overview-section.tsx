@@ -8,6 +8,7 @@ import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
 import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
+import { Warnings } from '../cluster/warnings.tsx'
 import { localized, messages, shellText, Text } from '../language.tsx'
 import { runHref, runsRequest } from '../sagas/saga-state.tsx'
 import { type Page, useApi } from '../shell/api.ts'
@@ -43,6 +44,7 @@ export function OverviewSection() {
   return (
     <>
       <PageHead title={shellText.value.sections.overview} badge={<Health />} />
+      <Warnings />
       {/* A list that this user may not read does not hide the others. */}
       <Loaded of={{ found: isSettled && isWhole ? true : undefined, error }}>{() => null}</Loaded>
       {isSettled && lists.some(({ found }) => found !== undefined) && (
