@@ -34,14 +34,15 @@ spec:
           containers:
             - name: backup
               image: dure
-              # Old files are deleted only after a new backup has been verified.
+              # Old files are deleted first, or a full volume would stop all backups. The newest backup is always kept.
               command:
                 - sh
                 - -ec
                 - |
+                  newest=`ls -t /backups/*.dure 2>/dev/null | head -n 1`
+                  find /backups -maxdepth 1 -type f -name '*.dure*' ! -path "$newest" -mtime "+$KEEP_DAYS" -print -delete
                   node /opt/dure/node_modules/dure/bin/dure.js backup "/backups/`date -u +%Y%m%dT%H%M%SZ`.dure" \
                     --http dure:8080 --certificates /etc/dure/certificates --timeout-ms 30000
-                  find /backups -maxdepth 1 -type f -name '*.dure*' -mtime "+$KEEP_DAYS" -print -delete
               env:
                 - { name: KEEP_DAYS, value: "14" }
               resources:

@@ -19,9 +19,12 @@ configMapGenerator:
     files:
       - scripts/claims.mjs
       - scripts/cluster.mjs
+      - scripts/local-node.mjs
       - scripts/membership.mjs
       - scripts/pod.mjs
+      - scripts/pre-stop.mjs
       - scripts/probe.mjs
       - scripts/restore.mjs
       - scripts/start.mjs
       - scripts/volume.mjs
+      - scripts/votes.mjs

@@ -10,6 +10,9 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
+    # This counts pods that are already down, but needs the feature gate MaxUnavailableStatefulSet.
+    # Without the gate, only the preStop hook protects the majority.
+    rollingUpdate: { maxUnavailable: 1 }
   minReadySeconds: 10
   selector:
     matchLabels:
@@ -21,7 +24,8 @@ spec:
     spec:
       serviceAccountName: dure
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      # The preStop hook takes up to 4 minutes of this.
+      terminationGracePeriodSeconds: 270
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -84,10 +88,9 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 2
           lifecycle:
-            # Keep serving until the service has stopped routing new connections here.
             preStop:
               exec:
-                command: [sleep, "3"]
+                command: [node, /etc/dure/scripts/pre-stop.mjs]
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }
