@@ -230,6 +230,7 @@ export const readersOfDates: readonly string[] = [
   'src/blocks/event-store/copy-state.ts',
   'src/blocks/event-store/state-classes.ts',
   'src/blocks/event-store/state-json.ts',
+  'src/blocks/keyspace/query/condition-template.ts',
   'src/blocks/keyspace/read-by-schema.ts',
   'src/blocks/queue/job-options.ts',
   'src/blocks/queue/new-jobs.ts',
