@@ -20,6 +20,8 @@ const parse = (changes: Record<string, string | undefined> = {}, ...flags: strin
 test('all that a node needs', () => {
   expect(parse({}, '--allow-faults')).toEqual({
     nodeId: 1,
+    electionTimeoutMs: 400,
+    backupAgeMsMax: 172_800_000,
     clusterId: 'demo',
     directory: './data',
     members: new Map([
@@ -98,4 +100,14 @@ test('clients may ask for the name that peers know it by, and for those that are
     'http-allowed-hosts': 'db.internal,db',
   }
   expect(parse(named, '--insecure').httpHostNames).toEqual(['db-1.internal', 'db.internal', 'db'])
+})
+
+test('the election timeout and the warning of an old backup take times', () => {
+  expect(parse({}, '--election-timeout', '2s', '--backup-warning', 'off')).toMatchObject({
+    electionTimeoutMs: 2_000,
+    backupAgeMsMax: Number.POSITIVE_INFINITY,
+  })
+  for (const time of ['50ms', '6s', '400'])
+    expect(() => parse({}, '--election-timeout', time)).toThrow('--election-timeout is not a time from 100ms')
+  expect(() => parse({}, '--backup-warning', 'daily')).toThrow('--backup-warning is not a time')
 })
