@@ -1,0 +1,114 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
+import { fill, link, type Region, startRegion, valuesOf } from '../processes/linked-regions.ts'
+import { eventually } from './eventually.ts'
+import { openRelease } from './release/release.ts'
+
+const RELEASED_PROTOCOL_VERSION = 12
+const WRITES_PER_STEP = 20
+const SLOW = { timeoutMs: 30_000 }
+
+async function startReleased(name: string, nodeCount: number) {
+  const { program } = openRelease('d0fd73ef')
+  const upgraded = new Set<number>()
+  const region = await startRegion(name, {
+    nodeCount,
+    programOf: (node) => (upgraded.has(node) ? undefined : program),
+  })
+  const { cluster } = region
+  const uses = (version: number) =>
+    eventually(() =>
+      Promise.all(cluster.nodes.map(async (node) => (await cluster.status(node)).protocol_version)),
+    ).toEqual(cluster.nodes.map(() => version))
+  await uses(RELEASED_PROTOCOL_VERSION)
+  return {
+    ...region,
+    async startUpgraded(node: number) {
+      upgraded.add(node)
+      await cluster.start(node)
+      if (upgraded.size === nodeCount) await uses(PROTOCOL_VERSION_MAX)
+    },
+  }
+}
+
+const tagVersion = async ({ dure }: Region, key: string) =>
+  (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
+
+test('two linked clusters of d0fd73ef are upgraded node by node under load, and lose no write or deletion', {
+  timeout: 600_000,
+}, async () => {
+  await using eu = await startReleased('eu', 3)
+  await using us = await startReleased('us', 3)
+  expect(await link('create', eu, us)).toContain('until all members of eu run 0.5.0')
+
+  const expected = new Map<string, string | undefined>()
+  const writing = new AbortController()
+  const writers = Promise.all(
+    [eu, us].map(async ({ name, items }) => {
+      for (let i = 0; !writing.signal.aborted; i++) {
+        await items.put(`${name} ${i}`, name, SLOW)
+        expected.set(`${name} ${i}`, name)
+        if (i % 3 === 2) {
+          await items.delete(`${name} ${i - 2}`, SLOW)
+          expected.set(`${name} ${i - 2}`, undefined)
+        }
+        await sleep(50)
+      }
+    }),
+  )
+  /** Both clusters write one key while the link is paused. Afterwards, both must have the later value. */
+  const conflict = async (key: string, earlier: Region, later: Region) => {
+    const before = expected.size
+    await link('pause', eu, us)
+    for (const region of [earlier, later]) {
+      await region.items.put(key, region.name, SLOW)
+      // Until its last node is upgraded, a cluster stamps a write only when its link sees it.
+      await eventually(async () => (await tagVersion(region, key)) > 0).toEqual(true)
+      await sleep(50)
+    }
+    await link('resume', eu, us)
+    expected.set(key, later.name)
+    for (const region of [eu, us]) await eventually(() => valuesOf(region, [key])).toEqual([later.name])
+    await Promise.race([writers, eventually(() => expected.size - before > WRITES_PER_STEP).toEqual(true)])
+  }
+
+  try {
+    for (const region of [eu, us]) {
+      for (const node of region.cluster.nodes) {
+        await region.cluster.stop(node)
+        await region.startUpgraded(node)
+        const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
+        await conflict(`after node ${node} of ${region.name}`, earlier, later)
+      }
+    }
+  } finally {
+    writing.abort()
+    await writers
+  }
+  for (const region of [eu, us]) {
+    await eventually(() => valuesOf(region, [...expected.keys()])).toEqual([...expected.values()])
+  }
+})
+
+test('the writes that d0fd73ef had not stamped yet are replicated after the upgrade, and undo no later write', async () => {
+  await using eu = await startReleased('eu', 1)
+  await using us = await startReleased('us', 1)
+  await link('create', eu, us)
+  await fill(eu, ['deleted'], 'eu')
+  await eventually(() => valuesOf(us, ['deleted'])).toEqual(['eu'])
+  await link('pause', eu, us)
+  await us.cluster.stop(1)
+  await us.startUpgraded(1)
+
+  const keys = Array.from({ length: 2_000 }, (_, i) => `item ${i}`)
+  await fill(eu, keys, 'eu')
+  await eu.items.delete('deleted')
+  await eu.cluster.kill(1)
+  await sleep(50)
+  await fill(us, keys.slice(-100), 'us')
+  await eu.startUpgraded(1)
+  await link('resume', eu, us)
+  const ends = [undefined, ...keys.map((_, i) => (i < keys.length - 100 ? 'eu' : 'us'))]
+  for (const region of [eu, us]) await eventually(() => valuesOf(region, ['deleted', ...keys])).toEqual(ends)
+})
