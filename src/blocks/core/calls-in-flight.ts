@@ -1,4 +1,5 @@
-import { type BlockRuntime, pause } from './block-context.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 /**
  * Counts the calls of one client that are in flight, so that `dure.close` can wait for them. A call is counted if it
@@ -38,15 +39,21 @@ export class CallsInFlight {
    * Waits until no call is in flight, or none with the name `only`. Calls that start meanwhile count too. Returns the
    * names and counts of those that are left after `timeoutMs`.
    */
-  async drain(runtime: BlockRuntime, timeoutMs: number, only?: string): Promise<[string, number][]> {
+  async drain(
+    runtime: Pick<Runtime, 'timer'>,
+    timeoutMs: number,
+    only?: string,
+  ): Promise<[string, number][]> {
     const left = (): [string, number][] =>
       [...this.#counts].filter(([name, count]) => count > 0 && name === (only ?? name))
     if (timeoutMs <= 0 || left().length === 0) return left()
-    const drained = new AbortController()
-    const check = (): void => void (left().length === 0 && drained.abort())
+    const { promise, resolve } = withResolvers<[string, number][]>()
+    const timer = runtime.timer(timeoutMs, () => resolve(left()))
+    const check = (): void => void (left().length === 0 && resolve([]))
     this.#waiters.add(check)
-    await pause(runtime, timeoutMs, drained.signal)
-    this.#waiters.delete(check)
-    return drained.signal.aborted ? [] : left()
+    return promise.finally(() => {
+      timer.cancel()
+      this.#waiters.delete(check)
+    })
   }
 }

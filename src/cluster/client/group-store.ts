@@ -207,12 +207,11 @@ export class GroupStore implements KeyValueStore {
     }
     const isSupported = nodes !== undefined || (await this.#protocol.reaches(SELF_HEALING_VERSION, options))
     if (!isSupported) return getSingly(this, keys, options)
-    const found = await readByTarget(
+    return readByTarget(
       keys,
       (at) => nodes?.[at],
       (own, node) => readEach(this.#client, this.#run, own, node, options),
     )
-    return found.map((stored) => (stored.exists ? ownedStored(stored) : stored))
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {

@@ -56,7 +56,8 @@ export interface KeyValueStore extends AsyncDisposable {
 
   /**
    * Reads up to 1,024 keys of one keyspace, each as by `get` and not from one snapshot. Applications call
-   * `keyspace.getMany` instead. Only Dure clusters implement this method.
+   * `keyspace.getMany` instead. Only Dure clusters implement this method. The values share the buffer of the response,
+   * so copy one that you keep.
    */
   getEach?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 

@@ -14,6 +14,11 @@ export interface RaftConfig {
    */
   readonly alignsHeartbeats?: boolean
   /**
+   * If true, a leader skips every other heartbeat while it has nothing to tell its followers. The election timeout
+   * should then be at least eight heartbeat intervals.
+   */
+  readonly slowsIdleHeartbeats?: boolean
+  /**
    * If set, a busy leader sends entries and read confirmations immediately to just enough followers for a quorum. The
    * other followers get them in batches at this interval; see `FastQuorum`.
    */

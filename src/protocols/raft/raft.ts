@@ -61,6 +61,8 @@ export class Raft {
   readonly #proposer: Proposer
   readonly #messages: Messages
   #heartbeatDueMs = 0
+  /** The commit index that the last heartbeats carried. */
+  #announcedIndex = -1
   /**
    * The end of the grace period after a process pause. Until then, a silent peer does not count as failed, because its
    * messages may have arrived during the pause and be unread.
@@ -327,7 +329,7 @@ export class Raft {
     // it moved earlier. If it moved later, the old timer fires early, and that tick reports the new deadline.
     const deadlineMs =
       core.role === 'leader'
-        ? Math.min(this.#heartbeatDueMs, this.#fastQuorum.dueMs)
+        ? Math.min(this.#nextHeartbeatMs, this.#fastQuorum.dueMs)
         : this.#election.deadlineMs
     if (ticked || deadlineMs < this.#reportedDeadlineMs) {
       this.#reportedDeadlineMs = deadlineMs
@@ -426,9 +428,16 @@ export class Raft {
       this.#replication.sendToAll()
       if (core.nowMs < this.#heartbeatDueMs) this.#reads.hedge()
     }
-    if (core.nowMs < this.#heartbeatDueMs) return
+    if (core.nowMs < this.#nextHeartbeatMs) return
     this.#heartbeatDueMs = nextHeartbeatMs(core)
+    this.#announcedIndex = core.commitIndex
     sendHeartbeats(core, this.#tracker, this.#reads.heartbeatContext())
+  }
+
+  get #nextHeartbeatMs(): number {
+    const { config, log } = this.#core
+    const isIdle = config.slowsIdleHeartbeats && this.#announcedIndex === log.lastIndex && this.isSettled
+    return this.#heartbeatDueMs + (isIdle ? config.heartbeatIntervalMs : 0)
   }
 
   /**

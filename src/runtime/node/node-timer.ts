@@ -19,7 +19,12 @@ export class NodeTimer implements Timer, Indexed {
     this.#all = all
     this.#dueMs = performance.now() + delayMs
     // Clamp the delay to 0: callers pass the time left until a deadline, and Node warns if that is negative.
-    this.#timeout = setTimeout(NodeTimer.#expire, Math.min(Math.max(0, delayMs), DELAY_MS_MAX), this)
+    // Round it up, because Node would round it down, and wake the process twice.
+    this.#timeout = setTimeout(
+      NodeTimer.#expire,
+      Math.min(Math.max(0, Math.ceil(delayMs)), DELAY_MS_MAX),
+      this,
+    )
     all.add(this)
   }
 

@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8'
 import { DureError } from '../../foundation/errors.ts'
 import { DiskError } from '../../runtime/disk.ts'
 import { sendFatalAlert } from '../alerts/fatal-alert.ts'
@@ -9,6 +10,7 @@ import { type RunningNode, runNode } from './run-node.ts'
 
 /** The process exits anyway if a graceful stop takes longer than this. */
 const STOP_TIMEOUT_MS = 8_000
+const HEAP_GROWTH_FLAG = '--heap-growing-percent'
 
 /**
  * Runs a node process, for `dure node` and for the supervisor of a local cluster. Resolves once the node is serving,
@@ -19,6 +21,9 @@ export async function runNodeProcess(args: readonly string[], page: ServePage): 
     process.stdout.write(usage)
     process.exit(0)
   }
+  // A node's heap is small, so by default every few megabytes of new buffers start a full garbage collection.
+  if (!process.execArgv.some((flag) => flag.startsWith(HEAP_GROWTH_FLAG)))
+    setFlagsFromString(`${HEAP_GROWTH_FLAG}=400`)
   // Ignore write errors: if the parent process is gone, a broken pipe must not end the node before its files are
   // closed.
   process.stdout.on('error', () => {})

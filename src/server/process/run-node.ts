@@ -285,7 +285,7 @@ function open(
         foundsCluster,
         zone,
         healing,
-        raft: { electionTimeoutMs },
+        raft: { electionTimeoutMs, slowsIdleHeartbeats: true },
         ...hooks,
         openTables: (done) =>
           openLmdbTables(
