@@ -160,14 +160,12 @@ export class Components {
     if (this.caches.size > 0) await Promise.all([...this.caches.values()].map((cache) => cache.close()))
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
-    const leftMs = Math.max(
-      Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
-      Math.min(timeoutMs, CLOSE_TIMEOUT_MS),
-    )
+    const leftMs = (): number =>
+      Math.max(Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)), Math.min(timeoutMs, CLOSE_TIMEOUT_MS))
     // The next two steps write to the store, so they must finish before the store is closed.
-    await this.#outbox?.stopRelay(leftMs)
-    if (timeoutMs > 0) await this.databases.flush(leftMs)
-    await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })
+    await this.#outbox?.stopRelay(leftMs())
+    if (timeoutMs > 0) await this.databases.flush(leftMs())
+    await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs() })
     // Closing the reservations stops the timers of their background worker. It is not awaited: the store is closed, so
     // the worker has lost its claims and its running steps cannot commit.
     void this.#reservations?.close()
