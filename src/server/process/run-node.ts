@@ -16,6 +16,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { Caller } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nodeId } from '../../foundation/ids.ts'
+import { raftDefaults } from '../../protocols/raft/config.ts'
 import { certificatesIn, hostNamesOf } from '../../runtime/node/network/tls.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -285,7 +286,7 @@ function open(
         foundsCluster,
         zone,
         healing,
-        raft: { electionTimeoutMs, slowsIdleHeartbeats: true },
+        raft: { electionTimeoutMs, slowsIdleHeartbeats: electionTimeoutMs >= raftDefaults.electionTimeoutMs },
         ...hooks,
         openTables: (done) =>
           openLmdbTables(
