@@ -8,10 +8,10 @@ import { decodeCommand, encodeCommand } from '../../wire/command/codec.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import {
   APPEND_WITH_LEASE,
-  CLAIM,
   COMMAND_FORMAT,
   OPEN_SESSION,
   RAISE_PROTOCOL,
+  SET_WALL_CLOCK,
 } from '../../wire/command/format.ts'
 import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
@@ -184,7 +184,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1')] }))
   const rows = machine.rows()
-  const kinds = fc.integer({ min: OPEN_SESSION, max: CLAIM })
+  const kinds = fc.integer({ min: OPEN_SESSION, max: SET_WALL_CLOCK })
   let refused = 0
   fc.assert(
     fc.property(kinds, fc.uint8Array({ maxLength: 5 }), (kind, rest) => {
@@ -201,7 +201,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
 test('any bytes have an answer, or are of a newer version', () => {
   const machine = new Machine()
   fc.assert(
-    fc.property(fc.nat({ max: CLAIM + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
+    fc.property(fc.nat({ max: SET_WALL_CLOCK + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
       const bytes = Uint8Array.of(COMMAND_FORMAT, kind, ...rest)
       let answer: string
       try {
@@ -247,7 +247,7 @@ test('a command of a newer version is never passed over: nothing changes, and th
   operation[operation.length - 3] = APPEND_WITH_LEASE + 1
   for (const [what, bytes] of [
     ['the format 2', Uint8Array.of(2, 1, 0, 0, 0, 0, 0, 0)],
-    [`the kind ${CLAIM + 1}`, Uint8Array.of(COMMAND_FORMAT, CLAIM + 1, 0, 0, 0, 0, 0, 0)],
+    [`the kind ${SET_WALL_CLOCK + 1}`, Uint8Array.of(COMMAND_FORMAT, SET_WALL_CLOCK + 1, 0, 0, 0, 0, 0, 0)],
     [
       `the protocol version ${PROTOCOL_VERSION_MAX + 1}`,
       encodeCommand({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX + 1 }),
