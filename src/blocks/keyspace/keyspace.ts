@@ -57,6 +57,7 @@ import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from '.
 import type { ListedEntry, ListOptions } from './list-options.ts'
 import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './query/query.ts'
 import { queryIndex } from './query/query-index.ts'
+import { queryStored } from './query/query-stored.ts'
 import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreadable-entry.ts'
@@ -98,6 +99,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   readonly #codec: ValueCodec<Value>
   /** Whether values are plain JSON, without a schema or a custom codec. */
   readonly #isPlain: boolean
+  readonly #isJson: boolean
   readonly #schema: StandardSchema<Value> | undefined
   readonly #consistency: ReadLevel | undefined
   readonly #context: BlockContext | undefined
@@ -117,7 +119,8 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     this.name = name
     this.#store = store
     this.#codec = codecOf(options)
-    this.#isPlain = options.codec === undefined && options.schema === undefined
+    this.#isJson = options.codec === undefined
+    this.#isPlain = this.#isJson && options.schema === undefined
     // Use the codec's `schema` only if it is a Standard Schema. A custom codec may have an unrelated property of that
     // name.
     this.#schema = this.#codec.schema?.['~standard'] && this.#codec.schema
@@ -264,6 +267,11 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const options: AnyQuery<Value> = given
     return this.#inSpan('query', async () => {
       const choice = options?.index
+      const schema = this.#isJson ? this.#schema : undefined
+      if (choice === undefined && schema !== undefined && typeof options?.where === 'string') {
+        const stored = new Keyspace<Value>(this.#store, this.name, { consistency: this.#consistency })
+        return queryStored({ name: this.name, schema }, (...args) => stored.#list(...args), options)
+      }
       if (choice === undefined) return runQuery((...args) => this.#list(...args), options)
       const index = declaredIndexOf(
         this.#indexes,

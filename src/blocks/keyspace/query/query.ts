@@ -60,7 +60,7 @@ export interface QueryPage<Value> {
 export type AnyQuery<Value> = QueryOptions<Value, Record<string, IndexValue>> & {
   readonly select?: readonly string[] | undefined
 }
-type List<Value> = (
+export type List<Value> = (
   options: ListOptions,
   onMissing?: (partition: number) => void,
   search?: RowSearch,

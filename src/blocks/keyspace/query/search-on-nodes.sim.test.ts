@@ -178,7 +178,7 @@ test('the client evaluates the query while a member is too old', () => {
   })
 })
 
-test('a query sees the values that a schema or a codec decodes, and not the stored JSON', () => {
+test('a condition sees the stored JSON and returns what the schema makes of it, but sees a codec’s values', () => {
   const cluster = new DrivenCluster(1, { nodeCount: 1 })
   return cluster.play(async () => {
     const dure = cluster.open()
@@ -190,7 +190,18 @@ test('a query sees the values that a schema or a codec decodes, and not the stor
     }
     const options = { where: 'price != 3 and at != "1970-01-01T00:00:00.000Z"', sort: 'price:desc' }
     expect(keysOf(await plain.query(options))).toEqual([2, 1])
-    expect(keysOf(await dure.keyspace('items', { schema }).query(options))).toEqual([1, 2])
+    const search = vi.spyOn(dure.store, 'search')
+    const { entries } = await dure.keyspace('items', { schema }).query(options)
+    expect(entries.map(({ value }) => value)).toEqual([
+      { at: new Date(2), price: 2 },
+      { at: new Date(1), price: 100 },
+    ])
+    expect(search).toHaveBeenCalledOnce()
+    const strict = dure.keyspace('items', { schema: z.object({ price: z.number() }) })
+    await expect(strict.query(options)).rejects.toMatchObject({ code: 'corrupt' })
+    const onUnreadable = vi.fn()
+    expect(keysOf(await strict.query({ ...options, onUnreadable }))).toEqual([2])
+    expect(onUnreadable).toHaveBeenCalledOnce()
     expect(keysOf(await dure.keyspace('items', { codec }).query(options))).toEqual([0, 1, 2, 3])
   })
 })
