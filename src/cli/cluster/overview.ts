@@ -5,7 +5,7 @@ import { authoritativeStatus, type NodeStatus, warningsOf } from '../../cluster/
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount, namedList } from '../../foundation/text/counted.ts'
-import { isCritical } from '../../server/alerts/warning-kinds.ts'
+import { bySeverity, isCritical } from '../../server/alerts/warning-kinds.ts'
 import { formatBytes } from '../../terminal/format.ts'
 import type { Cell, Column } from '../../terminal/table.ts'
 import { NodeHttp } from '../node-http.ts'
@@ -128,7 +128,9 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
     notices.push({ text, tone: 'bad' })
   }
   notices.push(...partitionNotices(nodes))
-  for (const warning of warningsOf(nodes.flatMap(({ status }) => status ?? [])))
+  const warnings = warningsOf(nodes.flatMap(({ status }) => status ?? [])).toSorted(bySeverity)
+  // The critical ones come last, nearest to the prompt.
+  for (const warning of warnings.toSorted((a, b) => Number(isCritical(a)) - Number(isCritical(b))))
     notices.push({ text: warning.message, tone: isCritical(warning) ? 'bad' : 'warn' })
   const status = clusterStatus(nodes)
   if (status !== undefined) notices.push(...healthNotices(status))

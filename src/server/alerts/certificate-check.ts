@@ -10,6 +10,7 @@ import type { Check } from './warning-monitor.ts'
 const NOTICE_MS = 30 * UNIT_MS.d
 /** A directory may hold hundreds of certificates, so they are not parsed at each poll. */
 const READ_INTERVAL_MS = 30_000
+const SAME_COMMAND_MS = 60_000
 
 interface Expiry {
   readonly file: string
@@ -29,7 +30,10 @@ export function certificateCheck(options: CertificateCheckOptions): Check {
   let readAtMs = Number.NEGATIVE_INFINITY
   return async (nowMs) => {
     if (nowMs - readAtMs >= READ_INTERVAL_MS) {
-      first = (await readExpiries(options)).toSorted((a, b) => a.atMs - b.atMs)[0]
+      const all = await readExpiries(options)
+      const firstMs = Math.min(...all.map(({ atMs }) => atMs))
+      // Of the certificates that one command has issued, name the node's own.
+      first = all.find(({ atMs }) => atMs - firstMs < SAME_COMMAND_MS)
       readAtMs = nowMs
     }
     if (first === undefined) return {}

@@ -23,11 +23,13 @@ export function diskCheck(node: number, measure: () => DiskSpace | undefined): C
   return () => {
     const space = measure()
     if (space === undefined) return {}
-    const { freeBytes, sizeBytes } = space
+    const { sizeBytes, reusableBytes = 0 } = space
+    const isFull = isNearlyFull(space)
+    const freeBytes = space.freeBytes + (isFull ? 0 : reusableBytes)
     const { share, bytesMin, bytesMax } = FILLING
     const thresholdBytes = Math.min(Math.max(share * sizeBytes, bytesMin), bytesMax, sizeBytes / 2)
     isFilling = freeBytes < thresholdBytes * (isFilling ? RECOVERY_FACTOR : 1)
-    const kind = isNearlyFull(space) ? 'disk-full' : 'disk-filling'
+    const kind = isFull ? 'disk-full' : 'disk-filling'
     return {
       warnings: isFilling ? [warning(kind, { node, value: freeBytes })] : [],
       metrics: [

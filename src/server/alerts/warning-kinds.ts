@@ -114,6 +114,12 @@ export const definitionOf = ({ kind }: Pick<NodeWarning, 'kind'>): WarningDefini
 export const isCritical = (warning: NodeWarning): boolean =>
   definitionOf(warning)?.isCritical?.(warning) === true
 
+/** Puts the critical warnings first, and those of one kind next to each other. */
+export const bySeverity = (a: NodeWarning, b: NodeWarning): number =>
+  Number(isCritical(b)) - Number(isCritical(a)) ||
+  a.kind.localeCompare(b.kind) ||
+  (a.node ?? 0) - (b.node ?? 0)
+
 export function warning(kind: WarningKind, given: Partial<WarningFacts> & { value: number }): NodeWarning {
   const facts = { node: null, subject: '', ...given, value: Math.round(given.value) }
   const { problem, advice } = warningKinds[kind]

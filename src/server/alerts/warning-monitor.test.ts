@@ -78,6 +78,16 @@ test('the warning of a disk does not flap around its threshold', async () => {
   expect(await after(5)).toEqual([])
 })
 
+test('deleting data ends the warning of a disk, although the database file does not shrink', async () => {
+  const space = { sizeBytes: 10 * GIB, freeBytes: 0.25 * GIB, reusableBytes: 0 }
+  const { after } = monitoring(diskCheck(1, () => space))
+  expect(await after(5)).toHaveLength(1)
+  space.reusableBytes = 5 * GIB
+  expect(await after(5)).toEqual([])
+  space.freeBytes = 0.1 * GIB
+  expect(await after(5)).toEqual(['the disk of node 1 is nearly full, with 102 MiB free'])
+})
+
 test('a link is announced when it stays down or behind, but not after a short failure or while it is paused', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const link = { keyspace: 'catalogue', own: 'eu', other: 'us', addresses: [], conflicts: 'newest' } as const

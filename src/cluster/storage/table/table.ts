@@ -109,7 +109,9 @@ export interface TableStore {
 }
 
 export interface DiskSpace {
-  /** The space that new rows can use, including that of deleted rows. */
+  /** The space that is safe to rely on. It includes part of the space of deleted rows. */
   readonly freeBytes: number
+  /** The rest of the space of deleted rows, which new rows can use, but the log cannot. */
+  readonly reusableBytes?: number
   readonly sizeBytes: number
 }

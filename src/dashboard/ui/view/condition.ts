@@ -23,6 +23,8 @@ export interface Condition {
   readonly voters: readonly number[]
   /** The number of votes that a leader needs. */
   readonly needed: number
+  /** Set if the nodes' history does not show since when the headline applies. */
+  readonly isAgeUnknown?: true
 }
 
 /**
@@ -113,8 +115,7 @@ export function withWarnings(
   headline: (count: number) => string,
 ): Condition {
   if (count === 0 || present.level !== 'well') return present
-  const meaning = sentences(`${present.headline}.`, present.meaning)
-  return { ...present, level: 'going-on', headline: headline(count), meaning }
+  return { ...present, level: 'going-on', headline: headline(count), isAgeUnknown: true }
 }
 
 const sentences = (...all: readonly string[]): string => all.filter((text) => text !== '').join(' ')

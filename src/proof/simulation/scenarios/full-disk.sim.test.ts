@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import { utf8 } from '../../../foundation/bytes.ts'
+import { intentKey } from '../../../protocols/partitions/intent.ts'
 import { DrivenCluster } from './testing/driven-cluster.ts'
 
 const refused = { code: 'disk', outcome: 'failed' }
@@ -33,6 +35,9 @@ test('nearly full disks refuse new data of every kind, and serve reads and delet
       await keyspace.delete('a')
       expect(await keyspace.get('a')).toMatchObject({ value: undefined })
     }
+    await expect(dure.store.put(intentKey(utf8('plain\0a')), utf8('malformed'))).rejects.toMatchObject(
+      refused,
+    )
     await expect(mails.add('carol')).rejects.toMatchObject(refused)
     await expect(dure.topic('orders').publish(1)).rejects.toMatchObject(refused)
     await expect(files.put('new', new Uint8Array(1_000))).rejects.toMatchObject({ code: 'disk' })

@@ -82,8 +82,12 @@ export function diskSpaceOf(database: Database, directory: string): DiskSpace | 
   const diskBytes = disk.bavail * disk.bsize
   const pages = database.getStats() as PageCounts
   const used = pages.treeBranchPageCount + pages.treeLeafPageCount + pages.overflowPages
-  const freeBytes = diskBytes + Math.min(diskBytes, (pages.lastPageNumber - used) * pages.pageSize)
-  return { freeBytes, sizeBytes: disk.blocks * disk.bsize }
+  const deletedBytes = (pages.lastPageNumber - used) * pages.pageSize
+  return {
+    freeBytes: diskBytes + Math.min(diskBytes, deletedBytes),
+    reusableBytes: Math.max(0, deletedBytes - diskBytes),
+    sizeBytes: disk.blocks * disk.bsize,
+  }
 }
 
 function checkFormat(directory: string, found: string): void {

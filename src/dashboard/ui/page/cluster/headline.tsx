@@ -66,7 +66,7 @@ export function Headline() {
 }
 
 function ageOf(): string {
-  if (since.value === undefined) return ''
+  if (since.value === undefined || condition.value.isAgeUnknown) return ''
   const lasted = shownAt.value - since.value
   const { long, lastedSince } = messages.value.headline
   return lasted > KEPT_MS - 5_000 ? long : lastedSince(age(lasted), timeOfDay(since.value))
