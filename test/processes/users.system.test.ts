@@ -151,6 +151,7 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
   'DELETE /v1/keys/*': ['/v1/keys/zone?keyspace=plain', ''],
   'GET /v1/range': ['/v1/range?keyspace=plain', 'reader'],
   'GET /v1/backup': ['/v1/backup', ''],
+  'POST /v1/backup/verified': ['/v1/backup/verified', ''],
   'POST /v1/leases': ['/v1/leases', 'reader elsewhere', { ttl_ms: 10_000 }],
   'POST /v1/leases/:id/keep-alive': ['/v1/leases/{lease}/keep-alive', ''],
   'DELETE /v1/leases/:id': ['/v1/leases/{lease}', ''],
