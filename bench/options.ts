@@ -45,6 +45,7 @@ Benchmarks
   kafka         the Kafka engine against its raw client
   decide        decisions of an event store against plain commits
   indexes       a sorted page from 1,000,000 rows against 10,000; a put with two indexes against a plain one
+  node-costs    the CPU use of five idle nodes, and of three nodes for each MB of a blob
   search        a sorted page from 171,000 rows, evaluated by the nodes against in the client
   cache         cache hits, with and without the local layer, against Redis' GET
   partitions    writes in 64 partitions, transfers between two, and the pause of a split

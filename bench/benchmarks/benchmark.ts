@@ -20,6 +20,7 @@ export const SUMMARY_PARTS = [
   'stall',
   'rebuild',
   'idle-groups',
+  'node-costs',
   'queue',
   'workers',
   'saga-sizes',

@@ -29,6 +29,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['kafka', async () => (await import('./kafka.ts')).kafka],
   ['decide', async () => (await import('./decide.ts')).decide],
   ['indexes', async () => (await import('./indexes.ts')).indexes],
+  ['node-costs', async () => (await import('./node-costs.ts')).nodeCosts],
   ['search', async () => (await import('./search.ts')).search],
   ['cache', async () => (await import('./cache.ts')).cache],
   ['partitions', async () => (await import('./partitions.ts')).partitions],

@@ -5,6 +5,7 @@ import { counter } from '../benchmarks/counter.ts'
 import { failover } from '../benchmarks/failover.ts'
 import { idleGroups } from '../benchmarks/idle-groups.ts'
 import { type MeasuredCase, measureSubjects, type Subject } from '../benchmarks/measure-subjects.ts'
+import { nodeCosts } from '../benchmarks/node-costs.ts'
 import { type Figure, FULL_LOAD, type Pair, partitionedWrites } from '../benchmarks/partitions.ts'
 import { measureProcesses, PROCESS_GOALS, PROCESSES } from '../benchmarks/processes.ts'
 import { measureRebuild, REBUILD_SIZES } from '../benchmarks/rebuild.ts'
@@ -166,6 +167,21 @@ export function clusterParts({ mode }: Settings) {
           unit: 'ms',
           target: { ratio: 3 },
           figures: ({ rebuilding, before }) => ({ dure: rebuilding.p99Ms, other: before.p99Ms }),
+        },
+      ],
+    }),
+    'node-costs': definePart({
+      measure: async (settings) => (await nodeCosts(settings)).data,
+      rows: [
+        {
+          load: 'Five idle nodes with a leaderless keyspace',
+          unit: 'cores',
+          figures: ({ idleCores }) => ({ dure: idleCores }),
+        },
+        {
+          load: "Three nodes' CPU for each MB of a blob",
+          unit: 'ms',
+          figures: ({ blobMsPerMB }) => ({ dure: blobMsPerMB }),
         },
       ],
     }),
