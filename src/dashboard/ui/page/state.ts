@@ -1,6 +1,7 @@
 import { computed, signal } from '@preact/signals'
 import type { DashboardState } from '../../../server/observer/dashboard-state.ts'
 import {
+  type Condition,
   conditionOf,
   conditionSince,
   whyMinorityStopped,
@@ -53,14 +54,16 @@ export const warningText = localized(warningMessages)
 export const nodesCondition = computed(() =>
   conditionOf(moments.value, voters.value, messages.value, outage.value),
 )
-export const condition = computed(() => ({
-  ...withWarnings(
-    withHealth(nodesCondition.value, health.value, messages.value),
-    warnings.value.length,
-    warningText.value.headline,
-  ),
-  ...(dashboardState.value?.store && storeCondition(dashboardState.value.store, messages.value)),
-}))
+export const condition = computed(
+  (): Condition => ({
+    ...withWarnings(
+      withHealth(nodesCondition.value, health.value, messages.value),
+      warnings.value.length,
+      warningText.value.headline,
+    ),
+    ...(dashboardState.value?.store && storeCondition(dashboardState.value.store, messages.value)),
+  }),
+)
 export const since = computed(() => conditionSince(histories.value, voters.value, shownAt.value))
 export const why = computed(() =>
   whyMinorityStopped(histories.value, condition.value, shownAt.value, messages.value),

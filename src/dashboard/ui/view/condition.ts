@@ -23,8 +23,8 @@ export interface Condition {
   readonly voters: readonly number[]
   /** The number of votes that a leader needs. */
   readonly needed: number
-  /** Set if the nodes' history does not show since when the headline applies. */
-  readonly isAgeUnknown?: true
+  /** Set if the headline counts the warnings, of which the nodes keep no history. */
+  readonly isAboutWarnings?: true
 }
 
 /**
@@ -115,7 +115,7 @@ export function withWarnings(
   headline: (count: number) => string,
 ): Condition {
   if (count === 0 || present.level !== 'well') return present
-  return { ...present, level: 'going-on', headline: headline(count), isAgeUnknown: true }
+  return { ...present, level: 'going-on', headline: headline(count), isAboutWarnings: true }
 }
 
 const sentences = (...all: readonly string[]): string => all.filter((text) => text !== '').join(' ')

@@ -13,6 +13,7 @@ import {
   selectedAt,
   shownAt,
   since,
+  warningText,
   why,
 } from '../state.ts'
 
@@ -66,7 +67,8 @@ export function Headline() {
 }
 
 function ageOf(): string {
-  if (since.value === undefined || condition.value.isAgeUnknown) return ''
+  if (condition.value.isAboutWarnings) return warningText.value.below
+  if (since.value === undefined) return ''
   const lasted = shownAt.value - since.value
   const { long, lastedSince } = messages.value.headline
   return lasted > KEPT_MS - 5_000 ? long : lastedSince(age(lasted), timeOfDay(since.value))

@@ -25,6 +25,7 @@ const link = ({ subject }: WarningFacts): string => subject.replace('/', ' → '
 export const warningMessages = sectionMessages(
   {
     title: 'Warnings',
+    below: 'listed below the nodes',
     headline: (count: number) =>
       count === 1 ? '1 warning needs attention' : `${count} warnings need attention`,
     levels: { warn: 'Warning', bad: 'Critical' },
@@ -32,20 +33,22 @@ export const warningMessages = sectionMessages(
   },
   {
     title: '경고',
+    below: '노드 아래에 목록이 있습니다',
     headline: (count) => `확인이 필요한 경고가 ${count}개 있습니다`,
     levels: { warn: '경고', bad: '심각' },
     kinds: {
       'certificate-expiring': {
         problem: ({ node, subject, value }) =>
-          `노드 ${node}의 인증서(${subject})가 ${value > 0 ? `${duration(value)} 뒤에 만료됩니다` : `${duration(-value)} 전에 만료되었습니다`}`,
+          `${node}번 노드의 인증서(${subject})가 ${value > 0 ? `${duration(value)} 뒤에 만료됩니다` : `${duration(-value)} 전에 만료되었습니다`}`,
         advice: () => '`dure certificates create`로 갱신하고, 파일을 노드와 클라이언트에 복사하세요',
       },
       'disk-filling': {
-        problem: ({ node, value }) => `노드 ${node}의 디스크 여유 공간이 ${roughBytes(value)}뿐입니다`,
+        problem: ({ node, value }) => `${node}번 노드의 디스크 여유 공간이 ${roughBytes(value)}뿐입니다`,
         advice: () => '쓰기가 거부되기 전에 공간을 늘리거나 데이터를 삭제하세요',
       },
       'disk-full': {
-        problem: ({ node, value }) => `노드 ${node}의 디스크가 거의 찼습니다(여유 공간 ${roughBytes(value)})`,
+        problem: ({ node, value }) =>
+          `${node}번 노드의 디스크가 거의 찼습니다(여유 공간 ${roughBytes(value)})`,
         advice: () => '공간을 늘리거나 데이터를 삭제하세요. 과반수에 여유가 없으면 새 데이터가 거부됩니다',
       },
       'link-down': {
@@ -66,7 +69,7 @@ export const warningMessages = sectionMessages(
       },
       'learner-stalled': {
         problem: ({ node, value }) =>
-          `러너인 노드 ${node}의 복제가 ${duration(value)} 동안 진행되지 않았습니다`,
+          `러너인 ${node}번 노드의 복제가 ${duration(value)} 동안 진행되지 않았습니다`,
         advice: () => '그 노드의 로그, 디스크, 네트워크를 확인하세요',
       },
     },
