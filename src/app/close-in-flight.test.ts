@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../blocks/core/testing/recording-logger.ts'
+import { testDure } from '../proof/test-dure/test-dure.ts'
 import type { Dure } from './dure.ts'
 
 type Slow = () => Promise<void>
@@ -41,6 +42,7 @@ test.each(Object.keys(calls))('close waits for %s, and no longer', (name) =>
   inVirtualTime(async ({ start, sleep, runtime }) => {
     const { dure } = start()
     const call = calls[name]!(dure, () => sleep(4_000))
+    if (name === 'lock') await sleep(500)
     const startMs = runtime.clock.monotonicMs()
     await Promise.all([dure.close({ timeoutMs: 30_000 }), call])
     expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(15_000)
@@ -91,3 +93,43 @@ test('after its timeout, close releases the lock, aborts its signal and names th
       expect.stringContaining('after 3000 ms, and lose their store and their locks: 1 of lock'),
     ])
   }))
+
+test('a call that still waits for a lock neither delays close nor starts its function', () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const { dure } = start()
+    const run = (name: string) =>
+      dure.lock('bill', () => sleep(1_500).then(() => name)).catch((error) => error.code)
+    const calls = [run('first'), run('second')]
+    await sleep(500)
+    const startMs = runtime.clock.monotonicMs()
+    await dure.close({ timeoutMs: 30_000 })
+    expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(2_000)
+    expect(await Promise.all(calls)).toEqual(['first', 'closed'])
+  }))
+
+test('a dropped download does not delay close', () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const { dure } = start()
+    await dure.blobs('b').put('a', new Uint8Array(4 << 20))
+    await (await dure.blobs('b').get('a'))!.stream().getReader().read()
+    await sleep(5_000)
+    const startMs = runtime.clock.monotonicMs()
+    await dure.close({ timeoutMs: 30_000 })
+    expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(1_000)
+  }))
+
+test('a second close without a timeout keeps the time that the first has given', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const locked = dure.lock('bill', () => sleep(6_000).then(() => 'done'))
+    await sleep(500)
+    const [result] = await Promise.all([locked, dure.close({ timeoutMs: 30_000 }), dure.close()])
+    expect(result).toBe('done')
+  }))
+
+test('an instance deregisters on a stopped test clock', async () => {
+  await using dure = await testDure()
+  const service = dure.service('payments')
+  await (await service.register({ url: 'http://127.0.0.1:1' }))[Symbol.asyncDispose]()
+  expect(await service.instances()).toEqual([])
+})

@@ -28,6 +28,8 @@ import { checkCloseOptions, type DureCloseOptions } from './close-options.ts'
 
 /** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
 const CLOSE_TIMEOUT_MS = 2_000
+/** The time that the outbox has to drain, even if handlers and calls have used up the timeout. */
+const OUTBOX_MS_MIN = 500
 
 type ExternalLog = EventLog & AsyncDisposable
 
@@ -52,6 +54,7 @@ export class Components {
   #reservations: Reservations | undefined
   #remoteConsumers: RemoteConsumers | undefined
   #isCollectingBlobs = false
+  #closing: Promise<void> | undefined
 
   /**
    * If `externalLog` (such as Kafka) is given, topics are stored there instead of in the store. `close` closes it too.
@@ -63,7 +66,7 @@ export class Components {
     this.#outbox = externalLog && new Outbox(context, this.session, externalLog)
     this.log = this.#outbox?.log ?? new StoredEventLog(context.store)
     this.transactions = new Transactions(context, currentCall)
-    this.locks = new Locks(context, this.session)
+    this.locks = new Locks(context, this.session, currentCall)
     this.takes = new TakeBatcher(context)
     this.databases = new DatabaseFactory(context, this.session, {
       loadPackage: loadDriverPackage,
@@ -149,7 +152,13 @@ export class Components {
     if (check?.status === 'rejected' && isTransient(check.reason)) throw check.reason
   }
 
-  async #shutDown(options: { readonly timeoutMs: number } | undefined): Promise<void> {
+  /** A call without a timeout, such as that of `await using`, must not cut short the time that an earlier call has given. */
+  #shutDown(options: { readonly timeoutMs: number } | undefined): Promise<void> {
+    if (options !== undefined || this.#closing === undefined) this.#closing = this.#closeInOrder(options)
+    return this.#closing
+  }
+
+  async #closeInOrder(options: { readonly timeoutMs: number } | undefined): Promise<void> {
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options ?? {}
     const { clock } = this.context.runtime
     const startMs = clock.monotonicMs()
@@ -160,10 +169,10 @@ export class Components {
     if (this.caches.size > 0) await Promise.all([...this.caches.values()].map((cache) => cache.close()))
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
-    const leftMs = (): number =>
-      Math.max(Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)), Math.min(timeoutMs, CLOSE_TIMEOUT_MS))
+    const leftMs = (minMs = CLOSE_TIMEOUT_MS): number =>
+      Math.max(Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)), Math.min(timeoutMs, minMs))
     // The next two steps write to the store, so they must finish before the store is closed.
-    await this.#outbox?.stopRelay(leftMs())
+    await this.#outbox?.stopRelay(leftMs(OUTBOX_MS_MIN))
     if (timeoutMs > 0) await this.databases.flush(leftMs())
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs() })
     // Closing the reservations stops the timers of their background worker. It is not awaited: the store is closed, so
@@ -175,9 +184,10 @@ export class Components {
 
   async #awaitCalls(leftMs: number, timeoutMs: number): Promise<void> {
     const { calls, log } = monitorOf(this.context)
-    if (calls.isClosed) return
+    if (calls.state === 'closed') return
+    calls.state = 'draining'
     const left = await calls.drain(this.context.runtime, leftMs)
-    calls.isClosed = true
+    calls.state = 'closed'
     if (left.length === 0 || timeoutMs === 0) return
     const names = left.map(([name, count]) => `${count} of ${name}`).join(', ')
     log.warn(

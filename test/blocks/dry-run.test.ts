@@ -14,6 +14,9 @@ const calls: Record<string, (dure: Dure) => unknown> = {
   reconcile: (dure) => dure.reconcile('r', { everyMs: 60_000 }, dry()),
   'store.delete': (dure) => dure.store.delete(utf8('a'), dry()),
   'keyspace.delete': (dure) => dure.keyspace('k').delete('a', dry()),
+  'keyspace.commit': (dure) =>
+    dure.keyspace('k').commit({ operations: [{ kind: 'delete', key: 'a' }] }, dry()),
+  transact: (dure) => dure.transact((tx) => tx.delete(dure.keyspace('k'), 'a'), dry()),
   'keyspace.dropIndex': (dure) => dure.keyspace('k').dropIndex('i', dry()),
   'queue.clear': (dure) => dure.queue('q').clear(dry()),
   'queue.remove': (dure) => dure.queue('q').remove(dry()),

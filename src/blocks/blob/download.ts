@@ -1,11 +1,14 @@
 import { createHash } from 'node:crypto'
 import { equalBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { aborted } from '../core/block-context.ts'
+import type { Timer } from '../../runtime/runtime.ts'
+import { aborted, housekeepingTimers } from '../core/block-context.ts'
 import { monitorOf } from '../core/monitor.ts'
 import { type BlobRows, HEADER_BYTES, headerOf, type Manifest } from './blob-rows.ts'
 
 const READS_IN_FLIGHT = 4
+/** `dure.close` does not wait for a reader that has taken nothing for this long, because it may have been dropped. */
+const STALL_MS = 1_000
 
 interface ByteRange {
   readonly start: number
@@ -18,11 +21,24 @@ export async function* download(
   manifest: Manifest,
   range: ByteRange,
 ): AsyncGenerator<Uint8Array, void> {
-  const end = monitorOf(rows.context).calls.begin('blob.stream')
+  const { runtime } = rows.context
+  const { calls } = monitorOf(rows.context)
+  let end: (() => void) | undefined = calls.begin('blob.stream')
+  let stall: Timer | undefined
+  const abandon = (): void => {
+    end?.()
+    end = undefined
+  }
   try {
-    yield* verifiedChunks(rows, manifest, range)
+    for await (const piece of verifiedChunks(rows, manifest, range)) {
+      stall = housekeepingTimers(runtime, STALL_MS).timer(STALL_MS, abandon)
+      yield piece
+      stall.cancel()
+      end ??= calls.begin('blob.stream')
+    }
   } finally {
-    end()
+    stall?.cancel()
+    abandon()
   }
 }
 

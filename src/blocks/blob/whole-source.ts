@@ -41,6 +41,6 @@ async function* everyPieceOf(stream: Readable): AsyncGenerator<unknown> {
 function refuseSource(): never {
   refuseArgument(
     'the source has already been read, or has another reader',
-    'create a new stream or iterator for each put',
+    'create a new stream or iterator for each put. To store what is left of a stream, pass its iterator() or values()',
   )
 }

@@ -6,8 +6,8 @@ import type { Runtime } from '../../runtime/runtime.ts'
  * runs application code or needs several requests. The store's own `close` waits for single requests.
  */
 export class CallsInFlight {
-  /** Set once `dure.close` has stopped waiting. */
-  isClosed = false
+  /** It is `draining` while `dure.close` waits for calls, and `closed` once it has stopped waiting. */
+  state: 'open' | 'draining' | 'closed' = 'open'
   readonly #counts = new Map<string, number>()
   readonly #waiters = new Set<() => void>()
 

@@ -4,6 +4,7 @@ import { compareBytes, equalBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { checkNames } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { getEach } from '../../ports/key-value/get-each.ts'
@@ -373,6 +374,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     options?: SessionOptions & KeyspaceJoinOptions,
   ) {
     validateTransactionShape(changes)
+    refuseDryRun('keyspace.commit', options)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
     }

@@ -13,7 +13,7 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { inFlight, monitorOf } from '../core/monitor.ts'
+import { monitorOf } from '../core/monitor.ts'
 import { type Admission, LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import type { Held, LockRequest } from './lock-request.ts'
@@ -107,6 +107,7 @@ interface Acquired {
 export class Locks {
   readonly #context: BlockContext
   readonly #session: ClaimSession
+  readonly #currentCall: () => object | undefined
   readonly #queues: WaitQueues
   readonly #localQueues = new LocalWaitQueues()
   /** Until this time the one-commit fast path is skipped, so even a free lock is acquired through its wait queue. */
@@ -122,7 +123,13 @@ export class Locks {
   readonly counts = { locks: 0, lockWaitMs: 0 }
   readonly remote: RemoteHolders
 
-  constructor(context: BlockContext, session: ClaimSession) {
+  /** `currentCall` returns an object that identifies the request that is being handled. */
+  constructor(
+    context: BlockContext,
+    session: ClaimSession,
+    currentCall: () => object | undefined = () => undefined,
+  ) {
+    this.#currentCall = currentCall
     this.#context = context
     this.#queues = new WaitQueues(context, '+lock', session.borrowed)
     this.#session = session
@@ -139,12 +146,9 @@ export class Locks {
     options = { ...options }
     const descriptor = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
     const withLock = (run: LockBody<Result>): Promise<Result> =>
-      inSpan(this.#context, descriptor, (span) => {
-        const locked = this.#withSession(() =>
-          this.#run(names, run, options, () => span?.addEvent('acquired')),
-        )
-        return inFlight(this.#context, 'lock', locked)
-      })
+      inSpan(this.#context, descriptor, (span) =>
+        this.#withSession(() => this.#run(names, run, options, () => span?.addEvent('acquired'))),
+      )
     return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
   }
 
@@ -218,9 +222,12 @@ export class Locks {
     const rows = held.length === 1 ? held[0]!.rows : held.flatMap((each) => each.rows)
     const claim = claimOf(this.#context.store, rows, () => loss.signal)
     let wasHeld: boolean | undefined
+    const { calls } = monitorOf(this.#context)
+    const endCall = calls.begin('lock')
     try {
-      // The client is about to release its locks, so the function would run without them.
-      if (monitorOf(this.#context).calls.isClosed)
+      // A function that starts now may lose its lock at any moment, so only a request that `close` waits for may start one.
+      const isAwaited = isNested || this.#currentCall() !== undefined
+      if (calls.state === 'closed' || (calls.state === 'draining' && !isAwaited))
         throw new DureError('closed', `did not get the lock ${quoted(names)}: the client was closed`)
       const result = await outer.run(state, async () => body(claim))
       wasHeld = await this.#release(acquired)
@@ -229,6 +236,7 @@ export class Locks {
       state.hasEnded = true
       if (wasHeld === undefined) await this.#release(acquired)
       loss.end()
+      endCall()
     }
     throw lockLostError(names, held)
   }

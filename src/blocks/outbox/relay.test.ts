@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { CredentialsError } from '../../ports/event-log/credentials-error.ts'
 import { PartialAppendError } from '../../ports/event-log/refused-events.ts'
 import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -155,6 +156,17 @@ test.for(['itself', 'another process'])('close waits for its events when %s runs
     expect(logger.entries).toEqual([])
   }),
 )
+
+test('a relay with a wrong password is unhealthy, and says why', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const refuse = () => Promise.reject(new CredentialsError('forbidden', 'check the password'))
+    const { dure } = start({ events: connect(new Elsewhere(), refuse), logger: recordingLogger() })
+    await publish(dure, 'orders')
+    await sleep(100_000)
+    const health = await dure.health()
+    expect(health.isHealthy).toBe(false)
+    expect(JSON.stringify(health.workers)).toContain('check the password')
+  }))
 
 test('close says what it leaves in the outbox, within its timeout', () =>
   inVirtualTime(async ({ start, runtime }) => {

@@ -1,6 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { isCausedByCredentials } from '../../ports/event-log/credentials-error.ts'
 import type { EventLog, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import { PartialAppendError, RefusedEventsError } from '../../ports/event-log/refused-events.ts'
@@ -100,6 +101,9 @@ export class Relay {
         return error.outcomes.flatMap((outcome, i) =>
           outcome instanceof DureError ? [{ event: events[i]!, error: outcome }] : [],
         )
+      // This process can publish nothing, so its relay has failed.
+      if (isCausedByCredentials(error))
+        throw new DureError('unavailable', errorText(error), { cause: error, retryable: true })
       if (hasCode(error, 'forbidden')) throw new TopicForbidden(topic, { cause: error })
       if (!hasCode(error, 'invalid')) throw error
       if (events.length === 1) return [{ event: events[0]!, error }]

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { awaitedTimers, type BlockContext, pause, unlessAborted } from '../core/block-context.ts'
+import { type BlockContext, backoffTimers, pause, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { closable } from '../core/graceful-close.ts'
@@ -52,7 +52,8 @@ export class Registration {
     this.#closing.abort(new DureError('closed', 'the instance was deregistered'))
     await this.#ended
     await this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key))
-    await pause(awaitedTimers(this.#context.runtime), PROPAGATION_MS, released)
+    // A stopped test clock would never end this wait.
+    await pause(backoffTimers(this.#context.runtime), PROPAGATION_MS, released)
   }
 
   async #run(name: string): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { SessionOptions } from '../../ports/key-value/key-value-store.ts'
 import { sessionNames } from '../../ports/key-value/names.ts'
@@ -161,6 +162,7 @@ export class Transactions {
   }
 
   #checkedCall(options: TransactOptions): SqlCallOptions {
+    refuseDryRun('dure.transact', options)
     checkOptionNames(this.#context, options, { call: 'dure.transact', names: optionNames })
     const { idempotencyKey: _, holding: __, session, tx, ...rest } = options
     writesOf(session)?.transacted()

@@ -1,4 +1,5 @@
 import { DureError, type Outcome } from '../../foundation/errors.ts'
+import { CredentialsError } from '../../ports/event-log/credentials-error.ts'
 
 const CREDENTIALS = 'check the mechanism, the username and the password'
 /** The protocol's errors that only an operator can resolve, each with its remedy. */
@@ -19,8 +20,8 @@ export function toDureError(error: unknown, asked: string, outcome: Outcome = 'f
   const { message, apiId = '', serverErrorMessage } = rootCause(error)
   const found = `Kafka did not ${asked}: ${(serverErrorMessage ?? message).replace(/\.$/, '')}`
   const remedy = DENIALS[apiId]
-  if (remedy !== undefined)
-    return new DureError('forbidden', `${found}: ${remedy}`, { cause: error, outcome })
+  const Denial = apiId.includes('SASL') ? CredentialsError : DureError
+  if (remedy !== undefined) return new Denial('forbidden', `${found}: ${remedy}`, { cause: error, outcome })
   // This is all that a client sees if it uses a secured listener without credentials.
   const hint =
     message === 'Connection closed' ? ' (if this persists, check whether the listener needs TLS or SASL)' : ''

@@ -178,3 +178,33 @@ test('headers that a Node.js handler passes as a list are stored', async () => {
   server.closeAllConnections()
   server.close()
 })
+
+test.each(['Express', 'Fastify'])(
+  'close waits for a request without a key on %s, and no longer',
+  async (name) => {
+    const own = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
+    let closing: Promise<void> | undefined
+    const handle = async (): Promise<string> => {
+      await new Promise((resolve) => setImmediate(resolve))
+      // The test would time out if this waited for its timeout.
+      closing = own.close({ timeoutMs: 600_000 })
+      await new Promise((resolve) => setTimeout(resolve, 200))
+      await own.keyspace('k').put('a', 1)
+      return 'stored'
+    }
+    if (name === 'Fastify') {
+      const app = fastify()
+      await app.register(forFastify(own))
+      expect((await app.post('/', handle).inject({ method: 'POST', url: '/' })).body).toBe('stored')
+    } else {
+      const app = express().use(forExpress(own))
+      await using server = createServer(
+        app.post('/', async (_, response) => void response.send(await handle())),
+      )
+      await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      expect(await (await fetch(url, { method: 'POST' })).text()).toBe('stored')
+    }
+    await closing
+  },
+)

@@ -69,8 +69,8 @@ const NAME_LENGTH_MAX = 64
 /** The adapter through which a web framework runs its downstream handlers. */
 export interface Responder {
   /**
-   * Waits for the HTTP status of a response that is sent without being stored. Used only for tracing, and to know when
-   * to cancel the deadline timer.
+   * Waits for the HTTP status of a response that is sent without being stored. Used for tracing, and to know when
+   * the request has ended.
    */
   status(): number | Promise<number>
   /** Whether the handler has ended its response. */
@@ -129,6 +129,8 @@ export class IncomingRequests {
     const deadline = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
       await this.#respond(request, responder, deadline)
+      // Express and Fastify return before their handlers have responded.
+      void inFlight(this.#context, 'incoming request', Promise.resolve(responder.status()))
       return undefined
     }
     const { native, options } = request
