@@ -1,7 +1,8 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { createCertificates } from '../../../src/cli/certificates/create-certificates.ts'
 import type { MemberStatus } from '../../../src/cluster/wire/node-status.ts'
 import { hasPrerequisite } from '../../suites/prerequisite.ts'
 import { LocalKubernetes } from './local-kubernetes.ts'
@@ -199,5 +200,21 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     expect(await voters()).toEqual([1, 4, 5])
     expect(await dure('get', 'backed-up')).toContain('yes')
     await expectData()
+  })
+
+  test('expired certificates make a pod unready, but do not restart it', async () => {
+    const directory = join(kubernetes.directory, 'certificates')
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 2 * 86_400_000)
+    createCertificates({ directory, nodes: 3, hosts: [], days: 1 })
+    clock.mockRestore()
+    cpSync(directory, kubernetes.secret, {
+      recursive: true,
+      filter: (path) => !path.endsWith('authority.key'),
+    })
+    // The stand-in copies a secret when a pod starts.
+    await kubernetes.deleteAllPods()
+    start(0)
+    await expect.poll(() => kubernetes.probe(0, 'livenessProbe'), PATIENCE).toBe('passed')
+    expect(await kubernetes.probe(0, 'readinessProbe')).toContain('certificate has expired')
   })
 })
