@@ -127,7 +127,7 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
       for (const id of [1, 2, 3]) await restart(id)
       peer.stdin.end()
       const errors = (await Promise.all([direct.stop(), relayed.stop()])).flat()
-      const librdkafka = JSON.parse((await lines.next()).value) as { failed: number; longestMs: number }
+      const librdkafka = JSON.parse((await lines.next()).value!) as { failed: number; longestMs: number }
 
       await expect.poll(() => new Set(handled).size, patiently).toBeGreaterThanOrEqual(count - errors.length)
       const stored = (await all(topic.read({ follow: false }))).map(({ data }) => data)

@@ -15,7 +15,7 @@ export const BROKER_TIMEOUT_MS = 5_000
 export const REQUEST_TIMEOUT_MS = 2 * BROKER_TIMEOUT_MS
 /** How long metadata is cached, and how old it may be for a retry. Concurrent retries thus share one refresh. */
 export const [METADATA_MS, FRESH_MS] = [5_000, 10]
-export const BACKOFF: Backoff = { firstMs: 20, maxMs: 250 }
+const BACKOFF: Backoff = { firstMs: 20, maxMs: 250 }
 /** How long to wait for a broker before the next one is asked too. */
 const HEDGE_MS = 250
 /** One connection timeout can use up the time for retries, so this many are made in any case. */

@@ -32,7 +32,9 @@ export interface NodeOptions {
   readonly openTables: (done: (error: Error | undefined, tables: TableStore | undefined) => void) => void
   /** The highest protocol version that this node supports. Only upgrade tests override `PROTOCOL_VERSION_MAX`. */
   readonly protocolVersion?: number
-  readonly raft?: { readonly [Name in keyof (typeof raftDefaults & typeof batchingDefaults)]?: number }
+  readonly raft?: { readonly [Name in keyof (typeof raftDefaults & typeof batchingDefaults)]?: number } & {
+    readonly slowsIdleHeartbeats?: boolean
+  }
   readonly storage?: Partial<StorageOptions>
   /** The group of nodes that may fail together with this one. Replicas are spread over zones. */
   readonly zone?: string | undefined
