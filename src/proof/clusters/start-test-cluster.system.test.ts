@@ -107,7 +107,7 @@ describe.for(kinds)('a cluster %s', ([, options]) => {
     expect(led).toEqual([0, 1, 2])
   })
 
-  test('what makes no sense is refused with what there is', async () => {
+  test('an unknown node, and starting a running node, are refused with an explanation', async () => {
     await using cluster = await testCluster({ ...options, nodes: 1 })
     await expect(cluster.kill(2)).rejects.toThrow('there is no node 2, only 1')
     await expect(cluster.start(1)).rejects.toThrow(
@@ -115,7 +115,7 @@ describe.for(kinds)('a cluster %s', ([, options]) => {
     )
   })
 
-  test('what fails in run is thrown as it is, with a report on the console', async () => {
+  test('an error in run is rethrown unchanged, and a report is printed to the console', async () => {
     await using cluster = await testCluster({ ...options, nodes: 1 })
     await cluster.leader()
     const said = vi.spyOn(console, 'error').mockImplementation(() => {})
@@ -135,7 +135,9 @@ describe.for(kinds)('a cluster %s', ([, options]) => {
   })
 })
 
-test('other processes reach real nodes, and faults of testService strike them', async ({ onTestFailed }) => {
+test('another client can connect to real nodes, and the faults of testService apply to them', async ({
+  onTestFailed,
+}) => {
   await using cluster = await testCluster({ onTestFailed })
   await using dure = await open({ connect: cluster.addresses })
   await dure.keyspace('counts').put('a', 1)
@@ -197,7 +199,7 @@ test.for([
   await expect(testCluster(options as TestClusterOptions)).rejects.toThrow(message as string)
 })
 
-test('who holds a lock and is cut off loses it to the next one, and can write no more', async ({
+test('a disconnected lock holder loses the lock to the next caller, and its writes are fenced off', async ({
   onTestFailed,
 }) => {
   await using cluster = await testCluster({ simulated: true, seed: 5, onTestFailed })

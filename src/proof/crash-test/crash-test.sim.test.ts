@@ -28,11 +28,11 @@ const oneJob = (runsMax: number): CrashTest<string[], unknown> => ({
 })
 
 describe('correct applications pass', () => {
-  test('a job, with four faults at each boundary and the pairs', async () => {
+  test('a job passes with four faults at each boundary, and with pairs of faults', async () => {
     expect(await crashTest(oneJob(3))).toEqual({ boundaries: 2, runs: 1 + 2 * 4 + 3 })
   })
 
-  test('a saga that sleeps, fails and is compensated', async () => {
+  test('a saga that sleeps, fails and is compensated passes', async () => {
     const trip = (dure: TestDure, booked: Set<string>) =>
       dure.saga('trip', async (steps) => {
         await steps.step('room', ({ key }) => void booked.add(key), { undo: () => booked.clear() })
@@ -50,7 +50,7 @@ describe('correct applications pass', () => {
     })
   })
 
-  test('a schedule', async () => {
+  test('a daily schedule runs on each day', async () => {
     await crashTest({
       ...QUICK,
       setup: list,
@@ -109,7 +109,7 @@ describe('correct applications pass', () => {
 })
 
 describe('a failure', () => {
-  test('names the fault, and only replays exactly that run', async () => {
+  test('names the fault, and the option `only` replays exactly that run', async () => {
     const failure = await failureOf(oneJob(1))
     expect(failure).toMatch(/^crash after the handler of q ran and before its result was stored: 2 runs\n/)
     const setup = vi.fn(list)

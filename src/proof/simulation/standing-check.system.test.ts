@@ -18,7 +18,7 @@ const SHORT_SEED = 7
 const SHORT = { nodeCount: 3, faultPhaseMs: 10_000, operationsPerSecond: 50 }
 
 describe('the standing check', { timeout: 1_800_000 }, () => {
-  test('whatever goes wrong with networks, disks, processes and clocks, clients see one copy', () => {
+  test('clients see a single copy of the data under network, disk, process and clock faults', () => {
     const seeds = testSeeds(process.env.DURE_SEED, SEEDS)
     console.log(describeSeeds(seeds))
     const keeper = new TallyKeeper()

@@ -8,7 +8,7 @@ const options = { ...scenarioDefaults, faultPhaseMs: 8_000 }
 const cases = workloads.map((workload) => ({ name: workload.name, workload }))
 
 describe.for(cases)('simulated clusters under the workload $name', ({ name, workload }) => {
-  test('keep what it is about', async () => {
+  test('do not violate its guarantees', async () => {
     const seeds = testSeeds(process.env.DURE_SEED, [1])
     console.log(`${name}: ${describeSeeds(seeds)}`)
     for (const seed of seeds) {
@@ -20,7 +20,7 @@ describe.for(cases)('simulated clusters under the workload $name', ({ name, work
   })
 })
 
-test('a seed under a workload is the same each time', async () => {
+test('a workload gives the same run for the same seed', async () => {
   const run = () =>
     runWorkloadSeed(
       3,

@@ -113,11 +113,11 @@ const fewCalls: Readonly<Record<string, number>> = {
 
 const patient: ReadonlySet<string> = new Set(['locks', 'elections', 'permits', 'databases'])
 
-test('every workload has mistakes that it must convict', () => {
+test('every workload has a list of defects that it must detect', () => {
   expect(Object.keys(mistakes)).toEqual(workloads.map(({ name }) => name))
 })
 
-test('every mistake is convicted by some workload', () => {
+test('every defect is detected by some workload', () => {
   expect(new Set(Object.values(mistakes).flat())).toEqual(new Set(defects))
 })
 
@@ -126,7 +126,7 @@ describe.for(workloads.map((workload) => ({ name: workload.name, workload })))(
   ({ name, workload }) => {
     const pace = name in unhurried ? { meanMs: unhurried[name]! } : {}
 
-    test.for(seeds)('acquits a store that is right (seed %i)', async (seed) => {
+    test.for(seeds)('accepts a correct store (seed %i)', async (seed) => {
       const { result, acknowledged, history } = await stagedRun(workload, {
         seed,
         durationMs: patient.has(name) ? 60_000 : (fewCalls[name] ?? 5_000),
@@ -141,7 +141,7 @@ describe.for(workloads.map((workload) => ({ name: workload.name, workload })))(
     })
 
     test.for(isThorough ? mistakes[name]! : mistakes[name]!.slice(0, 1))(
-      'convicts one with a %s',
+      'detects a store with the defect %s',
       async (defect) => {
         const verdicts: string[] = []
         for (const { seed, withinMs } of CONVICTED_BY) {

@@ -25,7 +25,7 @@ class End {
   }
 }
 
-describe('a proxy before a member', () => {
+describe('a proxy in front of an etcd member', () => {
   let cleanup: AsyncDisposableStack
   let links: Links
   let member: Promise<End>
@@ -49,7 +49,7 @@ describe('a proxy before a member', () => {
   })
   afterEach(() => cleanup.disposeAsync())
 
-  it('carries both ways, and ends as the two do', async () => {
+  it('forwards data and the end of the stream in both directions', async () => {
     const { socket } = await member
     socket.write('answer')
     await dialled.hears('answer')
@@ -60,7 +60,7 @@ describe('a proxy before a member', () => {
     await waitFor('the other end', 5_000, async () => dialled.hasEnded || undefined)
   })
 
-  it('holds back what is said one way while that way is cut, and delivers it in order afterwards', async () => {
+  it('buffers the data of a blocked direction, and delivers it in order afterwards', async () => {
     const end = await member
     links.cut([{ from: '1', to: '2' }])
     dialled.socket.write('one,')
@@ -94,7 +94,7 @@ describe('a proxy before a member', () => {
     expect(performance.now() - sentMs).toBeGreaterThan(140)
   })
 
-  it('breaks what is broken', async () => {
+  it('closes the connection of the caller when the member resets its own', async () => {
     const closed = new Promise((resolve) => dialled.socket.once('close', resolve))
     ;(await member).socket.resetAndDestroy()
     await closed

@@ -31,9 +31,9 @@ function dureNodes(): ThreadProgram {
 }
 const faults = { everyMs: 2_000, forMs: 2_000 }
 
-describe('our own store as a node of Maelstrom', () => {
+describe('Dure as a Maelstrom node', () => {
   it.for(testSeeds(process.env.DURE_SEED, [1]))(
-    'is linearizable while it is cut, killed, paused and delayed (seed %i)',
+    'is linearizable under network partitions, kills, pauses and delays (seed %i)',
     async (seed) => {
       const { verdict, summary, calls, problems } = await stagedTest(dureNodes(), {
         workload: linKv,

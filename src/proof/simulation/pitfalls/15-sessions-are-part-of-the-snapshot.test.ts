@@ -17,7 +17,7 @@ beforeAll(() => console.log(describeSeeds(seeds)))
 const storage = { flushBytesMax: 600, flushIntervalMs: 50, logKeepBytes: 0, segmentBytes: 8_192 }
 const KEY = 'nobody wrote it'
 
-test('a retry is answered as the first time by every later leader: one that restarted, one that got a snapshot', () => {
+test('every later leader gives a retry the original response, even after a restart or a snapshot install', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     cluster.agree()
     const away = cluster.others(cluster.leader())[0]!

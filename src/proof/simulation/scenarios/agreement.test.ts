@@ -32,7 +32,7 @@ test('FollowerFailure: two of three agree, one alone commits nothing', () => {
   })
 })
 
-test('LeaderFailure: the next leader continues, and what the last one could not replicate is not committed', () => {
+test('LeaderFailure: a new leader takes over, and entries that reach no majority are not committed', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const first = cluster.leader()
@@ -65,7 +65,7 @@ test('FailAgree: agreement continues without a follower, and it catches up when 
   })
 })
 
-test('FailNoAgree: with three of five away nothing is committed, and all agree once they are back', () => {
+test('FailNoAgree: nothing is committed while three of five nodes are disconnected, and all agree once they return', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     cluster.agree()
     const leader = cluster.leader()
@@ -83,7 +83,7 @@ test('FailNoAgree: with three of five away nothing is committed, and all agree o
   })
 })
 
-test('ConcurrentStarts: what is proposed at the same moment is committed, each of it once', () => {
+test('ConcurrentStarts: concurrent proposals are each committed once', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     const leader = cluster.leader()
     cluster.becomeQuiet()
@@ -98,7 +98,7 @@ test('ConcurrentStarts: what is proposed at the same moment is committed, each o
   })
 })
 
-test('Rejoin: a leader that was cut off gives up what it alone has, also when the next one is cut off', () => {
+test('Rejoin: a disconnected leader discards its unreplicated entries, even if its successor is disconnected too', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const first = cluster.leader()
@@ -119,7 +119,7 @@ test('Rejoin: a leader that was cut off gives up what it alone has, also when th
   })
 })
 
-test('Backup: logs that went far apart come together quickly', () => {
+test('Backup: logs that have diverged by many entries converge quickly', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     const COUNT = 50
     cluster.agree()

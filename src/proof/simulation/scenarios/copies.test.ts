@@ -9,7 +9,7 @@ beforeAll(() => console.log(describeSeeds(seeds)))
 
 const storage = { compareIntervalMs: 2_000 }
 
-test('copies that are the same are found to be, again and again', () => {
+test('identical replicas pass the periodic comparison repeatedly', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     cluster.agree()
     cluster.startClients(2, { thinkMs: 50 })
@@ -20,7 +20,7 @@ test('copies that are the same are found to be, again and again', () => {
   })
 })
 
-test('a row that is lost or changed on one node is found, and that node serves no more', () => {
+test('a row that is lost or changed on one node is detected, and that node stops', () => {
   for (const damage of ['lost', 'changed'] as const) {
     overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
       const proposal = cluster.propose(cluster.leader())
@@ -50,7 +50,7 @@ test('a row that is lost or changed on one node is found, and that node serves n
   }
 })
 
-test('two copies that differ say so while the third node, which would decide, is away', () => {
+test('two replicas that differ report it, and the damaged one stops only when the third node returns to decide', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     const proposal = cluster.propose(cluster.leader())
     cluster.until('the row is everywhere', () => cluster.holders(proposal) === 3)

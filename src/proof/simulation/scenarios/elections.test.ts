@@ -56,7 +56,7 @@ test('ReElection: a follower that missed nothing but heartbeats comes back and d
   })
 })
 
-test('ManyElections: while three of seven come and go, the other four always find a leader', () => {
+test('ManyElections: whichever three of seven nodes are disconnected, the other four elect a leader', () => {
   overSeeds(seeds, { nodes: 7 }, (cluster) => {
     cluster.leader()
     for (let round = 0; round < 10; round++) {

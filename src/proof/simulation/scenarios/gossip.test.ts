@@ -87,7 +87,7 @@ test.for(cases(5, 200))(
 )
 
 test.for(cases(5, 200))(
-  'the sides of a cut of $size nodes find each other again (seed $seed)',
+  '$size nodes see each other as alive again after a network partition heals (seed $seed)',
   ({ size, seed }) => {
     const swarm = new Swarm(size, seed)
     const few = size * 0.4

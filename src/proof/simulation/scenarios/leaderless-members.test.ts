@@ -40,7 +40,7 @@ function findAll(cluster: ScenarioCluster, nodes: readonly NodeId[], keys: reado
 const settled = (cluster: ScenarioCluster, node: NodeId): void =>
   cluster.until('copies are complete', () => !cluster.node(node).leaderlessStatistics.isMoving)
 
-test('new members that start again before they have their copies do not take a key for absent', () => {
+test('new members that restart before they have received their replicas do not report a key as absent', () => {
   const grow = (cluster: ScenarioCluster): void => {
     const keys = keysOf([4, 5], 5)
     const [first] = cluster.ids as [NodeId]
@@ -66,7 +66,7 @@ test('new members that start again before they have their copies do not take a k
   overFeatures(seeds, strict, grow, { nodes: 3 })
 })
 
-test('members that are removed one right after the other take nothing with them', () => {
+test('removing several members in quick succession loses no key', () => {
   const removed = (cluster: ScenarioCluster): void => {
     const keys = keysOf([4, 5, 6], 6)
     for (const key of keys) put(cluster, cluster.ids[0]!, key, key)

@@ -51,7 +51,7 @@ function addOne(cluster: ScenarioCluster, node: NodeId): void {
   expect(response).toMatchObject({ result: { kind: 'committed' } })
 }
 
-test('both sides of a cut count, and every addition counts once', () => {
+test('both sides of a network partition accept increments, and each increment counts once', () => {
   const likes = { ...available, conflicts: 'merge', type: 'counter' } as const
   overFeatures(seeds, likes, (cluster) => {
     const [a, b, ...others] = cluster.ids as [NodeId, NodeId, ...NodeId[]]
@@ -69,7 +69,7 @@ test('both sides of a cut count, and every addition counts once', () => {
   })
 })
 
-test('a node that has handed a counter over and forgotten it counts under a new name', () => {
+test('a node that has handed off a counter and dropped its state counts later increments under a new name', () => {
   const likes = { ...available, copies: 1, conflicts: 'merge', type: 'counter' } as const
   const twice = (cluster: ScenarioCluster): void => {
     const home = Number(ring(cluster.ids.map(String)).nodeFor('post-7')) as NodeId
@@ -105,7 +105,7 @@ test('concurrent writes on two sides are both kept until a client resolves them'
   })
 })
 
-test('a read finds what was acknowledged before, or says that it cannot', () => {
+test('a read returns every earlier acknowledged write, or fails as unavailable', () => {
   overFeatures(seeds, strict, (cluster) => {
     const [first] = cluster.ids as [NodeId]
     for (const node of cluster.ids) {
@@ -128,7 +128,7 @@ test('a read finds what was acknowledged before, or says that it cannot', () => 
   })
 })
 
-test('nodes learn by gossip who is gone and who is back, without any request', () => {
+test('nodes learn by gossip that a node has died or returned, without any client request', () => {
   overFeatures(seeds, available, (cluster) => {
     const [gone, ...others] = cluster.ids as [NodeId, ...NodeId[]]
     const isCalled = (liveness: string) => () =>
@@ -167,7 +167,7 @@ test('a node that missed many large values gets them all', () => {
   })
 })
 
-test('that a key was deleted is forgotten by all nodes at once, when none of them has it any more', () => {
+test('a tombstone is purged from all nodes together, once no node has the deleted value', () => {
   const forgotten = (cluster: ScenarioCluster): void => {
     const [first, away] = cluster.ids as [NodeId, NodeId]
     const keys = Array.from({ length: 5 }, (_, i) => `user-${i}`)

@@ -6,7 +6,7 @@ import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-test('LeadershipTransfer: leadership goes where it is sent, under load, and at once', () => {
+test('LeadershipTransfer: leadership moves to the chosen node under load, without an election timeout', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     cluster.leader()
     cluster.startClients(3)
@@ -24,7 +24,7 @@ test('LeadershipTransfer: leadership goes where it is sent, under load, and at o
   })
 })
 
-test('LeaderPartitions: leaders and others are cut off again and again, and every value is kept', () => {
+test('LeaderPartitions: no value is lost while leaders and followers are repeatedly disconnected', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     const { random } = cluster
     cluster.leader()

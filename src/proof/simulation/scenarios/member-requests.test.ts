@@ -31,7 +31,7 @@ test('an empty node joins a cluster that never flushed, and is a voter like the 
   })
 })
 
-test('those who came find each other after a restart, though they were started with founders that are gone', () => {
+test('nodes that joined later reach each other after a restart, although the founding members are gone', () => {
   overSeeds(seeds, { nodes: 3, storage: { logKeepBytes: 0 } }, (cluster) => {
     for (let i = 0; i < 5; i++) cluster.agree()
     const joined = [cluster.join({ empty: true }), cluster.join({ empty: true })]
@@ -64,7 +64,7 @@ test('those who came find each other after a restart, though they were started w
   })
 })
 
-test('a leader that is to be removed hands over first, and is removed by the next one', () => {
+test('a leader that is to be removed transfers its leadership first, and is removed by the next leader', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const first = cluster.leader()
@@ -79,7 +79,7 @@ test('a leader that is to be removed hands over first, and is removed by the nex
   })
 })
 
-test('members that are to be removed at once do not hand the leadership to each other again and again', () => {
+test('when each new leader is asked to remove itself, the leadership does not return to an earlier one', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     cluster.agree()
     const leaders = new Set<NodeId>()
@@ -96,7 +96,7 @@ test('members that are to be removed at once do not hand the leadership to each 
   })
 })
 
-test('of two operators at once each gets what it asked for, and nothing is mixed up', () => {
+test('concurrent membership changes through different nodes all take effect', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     cluster.agree()
     const leader = cluster.leader()
@@ -146,7 +146,7 @@ test('a learner that never catches up is not promoted, blocks nothing, and can b
   })
 })
 
-test('a leader that crashes in the middle leaves a change that can be asked for again', () => {
+test('a membership change can be requested again if the leader crashes during it', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     cluster.agree()
     for (const withinMs of [0, 1, 3]) {

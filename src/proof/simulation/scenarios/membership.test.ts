@@ -5,7 +5,7 @@ import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-test('AddMembership: nodes that join learn everything, and then count', () => {
+test('AddMembership: new nodes catch up, and then count toward the majority', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     for (let i = 0; i < 10; i++) cluster.agree()
     const joined = [cluster.join(), cluster.join()]
@@ -26,7 +26,7 @@ test('AddMembership: nodes that join learn everything, and then count', () => {
   })
 })
 
-test('AddMembership: who joins after the log was cut gets a snapshot with the members in it', () => {
+test('AddMembership: a node that joins after log compaction gets a snapshot that includes the membership', () => {
   overSeeds(seeds, { nodes: 3, storage: { logKeepBytes: 0 } }, (cluster) => {
     for (let i = 0; i < 10; i++) cluster.agree()
     cluster.compact(...cluster.ids)
@@ -38,7 +38,7 @@ test('AddMembership: who joins after the log was cut gets a snapshot with the me
   })
 })
 
-test('AddRemoveNodesNotLeader: two join, two others leave, the leader stays', () => {
+test('AddRemoveNodesNotLeader: the leader stays the same while two nodes join and two others leave', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const leader = cluster.leader()
@@ -58,7 +58,7 @@ test('AddRemoveNodesNotLeader: two join, two others leave, the leader stays', ()
   })
 })
 
-test('RemoveLeader: a leader that removes itself leads until that is committed, then another one does', () => {
+test('RemoveLeader: a leader that removes itself leads until the removal is committed, and is then replaced', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const first = cluster.leader()
@@ -77,7 +77,7 @@ test('RemoveLeader: a leader that removes itself leads until that is committed, 
   })
 })
 
-test('RemovePartitionedNode: who was removed while it was away cannot disturb when it comes back', () => {
+test('RemovePartitionedNode: a node that was removed while disconnected does not disrupt the cluster when it returns', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const leader = cluster.leader()

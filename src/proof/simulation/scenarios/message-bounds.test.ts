@@ -22,7 +22,7 @@ test('RPCBytes: the bytes of a command travel once to each peer', () => {
   })
 })
 
-test('Count: an election, ten commands and an idle second each take only so many requests', () => {
+test('Count: an election, ten commands and an idle second each take a bounded number of requests', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     const COUNT = 10
     const { messages } = cluster

@@ -87,7 +87,7 @@ test.for(seeds)(
 )
 
 test.for(seeds)(
-  'a copy that missed its move serves neither backups nor reads from its old rows (seed %i)',
+  'a replica that missed its move serves neither backups nor reads from its old rows (seed %i)',
   async (seed) => {
     const { cluster, move } = await filledCluster(seed)
     cluster.cutOff(one)
@@ -110,24 +110,27 @@ test.for(seeds)(
   },
 )
 
-test.for(seeds)('voters that the map no longer names vote again after a start (seed %i)', async (seed) => {
-  const { cluster, move, rest } = await filledCluster(seed)
-  await move(four, five, three)
-  // With node 1 down, the move back to nodes 1, 2 and 3 cannot finish, so nodes 4 and 5 remain a majority of the
-  // voters.
-  cluster.crash(one)
-  await move(one, two, three)
-  for (const node of [four, five]) {
-    expect(cluster.group(node, 1).raft.membership.voters).toContain(node)
-    cluster.crash(node)
-  }
-  for (const node of [one, four, five]) cluster.restart(node)
-  rest()
-  await byClient(cluster, (store) => expectAllRows(store))
-})
+test.for(seeds)(
+  'voters that the partition map no longer names still vote after a restart (seed %i)',
+  async (seed) => {
+    const { cluster, move, rest } = await filledCluster(seed)
+    await move(four, five, three)
+    // With node 1 down, the move back to nodes 1, 2 and 3 cannot finish, so nodes 4 and 5 remain a majority of the
+    // voters.
+    cluster.crash(one)
+    await move(one, two, three)
+    for (const node of [four, five]) {
+      expect(cluster.group(node, 1).raft.membership.voters).toContain(node)
+      cluster.crash(node)
+    }
+    for (const node of [one, four, five]) cluster.restart(node)
+    rest()
+    await byClient(cluster, (store) => expectAllRows(store))
+  },
+)
 
 test.for(seeds)(
-  'a node that hears of a seal late begins no successor that is gone (seed %i)',
+  'a node that learns of a split late does not create a successor partition that no longer exists (seed %i)',
   async (seed) => {
     const { cluster, map, rest } = await filledCluster(seed)
     const split = (partition: number) =>
@@ -184,7 +187,7 @@ test.for(seeds)('the ids of a planned split are given to no other partition (see
   await byClient(cluster, (store) => expectAllRows(store))
 })
 
-test.for(seeds)('a node that is sent a sealed partition makes its successors (seed %i)', async (seed) => {
+test.for(seeds)('a node that is sent a sealed partition creates its successors (seed %i)', async (seed) => {
   const { cluster, rest } = await filledCluster(seed)
   cluster.crash(three)
   await byClient(cluster, (store) => splitKeyspace(store, 'visits', { partition: 1 }))
@@ -224,7 +227,7 @@ test.for(seeds)('a list continues while its partition moves (seed %i)', async (s
 })
 
 test.for(seeds)(
-  'the balancer waits for its switch and for all nodes, says why, and comes to rest (seed %i)',
+  'the balancer waits until it is enabled and all nodes are up, gives a reason for each move, and converges (seed %i)',
   async (seed) => {
     const { cluster, map, rest } = await filledCluster(seed, 5)
     const onFive = () => map().partitions.filter(({ members }) => members.includes(five))

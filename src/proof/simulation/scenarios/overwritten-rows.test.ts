@@ -18,7 +18,7 @@ const storage = {
   logKeepBytes: 0,
 }
 
-test('one row, written again and again, does not make the log grow', () => {
+test('overwriting one row repeatedly does not make the log grow without bound', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     const leader = cluster.leader()
     let longest = 0

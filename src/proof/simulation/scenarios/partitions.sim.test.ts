@@ -60,36 +60,43 @@ test.for(seeds)('partitions leave a node before it leaves the cluster (seed %i)'
   }
 })
 
-test.for(seeds)('a transaction whose client dies happens everywhere or nowhere (seed %i)', async (seed) => {
-  const cluster = new ScenarioCluster(seed, { nodes: 3 })
-  cluster.becomeQuiet()
-  const names = ['a', 'n', 'z'] as const
-  await byClient(cluster, async (store, runtime) => {
-    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m', 'y'] })
-    for (const name of names) await store.put(keyOf(name), utf8('0'))
-  })
-  const ends = new Set<string>()
-  for (let lifeMs = 20; lifeMs < 400; lifeMs += 20) {
-    const value = utf8(`${lifeMs}`)
-    await byClient(
-      cluster,
-      (store) =>
-        store.commit({ operations: names.map((name) => ({ kind: 'put', key: keyOf(name), value })) }),
-      (process) => cluster.world.after(lifeMs, () => process.isRunning && process.crash()),
-    )
-    await byClient(cluster, async (store) => {
-      const found = (await store.getMany(names.map(keyOf))).map(({ value }) => text(value!))
-      expect(new Set(found).size, `${found}`).toBe(1)
-      ends.add(found[0]!)
-      // Every key must soon be writable again, so no transaction may have left one locked.
-      for (const name of names) await store.put(keyOf(name), utf8('0'), { timeoutMs: 3_000 })
+test.for(seeds)(
+  'a transaction whose client dies commits in all partitions or in none (seed %i)',
+  async (seed) => {
+    const cluster = new ScenarioCluster(seed, { nodes: 3 })
+    cluster.becomeQuiet()
+    const names = ['a', 'n', 'z'] as const
+    await byClient(cluster, async (store, runtime) => {
+      await createKeyspace({ store, runtime }, 'visits', {
+        copy: 'consensus',
+        split: 'range',
+        at: ['m', 'y'],
+      })
+      for (const name of names) await store.put(keyOf(name), utf8('0'))
     })
-  }
-  expect(ends.size, 'some happened, and some did not').toBeGreaterThan(1)
-})
+    const ends = new Set<string>()
+    for (let lifeMs = 20; lifeMs < 400; lifeMs += 20) {
+      const value = utf8(`${lifeMs}`)
+      await byClient(
+        cluster,
+        (store) =>
+          store.commit({ operations: names.map((name) => ({ kind: 'put', key: keyOf(name), value })) }),
+        (process) => cluster.world.after(lifeMs, () => process.isRunning && process.crash()),
+      )
+      await byClient(cluster, async (store) => {
+        const found = (await store.getMany(names.map(keyOf))).map(({ value }) => text(value!))
+        expect(new Set(found).size, `${found}`).toBe(1)
+        ends.add(found[0]!)
+        // Every key must soon be writable again, so no transaction may have left one locked.
+        for (const name of names) await store.put(keyOf(name), utf8('0'), { timeoutMs: 3_000 })
+      })
+    }
+    expect(ends.size, 'some happened, and some did not').toBeGreaterThan(1)
+  },
+)
 
 test.for(seeds)(
-  'a client that meets an intent finds out the outcome of its transaction (seed %i)',
+  'a client that finds a write intent resolves the outcome of its transaction (seed %i)',
   async (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()
@@ -131,7 +138,7 @@ test.for(seeds)(
 )
 
 test.for(seeds)(
-  'a transaction that has happened is finished in both parts of what was split (seed %i)',
+  'a committed transaction is finished in both halves of a partition that was split (seed %i)',
   async (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()
@@ -161,7 +168,7 @@ test.for(seeds)(
 )
 
 test.for(seeds)(
-  'a node that was away knows of all partitions before it gives out a backup (seed %i)',
+  'a node that was disconnected learns of all partitions before it serves a backup (seed %i)',
   async (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     const away = cluster.others(cluster.leader())[0]!
@@ -183,7 +190,7 @@ test.for(seeds)(
 )
 
 test.for(seeds)(
-  'an older transaction takes a held key at once, and a younger one has to try again (seed %i)',
+  'an older transaction takes a locked key at once, and a younger one has to retry (seed %i)',
   async (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()
@@ -242,7 +249,7 @@ test.for(seeds)('idle partitions send nothing, and still notice a lost leader (s
 })
 
 test.for(seeds)(
-  'the partitions of a node share its memory, and lose nothing by it (seed %i)',
+  'the partitions of a node share its memory limits, and lose no row in a crash (seed %i)',
   async (seed) => {
     const bytes = 64 << 10
     const bounds = {

@@ -17,7 +17,7 @@ function hasEntries(message: Message, term?: Term): boolean {
   return message.entries.some((entry) => term === undefined || entry.term === term)
 }
 
-test('Persist1: after a crash of all, of the leader, of a follower, everything is still there', () => {
+test('Persist1: committed entries survive a crash of all nodes, of the leader and of a follower', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     cluster.restartAll()
@@ -41,7 +41,7 @@ test('Persist1: after a crash of all, of the leader, of a follower, everything i
   })
 })
 
-test('Persist2: five nodes crash and return in turns, never three at once that know of each other', () => {
+test('Persist2: committed entries survive when five nodes crash and restart in overlapping groups', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     for (let round = 0; round < 4; round++) {
       cluster.agree({ on: 5 })
@@ -64,7 +64,7 @@ test('Persist2: five nodes crash and return in turns, never three at once that k
   })
 })
 
-test('Persist3: the leader and a follower crash, the leader alone comes back, with a majority', () => {
+test('Persist3: after the leader and a follower crash, the restarted leader forms a majority with a lagging node', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree({ on: 3 })
     const leader = cluster.leader()
@@ -131,7 +131,7 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
   })
 })
 
-test('Figure8: the leader crashes repeatedly, with entries in flight', () => {
+test('Figure8: the nodes agree although the leader crashes repeatedly with entries in flight', () => {
   overSeeds(seeds, { nodes: 5, raft: oneByOne }, (cluster) => {
     const { random } = cluster
     cluster.agree({ on: 1 })

@@ -46,7 +46,7 @@ const placeOn = (cluster: ScenarioCluster, node: NodeId): PrimaryPlacement | und
 
 const keyOf = (key: string): Uint8Array => utf8(`logs\0${key}`)
 
-test('every node takes writes and reads, and a new primary has all that two copies acknowledged', () => {
+test('every node accepts writes and reads, and a new primary has every write that two replicas acknowledged', () => {
   overLogs(2, (cluster) => {
     for (const node of cluster.ids) write(cluster, node, keyOf(`by-${node}`), utf8('here'))
     for (const node of cluster.ids) expect(get(cluster, node, 'by-1')).toBe('here')
@@ -55,7 +55,7 @@ test('every node takes writes and reads, and a new primary has all that two copi
   })
 })
 
-test('if all replicas have each write, a lost one does not block writes for long, and another can be lost after it', () => {
+test('if writes wait for all replicas, a crashed replica blocks them only briefly, and can catch up before a failover', () => {
   overLogs('all', (cluster) => {
     const before = placeOn(cluster, cluster.leader())!
     const gone = before.copies.find((node) => node !== before.primary) as NodeId
@@ -70,7 +70,7 @@ test('if all replicas have each write, a lost one does not block writes for long
   })
 })
 
-test('one write can wait for more copies than the others', () => {
+test('a write can require more acknowledgements than the default of its keyspace', () => {
   overLogs(1, (cluster) => {
     const { primary, copies } = placeOn(cluster, cluster.leader())!
     const [a, b] = copies.filter((node) => node !== primary) as [NodeId, NodeId]
@@ -88,7 +88,7 @@ test('one write can wait for more copies than the others', () => {
   })
 })
 
-test('what a primary had acknowledged alone, and its successor does not have, is noted', () => {
+test('a write that only the old primary acknowledged is recorded as lost after a failover', () => {
   overLogs(1, (cluster) => {
     const { copies } = placeOn(cluster, cluster.leader())!
     write(cluster, cluster.leader(), keyOf('a'), utf8('first'))

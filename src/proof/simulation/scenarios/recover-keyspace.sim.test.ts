@@ -51,7 +51,7 @@ describe.for(testSeeds(process.env.DURE_SEED, [1]))('seed %i', (seed) => {
       expect(await read(dure, 'd')).toBe(1)
     }))
 
-  test('a write whose outcome the lost majority took with it fails as unavailable, and the next one succeeds', () =>
+  test('a write that was in flight when the majority was lost fails with an unknown outcome, and the next one succeeds', () =>
     play(async (cluster, dure) => {
       for (const id of [1, 2]) cluster.process(id).pause()
       const cut = dure.keyspace('visits').put('a', 2, { timeoutMs: 120_000 })

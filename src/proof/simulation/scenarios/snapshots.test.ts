@@ -15,7 +15,7 @@ const LOG_BYTES_MAX = 8_192
 /** Flush and compact the log constantly, without keeping any entries for followers that lag behind. */
 const storage = { flushBytesMax: FLUSH_BYTES, flushIntervalMs: 200, logKeepBytes: 0, segmentBytes: 8_192 }
 
-test('SnapshotBasic: logs are cut as tables are flushed, and nothing is missed', () => {
+test('SnapshotBasic: logs are compacted as tables are flushed, and no connected node needs a snapshot', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     cluster.agree()
     for (let round = 0; round < 10; round++) proposeMany(cluster, cluster.leader(), 3)
@@ -24,23 +24,23 @@ test('SnapshotBasic: logs are cut as tables are flushed, and nothing is missed',
   })
 })
 
-test('SnapshotInstall: who was cut off for long gets a snapshot', () => {
+test('SnapshotInstall: a node that was disconnected for a long time gets a snapshot', () => {
   snapshots({ away: 'cut off' })
 })
 
-test('SnapshotInstallUnreliable: the same while a tenth of all messages is lost', () => {
+test('SnapshotInstallUnreliable: a node that was disconnected gets a snapshot while a tenth of all messages is lost', () => {
   snapshots({ away: 'cut off', unreliable: true })
 })
 
-test('SnapshotInstallCrash: who was down for long gets a snapshot', () => {
+test('SnapshotInstallCrash: a node that was down for a long time gets a snapshot', () => {
   snapshots({ away: 'crashed' })
 })
 
-test('SnapshotInstallUnCrash: the same while a tenth of all messages is lost', () => {
+test('SnapshotInstallUnCrash: a node that was down gets a snapshot while a tenth of all messages is lost', () => {
   snapshots({ away: 'crashed', unreliable: true })
 })
 
-test('SnapshotAllCrash: after a crash of all, tables and logs together hold everything', () => {
+test('SnapshotAllCrash: after all nodes crash, they recover every entry from their tables and logs', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     cluster.agree()
     for (let round = 0; round < 5; round++) {

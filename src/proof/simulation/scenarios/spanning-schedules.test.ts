@@ -48,7 +48,7 @@ const schedule = (play: (stage: Stage) => Promise<void>) => async (): Promise<vo
   })
 }
 
-test('the older of two transactions wins, and the younger one tries again', async () => {
+test('the older of two transactions wins, and the younger one retries', async () => {
   const lines = [
     `${'older: writes a and m'.padEnd(44)}│ younger: writes x and m`,
     `${'─'.repeat(44)}┼${'─'.repeat(44)}`,
@@ -84,7 +84,7 @@ test('the older of two transactions wins, and the younger one tries again', asyn
 })
 
 test(
-  'a key that was only read stays as it is until the decision',
+  'a transaction does not commit if a key that it only read changes before the decision',
   schedule(async ({ first, second, read }) => {
     const comparisons = [{ key: m, version: (await first.store.get(m)).version }]
     const commit = first.store.commit({ comparisons, ...puts('new', a) })
@@ -97,7 +97,7 @@ test(
 )
 
 test(
-  'a hold without an answer is no yes',
+  'a transaction fails if a partition does not respond to its hold request',
   schedule(async ({ first, read, wait }) => {
     first.lost.add('hold in 2')
     await expect(first.store.commit(puts('new', a, m, x), { timeoutMs: 500 })).rejects.toMatchObject({
@@ -109,7 +109,7 @@ test(
 )
 
 test(
-  'a decided transaction shows before it is finished',
+  'a committed transaction is visible before it is finished',
   schedule(async ({ first, read }) => {
     first.lost.add('finish in 1')
     await first.store.commit(puts('new', a, m, x))
@@ -119,7 +119,7 @@ test(
 )
 
 test(
-  'a reader that met an intent reads all its keys again',
+  'a reader that has found a write intent reads all its keys again',
   schedule(async ({ first, second, wait }) => {
     const commit = first.store.commit(puts('new', a, m))
     const finish = await first.before('finish in 1')
@@ -135,7 +135,7 @@ test(
 )
 
 test(
-  'a read over partitions shows one moment',
+  'a read across partitions returns a consistent snapshot',
   schedule(async ({ first, second, wait }) => {
     const stopped = second.before('get in 2')
     const found = second.store.getMany([a, m])
@@ -148,7 +148,7 @@ test(
 )
 
 test(
-  'keys that come and go are not all read as absent',
+  'keys that are created and deleted during a read are not all reported as absent',
   schedule(async ({ first, second, wait }) => {
     // Moves the value from one key to the other, so that at least one of them always exists. Calling this before each
     // read makes every single-key read find its key absent.

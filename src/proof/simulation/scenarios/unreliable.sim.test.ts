@@ -18,7 +18,7 @@ test('UnreliableAgree: values are agreed on while a tenth of all messages is los
   })
 })
 
-test('Figure8Unreliable: leaders come and go, messages are lost and answers come very late', () => {
+test('Figure8Unreliable: the nodes agree although leaders change, messages are lost and responses are delayed', () => {
   overSeeds(seeds, { nodes: 5, unreliable: true }, (cluster) => {
     const { random } = cluster
     const ROUNDS = 200
@@ -43,7 +43,7 @@ test('ReliableChurn: clients are served while nodes crash, return, and are cut o
   overSeeds(seeds, { nodes: 5 }, churn)
 })
 
-test('UnreliableChurn: the same while a tenth of all messages is lost', () => {
+test('UnreliableChurn: clients are served while nodes crash and are disconnected, and a tenth of all messages is lost', () => {
   overSeeds(seeds, { nodes: 5, unreliable: true }, churn)
 })
 

@@ -28,7 +28,7 @@ test('nodes are updated one by one, and the protocol version is raised when the 
   })
 })
 
-test('a member that does not answer holds the raise up until it is back', () => {
+test('the protocol version is not raised until an unreachable member returns', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     // Disconnect the node right away, before the leader can ask for its protocol version.
     const [first] = cluster.ids
@@ -41,7 +41,7 @@ test('a member that does not answer holds the raise up until it is back', () => 
   })
 })
 
-test('a client that closes ends its session once every member supports that; before then, no node stops for it', () => {
+test('a closing client ends its session only once every member supports that command', () => {
   overSeeds(seeds, shape, (cluster) => {
     cluster.leader()
     closeAfterWriting(cluster)

@@ -40,7 +40,7 @@ test.each([
   ['is removed', undefined, 'is unknown or no longer valid'],
   ['has a new token', rowOf({ fingerprint: 'second' }), 'is unknown or no longer valid'],
   ['has lost its role', rowOf({ roles: [] }), 'billing may not'],
-])('the leader refuses what a lagging node passes on for a user that %s', (_, row, reason) => {
+])('the leader refuses a request that a lagging node forwards for a user that %s', (_, row, reason) => {
   const cluster = new ScenarioCluster(1, { nodes: 3 })
   cluster.becomeQuiet()
   const [billing, other] = [addUser(cluster, 'billing'), addUser(cluster, 'other')]
@@ -85,7 +85,7 @@ test('a follower replays the repeated event of a publisher, but only once it has
   expect(publish(lagging, 'b')).toMatchObject({ code: 'unavailable', retryable: true })
 })
 
-test('a node without a copy of a partition passes the user on as well', async () => {
+test('a node without a replica of a partition forwards the identity of the user with the request', async () => {
   const cluster = new ScenarioCluster(1, { nodes: 5 })
   cluster.becomeQuiet()
   const billing = addUser(cluster, 'billing')

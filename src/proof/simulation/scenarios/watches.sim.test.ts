@@ -81,7 +81,7 @@ test('leaders crash, nodes restart and are cut off: every watch shows every chan
   })
 })
 
-test('all nodes restart at once', () => {
+test('watches deliver every change when all nodes restart at once', () => {
   watched({}, (cluster, watchers) => {
     for (let round = 0; round < 3; round++) {
       cluster.run(1_000)
@@ -92,14 +92,14 @@ test('all nodes restart at once', () => {
   })
 })
 
-test('messages are lost, doubled and overtaken', () => {
+test('watches deliver every change when messages are lost, duplicated and reordered', () => {
   watched({ network: disorder }, (cluster, watchers) => {
     cluster.run(5_000)
     neverCompacted(watchers)
   })
 })
 
-test('the same with windows of a few changes and takers that take their time', () => {
+test('watches with small windows and slow consumers deliver every change on an unreliable network', () => {
   const slow = { windowBytes: 200, thinkMs: 30 }
   watched(
     { network: disorder },

@@ -96,7 +96,7 @@ const damages: fc.Arbitrary<readonly Damage[]> = fc.array(
 describe('a damaged history', () => {
   const texts = samples()
 
-  it('is read, or refused with a HistoryError that has a place: nothing else is thrown', () => {
+  it('is either parsed or refused with a HistoryError that says what was found and expected', () => {
     const formats = [undefined, ...historyFormats.map(({ name }) => name)]
     let refused = 0
     fc.assert(

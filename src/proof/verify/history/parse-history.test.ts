@@ -47,7 +47,7 @@ describe('histories of other projects', () => {
     ['kv/c10-bad.txt', 'porcupine', 810, 405],
   ]
 
-  it('are told apart, read and paired', ({ skip }) => {
+  it('have their format detected, and their events parsed and paired', ({ skip }) => {
     const histories = externalHistories('')
     if (histories === undefined) return skip('the histories of other projects are not here')
     const byName = new Map(histories.map((history) => [history.name, history]))
@@ -64,7 +64,7 @@ describe('histories of other projects', () => {
       expect(pairEvents(parseHistory(bytes)).length, name).toBeGreaterThan(0)
   })
 
-  it('read the same wherever the bytes are cut, with other line ends and a byte order mark', ({ skip }) => {
+  it('parse the same in any chunks, and with CRLF line endings and a byte order mark', ({ skip }) => {
     const histories = externalHistories('')
     if (histories === undefined) return skip('the histories of other projects are not here')
     for (const { name, bytes } of histories.filter((_, at) => at % 5 === 0)) {
@@ -90,7 +90,7 @@ describe('reading a history', () => {
     expect(pairEvents(history)).toHaveLength(1)
   })
 
-  it('keeps the index, time, key and error that are given, and passes over other fields', () => {
+  it('keeps the index, time, key and error of an event, and ignores other fields', () => {
     const history = parseHistory(
       '[{"index":5,"time":12,"process":"nemesis","type":"info","f":"kill","error":["x"],"key":7,"node":"n1"},' +
         '{"process":1,"type":"invoke","f":"read","value":{"a":[]}}]',
@@ -114,12 +114,12 @@ describe('reading a history', () => {
     })
   })
 
-  it('knows on which line of the file an event begins, also when it takes several', () => {
+  it('records the line on which each event begins, even if the event spans several lines', () => {
     const history = parseHistory('; two events\n[{:type :invoke,\n  :f :read}\n\n #op {:type :ok, :f :read}]')
     expect(history.lines).toEqual(Int32Array.of(2, 5))
   })
 
-  it('streams, holding no more of the text than it must', () => {
+  it('streams events, and reads only a few chunks ahead', () => {
     let taken = 0
     function* chunks(): Generator<string> {
       for (let index = 0; index < 1000; index++) {
@@ -149,7 +149,7 @@ describe('reading a history', () => {
   })
 })
 
-describe('the form of a history', () => {
+describe('the format of a history', () => {
   const cases: [string, HistoryFormat, RecordedHistory['origin'], string?][] = [
     ['{"dure-history":1,"origin":"dure"}\n', 'dure', 'dure'],
     ['{"dure-history":1,"origin":"porcupine"}\n{"type":"invoke","f":"get"}', 'dure', 'porcupine'],
@@ -171,20 +171,20 @@ describe('the form of a history', () => {
     ['INFO  jepsen.util - 0\t:invoke\t:read\tnil\n', 'jepsen-log', 'jepsen-log'],
   ]
 
-  it.each(cases)('of %j is %s, of %s', (...[text, format, origin, fileName]) => {
+  it.each(cases)('%j is detected as %s, with the origin %s', (...[text, format, origin, fileName]) => {
     const stream = streamHistory(text, fileName === undefined ? {} : { fileName })
     expect([stream.format, stream.origin]).toEqual([format, origin])
     expect(() => parseHistory(text, { format })).not.toThrow()
   })
 
-  it('may be far down a log', () => {
+  it('is detected even if the first event is far down a log', () => {
     const text = `${'some line that says nothing\n'.repeat(2000)}INFO  jepsen.util - 0\t:invoke\t:read\tnil\n`
     const history = parseHistory(text)
     expect(history.events).toEqual([{ index: 0, process: 0, type: 'invoke', f: 'read', value: null }])
     expect(history.lines).toEqual(Int32Array.of(2001))
   })
 
-  it('is asked for when it cannot be told, listing the forms', () => {
+  it('must be specified if it cannot be detected, and the error lists the formats', () => {
     const texts: readonly (readonly [string, string?])[] = [
       [''],
       ['[]'],
@@ -202,7 +202,7 @@ describe('the form of a history', () => {
     expect(problemOf('[]').message).toContain('found what may be edn or json')
   })
 
-  it('is refused when it is none that is known', () => {
+  it('is refused if its name is unknown', () => {
     expect(() => parseHistory('[]', { format: 'yaml' as HistoryFormat })).toThrow(
       'The format "yaml" is not known. Name one of: dure (Dure’s JSON Lines',
     )
@@ -210,7 +210,7 @@ describe('the form of a history', () => {
 })
 
 describe("lines of Jepsen's log", () => {
-  it('are read with whatever its loggers put in front, and other lines are passed over', () => {
+  it('are parsed with any logger prefix, and other lines are skipped', () => {
     const history = parseHistory(
       [
         'INFO  jepsen.core - Worker 2 starting',
@@ -237,7 +237,7 @@ describe("lines of Jepsen's log", () => {
     expect(history.lines).toEqual(Int32Array.of(2, 3, 4, 5, 6, 7, 8, 9))
   })
 
-  it('are read with blanks for the tabs, as a terminal copies them', () => {
+  it('are parsed with spaces instead of tabs, as when copied from a terminal', () => {
     const tabs =
       'INFO  jepsen.util - 2\t:invoke\t:cas\t[3 0]\nx\n2\t:info\t:cas\t:timed-out\n:nemesis\t:info\t:start\tnil'
     const blanks = tabs.replaceAll('\t', '   ')
@@ -315,7 +315,7 @@ describe('bad input', () => {
     expect(error.code).toBe('invalid')
   })
 
-  it('that is no UTF-8 is refused, naming the line', () => {
+  it('that is not UTF-8 is refused with its line number', () => {
     const bytes = new TextEncoder().encode('{:type :ok}\n{:type :ok, :value "é"}')
     expect(problemOf(bytes.subarray(0, bytes.length - 3)).message).toBe(
       'line 2: found bytes that are not UTF-8, expected text in UTF-8. Histories are text: unpack compressed files, and ' +
@@ -324,7 +324,7 @@ describe('bad input', () => {
     expect(problemOf(Uint8Array.of(123, 10, 10, 255, 10)).line).toBe(3)
   })
 
-  it('names the line of an event that pairs with nothing', () => {
+  it('with a completion that has no invocation is refused with its line number', () => {
     const history = parseHistory('{:type :invoke, :process 1, :f :read}\n\n{:type :ok, :process 2, :f :read}')
     expect(() => pairEvents(history)).toThrow('line 3, event 1: found ok of read for process 2')
   })

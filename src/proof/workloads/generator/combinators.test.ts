@@ -51,7 +51,7 @@ function play(
 }
 
 describe('a generator', () => {
-  it('gives each request of a sequence once, to whoever asks', () => {
+  it('sequence hands out each request once, to any worker', () => {
     const requests = ['a', 'b', 'c'].map((f) => ({ f, value: null }))
     expect(play(sequence(requests), { workers: 2 })).toMatchObject({
       functions: ['a', 'b', 'c'],
@@ -59,7 +59,7 @@ describe('a generator', () => {
     })
   })
 
-  it('makes a call again until it ends with ok, by the same worker, after a while', () => {
+  it('retried repeats a call on the same worker, after a delay, until it ends with ok', () => {
     const requests = ['a', 'b', 'c'].map((f) => ({ f, value: null }))
     const ends: readonly CallEnd[] = ['ok', 'fail', 'ok', 'info', 'ok']
     const { calls, isDone } = play(retried(sequence(requests)), {
@@ -78,13 +78,13 @@ describe('a generator', () => {
     expect(isDone).toBe(true)
   })
 
-  it('ends after a number of calls of all workers together', () => {
+  it('limit ends after a total number of calls across all workers', () => {
     const { calls, isDone } = play(limit(7, named('a')), { workers: 3 })
     expect(calls).toHaveLength(7)
     expect(isDone).toBe(true)
   })
 
-  it('is tried by one worker until it is over, and once at least', () => {
+  it('until repeats a request on one worker until its condition holds, and at least once', () => {
     let tries = 0
     const request = () => ({ f: `try ${++tries}`, value: null })
     const { calls, isDone } = play(
@@ -107,13 +107,13 @@ describe('a generator', () => {
     ).toEqual(['once'])
   })
 
-  it('ends when its time is over', () => {
+  it('timeLimit ends when its time has elapsed', () => {
     const { calls, isDone } = play(timeLimit(100, named('a')), { callMs: 10 })
     expect(calls).toHaveLength(10)
     expect(isDone).toBe(true)
   })
 
-  it('draws its parts by their weights, and goes on with the rest when one is done', () => {
+  it('mix chooses among its generators by weight, and continues with the others when one is exhausted', () => {
     const { functions } = play(mix([[3, named('often')], [1, named('seldom')], limit(2, named('twice'))]), {
       untilMs: 4_000,
     })
@@ -123,29 +123,29 @@ describe('a generator', () => {
     expect(count('often') / count('seldom')).toBeLessThan(3.6)
   })
 
-  it('draws the same from the same seed, and something else from another', () => {
+  it('mix makes the same choices for the same seed, and different ones for another seed', () => {
     const drawn = (seed: number) => play(mix([named('a'), named('b')]), { untilMs: 50, seed }).functions
     expect(drawn(3)).toEqual(drawn(3))
     expect(drawn(3)).not.toEqual(drawn(4))
   })
 
-  it('alternates', () => {
+  it('flipFlop alternates between two generators', () => {
     const { functions } = play(limit(5, flipFlop(named('start'), named('stop'))), { workers: 2 })
     expect(functions).toEqual(['start', 'stop', 'start', 'stop', 'start'])
   })
 
-  it('keeps a mean time between the calls of all workers', () => {
+  it('stagger keeps a mean interval between the calls of all workers', () => {
     const { calls } = play(stagger(10, named('a')), { workers: 5, untilMs: 10_000 })
     expect(calls.length).toBeGreaterThan(900)
     expect(calls.length).toBeLessThan(1_100)
   })
 
-  it('does not make up in a burst for calls that took long', () => {
+  it('stagger does not catch up in a burst after slow calls', () => {
     const { calls } = play(stagger(10, named('a')), { untilMs: 1_000, callMs: 100 })
     expect(calls).toHaveLength(10)
   })
 
-  it('begins a phase when all calls of the one before have returned', () => {
+  it('phases starts a phase when all calls of the previous one have returned', () => {
     const { calls, isDone } = play(phases([limit(3, named('write')), limit(2, named('read'))]), {
       workers: 3,
       callMs: 20,
@@ -159,7 +159,7 @@ describe('a generator', () => {
     )
   })
 
-  it('gives each worker a load of its own', () => {
+  it('eachWorker gives each worker its own generator', () => {
     const { calls } = play(
       eachWorker((worker) => limit(2, named(`of ${worker}`))),
       { workers: 3 },
@@ -168,7 +168,7 @@ describe('a generator', () => {
     for (const { worker, request } of calls) expect(request.f).toBe(`of ${worker}`)
   })
 
-  it('keeps groups of workers on keys of their own, one key after the other', () => {
+  it('perKey gives each group of workers its own keys, one after another', () => {
     const { calls } = play(
       perKey(2, () => limit(4, named('a'))),
       { workers: 5, untilMs: 200 },

@@ -33,13 +33,13 @@ const lines = [
 ]
 
 describe('sessions of transactions as text', () => {
-  it('are told to a visitor, wherever the text is cut', () => {
+  it('are passed to a visitor, however the input is split into chunks', () => {
     expect(told(text)).toEqual(lines)
     expect(told(...text)).toEqual(lines)
     expect(told(`${text}\n`)).toEqual(lines)
   })
 
-  it('have no empty sessions and transactions', () => {
+  it('omit empty sessions and transactions', () => {
     expect(told('=====\n-----\n-----\nw 1 1\n-----\n=====\n=====\n-\nr 1 1\n')).toEqual([
       'session 0',
       'transaction 0',
@@ -50,7 +50,7 @@ describe('sessions of transactions as text', () => {
     ])
   })
 
-  it('are events too: a call and an ok of each transaction, reads asked without a value', () => {
+  it('are parsed into an invoke and an ok event for each transaction, with no read values in the invoke', () => {
     const history = parseHistory('w 0 1\n-----\nr 0 1\nw 0 2\n=====\nr 0 2\n')
     expect(history.origin).toBe('isolation')
     expect(history.events).toEqual([
@@ -93,18 +93,21 @@ describe('sessions of transactions as text', () => {
     ['w 1a 1', 1, 4, 'a digit of the key, or a blank'],
     ['w 1 -1', 1, 5, 'the value, a number'],
     ['--=', 1, 3, 'the end of the line'],
-  ])('refuse %j, saying where and what was expected', (bad, line, column, expected) => {
-    let error: unknown
-    try {
-      told(bad)
-    } catch (thrown) {
-      error = thrown
-    }
-    expect(error).toBeInstanceOf(HistoryError)
-    expect(error).toMatchObject({ line, column, expected })
-  })
+  ])(
+    'are refused if malformed, with the position and what was expected: %j',
+    (bad, line, column, expected) => {
+      let error: unknown
+      try {
+        told(bad)
+      } catch (thrown) {
+        error = thrown
+      }
+      expect(error).toBeInstanceOf(HistoryError)
+      expect(error).toMatchObject({ line, column, expected })
+    },
+  )
 
-  it('bound the digits of a number, which would take ever longer to take in', () => {
+  it('are refused if a number has more than 39 digits, which would be slow to parse', () => {
     expect(told(`w 0 ${'7'.repeat(39)}`)).toContain(`w 0 ${'7'.repeat(39)}`)
     expect(() => told(`w ${'7'.repeat(1_000_000)} 1`)).toThrow(
       'line 1, column 42: found a number of more than 39 digits, expected a digit of the key, or a blank.',
@@ -116,7 +119,7 @@ describe('operations that name their session and transaction', () => {
   const mixed =
     'w(1,5,7,1)\nw(2,6,8,2)\r\nr(2, 0, 7, 1)\nw(1,9,8,-1)\nr(1,9,8,-1)\n\nr(1,5,7,3)\nr(1,18446744073709551615,8,2)'
 
-  it('are put together, wherever the text is cut', () => {
+  it('are grouped by session and transaction, however the input is split into chunks', () => {
     const lines = [
       'session 7',
       'transaction 0',
@@ -134,7 +137,7 @@ describe('operations that name their session and transaction', () => {
     expect(told(...mixed)).toEqual(lines)
   })
 
-  it('are events too, of which one that aborted is a fail', () => {
+  it('are parsed into events, with a fail event for an aborted transaction', () => {
     const { origin, events, lines } = parseHistory(mixed)
     expect(origin).toBe('isolation')
     expect(events.map(({ type }) => type)).toEqual([
@@ -150,7 +153,7 @@ describe('operations that name their session and transaction', () => {
     expect(Array.from(lines!)).toEqual([1, 1, 7, 7, 2, 2, 4, 4])
   })
 
-  it('are refused where one is malformed, with its line', () => {
+  it('are refused with the line number if one is malformed', () => {
     expect(() => told('w(1,5,7,1)\nw(1,5,7)\n')).toThrow('line 2, column 1: found "w(1,5,7)"')
   })
 })

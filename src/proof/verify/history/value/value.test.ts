@@ -8,7 +8,7 @@ import { elementsOf, entriesOf } from './parts-of.ts'
 import { valueKey } from './value-key.ts'
 
 describe('values of a history', () => {
-  it('are equal exactly when their keys are', () => {
+  it('are equal if and only if valueKey gives them the same key', () => {
     fc.assert(
       fc.property(historyValues(), historyValues(), (left, right) => {
         expect(equalValues(left, right)).toBe(valueKey(left) === valueKey(right))
@@ -17,7 +17,7 @@ describe('values of a history', () => {
     )
   })
 
-  it('do not mix numbers with texts, lists with sets, or one list with several', () => {
+  it('have different keys if their types or structures differ', () => {
     const different: HistoryValue[] = [
       1,
       '1',
@@ -43,7 +43,7 @@ describe('values of a history', () => {
     expect(new Set(different.map(valueKey)).size).toBe(different.length)
   })
 
-  it('are compared by what they hold, in any order where there is none', () => {
+  it('are compared by content, ignoring the order of maps and sets', () => {
     const left = new Map<HistoryValue, HistoryValue>([
       [[1, 2], new Set([1, 'a'])],
       ['k', null],
@@ -60,7 +60,7 @@ describe('values of a history', () => {
     expect(equalValues(new Set([1]), [1])).toBe(false)
   })
 
-  it('are shown to people, cut when they are long', () => {
+  it('are formatted for display, and truncated if they are long', () => {
     expect(formatValue([['append', 'x', 1], null, new Set([2n ** 70n])])).toBe(
       '[["append", "x", 1], nil, #{1180591620717411303424}]',
     )
@@ -69,7 +69,7 @@ describe('values of a history', () => {
     expect(formatValue(Array.from({ length: 100_000 }, () => 7)).length).toBe(200)
   })
 
-  it('are taken apart when they are maps, lists or sets', () => {
+  it('yield their entries or elements only if they are maps, lists or sets', () => {
     expect(entriesOf(new Map([[0, 100]]))).toEqual([[0, 100]])
     expect(entriesOf({ a: 1 } as unknown as HistoryValue)).toEqual([['a', 1]])
     expect(entriesOf([[0, 100]])).toBeUndefined()
