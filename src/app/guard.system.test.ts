@@ -8,7 +8,7 @@ import { guard } from './guard.ts'
 
 const fails = (): Promise<number> => Promise.reject(new Error('down'))
 
-test('an answer says whether it is a fallback, and why', async () => {
+test('the result of a guard says whether it is a fallback, and includes the error', async () => {
   let isDown = false
   const price = guard((sku: string) => (isDown ? fails() : sku.length), { fallback: (_, sku) => -sku.length })
   expect(await price('sku-7')).toEqual({ value: 5, isFallback: false })
@@ -16,7 +16,7 @@ test('an answer says whether it is a fallback, and why', async () => {
   expect(await price('sku-7')).toEqual({ value: -5, isFallback: true, error: new Error('down') })
 })
 
-test('an error that is an answer is passed on, counts as a success and has no fallback', async () => {
+test('an error that isFailure excludes is rethrown, counts as a success, and gets no fallback', async () => {
   const find = guard(() => Promise.reject(new TypeError('no such user')), {
     fallback: () => 'nobody',
     isFailure: (error) => !(error instanceof TypeError),
@@ -25,7 +25,7 @@ test('an error that is an answer is passed on, counts as a success and has no fa
   for (let i = 0; i < 5; i++) await expect(find()).rejects.toThrow('no such user')
 })
 
-test('what fails again and again is called no more until it has rested, and callers know at once', async () => {
+test('repeated failures open the circuit breaker, which then rejects calls at once', async () => {
   const states: string[] = []
   let calls = 0
   const fetchPrice = (): Promise<number> => {
@@ -84,7 +84,7 @@ test('an inner call has at most the time that is left of the outer one', async (
   expect(await outer()).toBeLessThanOrEqual(1_000)
 })
 
-test('beyond the calls that may run others wait, and beyond those they are refused', async () => {
+test('calls beyond `concurrency` wait, and calls beyond `waiting` are refused', async () => {
   const running: (() => void)[] = []
   const slow = guard(() => new Promise<void>((resolve) => running.push(resolve)), {
     concurrency: 1,
@@ -100,14 +100,14 @@ test('beyond the calls that may run others wait, and beyond those they are refus
   await second
 })
 
-test('options that make no sense are refused when the guard is made', () => {
+test('invalid options are refused when the guard is created', () => {
   const one = (): number => 1
   expect(() => guard(one, { timeoutMs: -1 })).toThrow('timeoutMs is -1: use a number of milliseconds above 0')
   expect(() => guard(one, { failureRate: 50 })).toThrow('use a fraction above 0 and up to 1, such as 0.5')
   expect(() => guard(one, { timeout: 5 } as object)).toThrow(DureError)
 })
 
-test('a guard that reports needs a name, and works on when its store is closed', async () => {
+test('a guard with reportTo needs a name, and keeps working after its store is closed', async () => {
   const reportTo = new Dure(new ReferenceStore(new ReferenceModel()))
   expect(() => guard(fails, { reportTo })).toThrow('has no name')
   expect(() => guard(fails, { reportTo, name: 'My Bank' })).toThrow('the guard is called "My Bank"')

@@ -43,7 +43,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(cluster.messages).toContain(`curl localhost:${cluster.basePort}/status`)
   })
 
-  test('status: one leads, all others follow', async () => {
+  test('status shows one leader and four followers', async () => {
     // Retry, because on a busy machine `dure status` may time out waiting for a node.
     await vi.waitFor(async () => {
       expect((await states()).toSorted()).toEqual(['follower', 'follower', 'follower', 'follower', 'leader'])
@@ -54,7 +54,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     }, patient)
   })
 
-  test('put, get, list and delete', async () => {
+  test('keys are written, read, listed and deleted', async () => {
     const put = await cluster.runProcess('put', 'city:seoul', '{"population":9602000}')
     expect(put).toMatchObject({
       code: 0,
@@ -161,7 +161,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     }, patient)
   })
 
-  test('pacelc measures who answers during a cut, and heals it', async () => {
+  test('pacelc measures availability during a network partition, and then heals it', async () => {
     const { stdout, stderr } = await cluster.run('pacelc', 'features', 'accounts', '--calls', '3')
     expect(stderr).toMatch(/are kept for the next run: pacelc-\w+, pacelc-\w+/)
     const [features, accounts] = stdout.split('\n\n')
@@ -243,7 +243,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(found.stdout).toBe('acme/1\t{"price":9}\n')
   })
 
-  test('kill, start, pause, resume', async () => {
+  test('a node is killed, started, paused and resumed', async () => {
     expect((await cluster.run('kill', '3')).stderr).toBe('node 3 is dead\n')
     expect((await states())[2]).toBe('dead')
     expect((await cluster.run('status')).stdout).toMatch(/^3 {5}dead .* killed by SIGKILL$/m)
@@ -285,7 +285,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(stderr).toContain(`a cluster already runs in ${cluster.directory}`)
   })
 
-  test('ports in use are named, with what to do', async () => {
+  test('a port that is in use is reported, with advice', async () => {
     const other = await TestCluster.create()
     const { code, stderr } = await other.run('up', '--nodes', '1', '--base-port', String(cluster.basePort))
     expect(code).toBe(3)
@@ -294,7 +294,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     await other.dispose()
   })
 
-  test('Ctrl-C ends it in good order; everything is there the next time, and a lost directory is noticed', async () => {
+  test('Ctrl-C stops the cluster cleanly, the next start has all data, and a missing node directory is reported', async () => {
     await cluster.run('put', 'kept', 'yes')
     expect(await cluster.stop()).toBe(0)
     expect(cluster.messages).toMatch(/stopping …\nstopped\n$/)
@@ -339,7 +339,7 @@ describe('without a cluster', () => {
     [['restore', 'a.dure', '--into', 'b', '--connect', 'a:1'], 64, 'omit --connect'],
     [['conformance', '--engine', 'embedded', '--connect', 'a:1'], 64, '--connect requires --engine remote'],
     [['partition'], 64, "required option '--split <groups>' not specified"],
-  ] as const)('%j ends with %d', async ([args, code, message]) => {
+  ] as const)('%j exits with the code %d', async ([args, code, message]) => {
     const found = await runInProcess([...args, '--directory', cluster.directory])
     expect(found).toMatchObject({ code, stdout: '' })
     expect(found.stderr).toContain(message)
@@ -360,7 +360,7 @@ describe('without a cluster', () => {
     expect(stderr).toContain('outcome: failed')
   })
 
-  test('help begins with what to type', async () => {
+  test('help begins with example commands', async () => {
     const { code, stdout } = await cluster.runProcess('--help')
     expect(code).toBe(0)
     expect(stdout).toMatch(/^ {2}dure up +five nodes on this machine/)

@@ -138,14 +138,14 @@ const get = (path: string, headers?: Record<string, string>) =>
 const put = (path: string, body: string | Buffer, headers?: Record<string, string>) =>
   send('PUT', path, { body, ...(headers && { headers }) })
 
-describe('what the node says of itself', () => {
-  test('/status has the names that programs rely on', async () => {
+describe('the status routes of a node', () => {
+  test('/status has the fields that programs rely on', async () => {
     const { status: code, json } = await get('/status')
     expect(code).toBe(200)
     expect(json).toMatchObject({ node_id: 1, state: 'leader', term: 3, cluster_size: 3 })
   })
 
-  test('/readyz needs a leader and an applied log; /healthz only the process', async () => {
+  test('/readyz requires a leader and an applied log, and /healthz requires only a running process', async () => {
     expect((await get('/readyz')).status).toBe(200)
     current = { ...status, leader_id: null }
     expect(await get('/readyz')).toMatchObject({
@@ -159,7 +159,7 @@ describe('what the node says of itself', () => {
     expect((await get('/healthz')).status).toBe(200)
   })
 
-  test('/metrics holds the node and the requests so far', async () => {
+  test('/metrics includes the metrics of the node and the counts of HTTP requests', async () => {
     await get('/v1/keys/absent')
     const { headers, body } = await get('/metrics')
     expect(headers.get('content-type')).toMatch(/^text\/plain; version=0\.0\.4/)
@@ -167,7 +167,7 @@ describe('what the node says of itself', () => {
     expect(body).toContain('dure_http_requests_total{method="GET",route="/v1/keys/{key}",status="404"} 1\n')
   })
 
-  test('/v1/cluster names the members and who is out of reach', async () => {
+  test('/v1/cluster lists the members, and whether each is reachable', async () => {
     const { json } = await get('/v1/cluster')
     expect(json.leader_id).toBe(1)
     expect(json.members.map(({ reachable }: { reachable: boolean }) => reachable)).toEqual([
@@ -179,7 +179,7 @@ describe('what the node says of itself', () => {
 })
 
 describe('keys', () => {
-  test('bytes come back as they went, with their version as ETag', async () => {
+  test('a binary value is returned unchanged, with its version as the ETag', async () => {
     const value = Buffer.from([0, 255, 1, 254, 10, 13])
     const written = await put('/v1/keys/binary', value)
     expect(written).toMatchObject({ status: 200, json: { version: 1 } })
@@ -188,13 +188,13 @@ describe('keys', () => {
     expect(Buffer.from(await answer.arrayBuffer())).toEqual(value)
   })
 
-  test('an empty value is a value', async () => {
+  test('an empty value is stored and returned', async () => {
     await put('/v1/keys/empty', '')
     expect(await get('/v1/keys/empty')).toMatchObject({ status: 200, body: '' })
   })
 
   test.for(['KR/Seoul/37.5,127', 'a/../b', '..%2Fx', '%EA%B9%80', 'a%2Fb', '/slash', 'a//b', '%25', 'q%3Fx'])(
-    'the key in the path %s is meant as it stands',
+    'the key in the path %s is decoded, but not normalized',
     async (path) => {
       expect((await put(`/v1/keys/${path}`, path)).status).toBe(200)
       expect((await get(`/v1/keys/${path}`)).body).toBe(path)
@@ -203,7 +203,7 @@ describe('keys', () => {
     },
   )
 
-  test('what is posted to a key is appended to it, and found backwards, page by page', async () => {
+  test('POST appends values under a key, and a reverse range returns them page by page', async () => {
     const post = (body: string, query = '', headers = {}) =>
       send('POST', `/v1/keys/log/${query}`, { body, headers })
     const once = { 'idempotency-key': 'first' }
@@ -225,7 +225,7 @@ describe('keys', () => {
     expect(values).toEqual(['c', 'b', 'a'])
   })
 
-  test('keyspaces are apart', async () => {
+  test('a key in one keyspace is not visible in another', async () => {
     await put('/v1/keys/a?keyspace=one', '1')
     expect((await get('/v1/keys/a')).status).toBe(404)
     expect((await get('/v1/keys/a?keyspace=one')).body).toBe('1')
@@ -242,7 +242,7 @@ describe('keys', () => {
     })
   })
 
-  test('If-Match and If-None-Match decide, or the answer is 412', async () => {
+  test('a write gets 412 if its If-Match or If-None-Match condition fails', async () => {
     expect((await put('/v1/keys/a', '1', { 'if-none-match': '*' })).status).toBe(200)
     expect(await put('/v1/keys/a', '2', { 'if-none-match': '*' })).toMatchObject({
       status: 412,
@@ -291,7 +291,7 @@ describe('keys', () => {
     expect((await get('/v1/keys/a', { 'if-none-match': '*' })).status).toBe(304)
   })
 
-  test('a cache asks each time whether an answer is still right', async () => {
+  test('responses have Cache-Control: no-cache', async () => {
     await put('/v1/keys/a', '1')
     for (const path of ['/v1/keys/a', '/v1/keys/none', '/v1/range', '/status', '/v1/keys/a?limit=nonsense']) {
       expect((await get(path)).headers.get('cache-control'), path).toBe('no-cache')
@@ -337,7 +337,7 @@ describe('ranges', () => {
     return json.rows.map(({ key }: { key: string }) => key)
   }
 
-  test('from, to and prefix choose', async () => {
+  test('from, to and prefix select the keys', async () => {
     expect(await keys('')).toEqual(['a', 'b', 'b/1', 'b/2', 'c'])
     expect(await keys('from=b&to=c')).toEqual(['b', 'b/1', 'b/2'])
     expect(await keys('prefix=b/')).toEqual(['b/1', 'b/2'])
@@ -395,7 +395,7 @@ describe('faults', () => {
     disk_stall_ms: 0,
   }
 
-  test('block, delay and clear', async () => {
+  test('blocked peers and delays are set, read and cleared', async () => {
     const headers = { 'content-type': 'application/json' }
     const set = await send('POST', '/v1/faults', {
       headers,
@@ -407,7 +407,7 @@ describe('faults', () => {
     expect(logLines.map((line) => JSON.parse(line).event)).toEqual(['faults-set', 'faults-cleared'])
   })
 
-  test('cut one way, and disturb what goes to members', async () => {
+  test('one-way blocks and message loss are set, and omitted fields stay unchanged', async () => {
     const set = (body: object) =>
       send('POST', '/v1/faults', {
         headers: { 'content-type': 'application/json' },
@@ -544,7 +544,7 @@ describe('bad input', () => {
     expect((await put('/v1/keys/a', large.slice(1))).status).toBe(200)
   })
 
-  test('unknown paths and methods say what there is', async () => {
+  test('the response to an unknown path or method lists the valid ones', async () => {
     expect(await get('/nothing')).toMatchObject({
       status: 404,
       json: { message: expect.stringContaining('/v1/keys/{key}') },
@@ -557,7 +557,7 @@ describe('bad input', () => {
     'nonsense\r\n\r\n',
     'GET /status HTTP/1.1\r\nhost: x\r\nbad header\r\n\r\n',
     '\x16\x03\x01\x02\x00',
-  ])('bytes that are no request (%j) are answered, and the server lives on', async (bytes) => {
+  ])('bytes that are not an HTTP request (%j) get 400, and the server keeps running', async (bytes) => {
     const socket = connect(server.port, '127.0.0.1')
     socket.write(bytes)
     expect(await readText(socket)).toMatch(/^HTTP\/1\.1 400 /)
@@ -586,7 +586,7 @@ test('a port in use is named, with what to do', async () => {
   )
 })
 
-test('closing lets an open request end', async () => {
+test('closing lets a request in flight finish', async () => {
   let answer = () => {}
   const began = new Promise<void>((resolve) => {
     store = replaceCalls(store, {

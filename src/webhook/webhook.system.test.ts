@@ -7,7 +7,7 @@ import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
 import { webhook } from './webhook.ts'
 
-test('trouble is posted as text for people and as data for programs', async () => {
+test('an alert is posted both as readable text and as structured data', async () => {
   const bodies: string[] = []
   const server = createServer(async (request, response) => {
     let body = ''

@@ -29,7 +29,7 @@ async function call(answer: (stream: ServerHttp2Stream, body: Buffer) => void): 
   }
 }
 
-test('a call answers with the message of the response, in however many pieces it comes', async () => {
+test('a call returns the response message, however it is split into chunks', async () => {
   const answer = await call((stream, body) => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))

@@ -88,7 +88,7 @@ test('processes do not try a failing backend one after another', () =>
     expect(fail).toHaveBeenCalledTimes(8)
   }))
 
-test('a value that was computed beside the holder of the claim does not outlive a delete', () =>
+test('a delete also fences off a value that another process computes without holding the claim', () =>
   withCaches({ localMs: 60_000 }, async ({ a, b, spawn, slow, sleep }) => {
     const failing = a.cache.getOrCompute('k', () =>
       sleep(1_000).then(() => Promise.reject(new Error('down'))),

@@ -33,7 +33,7 @@ test('retries back off until the attempts are used up', () => {
   ])
 })
 
-test('failures during an outage count only once it has lasted for outageMs, and leave the last attempt', () => {
+test('failures during an outage count as attempts only after outageMs, and the job keeps its last attempt', () => {
   const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3, outageMs: 1_000 })
   const decide = (failedAt: number) => policy.decide('retry', { counted: 1, spared: 4, failedAt }, () => true)
   expect(decide(NOW_MS - 999)).toMatchObject({ action: 'retry', counts: { counted: 0, spared: 5 } })

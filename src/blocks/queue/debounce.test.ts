@@ -116,7 +116,7 @@ test.for([
   ['just after the start goes only to the successor', 0, [0, 1]],
   ['just before the start goes only to that job', 1, [1, 2]],
   ['before every commit does not starve the job', 50, [4, 5]],
-] as const)('an add %s', ([, conflicts, expected]) =>
+] as const)('a debounced add %s', ([, conflicts, expected]) =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure, store } = start()
     const queue = start().dure.queue<number>('index')

@@ -271,7 +271,7 @@ describe('a job that fails', () => {
       expect(seen).toEqual([job.id, job.id])
     }))
 
-  test('in every attempt rejects with its error', () =>
+  test('in every attempt makes result() reject with its error', () =>
     inVirtualTime(async (world) => {
       const { dure } = startWithSoon(world)
       const queue = dure.queue<string>('mails')

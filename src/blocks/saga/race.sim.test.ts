@@ -156,11 +156,14 @@ const scenarios: readonly (readonly [string, Body, Sends, unknown])[] = [
   ['the timeout of a receive ends its branch', timeout, [[4_000, 'payment']], 'not-acquired'],
 ]
 
-test.for(scenarios)('with and without a worker at the time: %s', async ([, body, sends, expected]) => {
-  expect(await resultOf(body, sends, false)).toEqual(expected)
-  expect(await resultOf(body, sends, true)).toEqual(expected)
-  expect(await resultOf(body, sends, true, true)).toEqual(expected)
-})
+test.for(scenarios)(
+  'a race has the same result with and without a worker outage: %s',
+  async ([, body, sends, expected]) => {
+    expect(await resultOf(body, sends, false)).toEqual(expected)
+    expect(await resultOf(body, sends, true)).toEqual(expected)
+    expect(await resultOf(body, sends, true, true)).toEqual(expected)
+  },
+)
 
 const awaitingBranches: Readonly<Record<string, Body>> = {
   'an asynchronous schema': (steps, { sleep }) => steps.receive('payment', { schema: slowSchema(sleep) }),
@@ -177,19 +180,22 @@ const awaitingBranches: Readonly<Record<string, Body>> = {
     }),
 }
 
-test.for(Object.keys(awaitingBranches))('a branch that awaits %s counts by its message', async (name) => {
-  const body: Body = (steps, ...rest) => against(steps, () => awaitingBranches[name]!(steps, ...rest))
-  for (const [hasOutage, replayEachStep] of [
-    [false, false],
-    [true, false],
-    [true, true],
-  ] as const) {
-    expect(await resultOf(body, [[1_000, 'payment']], hasOutage, replayEachStep)).toBe('paid')
-    expect(await resultOf(body, [[7_000, 'payment']], hasOutage, replayEachStep)).toBe('late')
-  }
-})
+test.for(Object.keys(awaitingBranches))(
+  'a branch that awaits %s wins or loses by the arrival time of its message',
+  async (name) => {
+    const body: Body = (steps, ...rest) => against(steps, () => awaitingBranches[name]!(steps, ...rest))
+    for (const [hasOutage, replayEachStep] of [
+      [false, false],
+      [true, false],
+      [true, true],
+    ] as const) {
+      expect(await resultOf(body, [[1_000, 'payment']], hasOutage, replayEachStep)).toBe('paid')
+      expect(await resultOf(body, [[7_000, 'payment']], hasOutage, replayEachStep)).toBe('late')
+    }
+  },
+)
 
-test('a step that began before the race counts by its message, however slow its schema is', async () => {
+test('a receive step that began before the race is timed by its message, however slow its schema is', async () => {
   const body: Body = (steps, { sleep }) => {
     const payment = steps.receive('payment', { schema: slowSchema(sleep) })
     return against(steps, () => payment)
@@ -282,20 +288,24 @@ function sum(numbers: readonly number[]): number {
 test.for([
   [2_000, 'paid'],
   [8_000, 'late'],
-] as const)('a child saga of %i ms counts by when it ended', ([childMs, expected]) =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const { dure } = start()
-    const child = dure.saga('child', (steps) => steps.sleep('work', childMs))
-    const parent = dure.saga('parent', (steps) => against(steps, () => steps.call('child', child, undefined)))
-    await using _children = await child.work()
-    const first = await parent.work()
-    const run = await parent.start(undefined, { id: 'a' })
-    await sleep(500)
-    await first[Symbol.asyncDispose]()
-    await sleep(10_000)
-    await using _second = await parent.work()
-    expect(await run.result()).toBe(expected)
-  }),
+] as const)(
+  'a child saga of %i ms wins or loses a race by the time at which it ended',
+  ([childMs, expected]) =>
+    inVirtualTime(async ({ start, sleep }) => {
+      const { dure } = start()
+      const child = dure.saga('child', (steps) => steps.sleep('work', childMs))
+      const parent = dure.saga('parent', (steps) =>
+        against(steps, () => steps.call('child', child, undefined)),
+      )
+      await using _children = await child.work()
+      const first = await parent.work()
+      const run = await parent.start(undefined, { id: 'a' })
+      await sleep(500)
+      await first[Symbol.asyncDispose]()
+      await sleep(10_000)
+      await using _second = await parent.work()
+      expect(await run.result()).toBe(expected)
+    }),
 )
 
 test('a message that was stored without a time meets the deadline', () =>

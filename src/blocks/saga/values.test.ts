@@ -79,7 +79,7 @@ test('mutating inputs, results and messages changes no outcome', () =>
     { seed: 1, numRuns: 20 },
   ))
 
-test('a schema brings a Date back, and without one the step and the field are named in one warning', () =>
+test('a schema restores a Date, and without a schema one warning names the step and the field', () =>
   inVirtualTime(async ({ start }) => {
     const logger = recordingLogger()
     const saga = start({ logger }).dure.saga('trip', async (steps) => {

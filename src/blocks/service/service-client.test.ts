@@ -279,7 +279,7 @@ test.for(['GET', 'POST'])('a %s Request keeps its redirect mode', (method) =>
   ),
 )
 
-test('the 201st concurrent call names options that admit it', () =>
+test('the 201st concurrent call is refused, and the error names the options that raise the limit', () =>
   withService(
     1,
     () => 10,

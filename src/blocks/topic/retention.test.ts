@@ -80,7 +80,7 @@ test('another process removes the events of a publisher that has exited, despite
     expect(JSON.stringify(logger.entries)).toContain('broken')
   }))
 
-test('those events are kept for as long as a group needs them', () =>
+test('the events of a publisher that has exited are kept for as long as a group needs them', () =>
   inVirtualTime(async (processes) => {
     const { topic, events } = await abandon(processes)
     await (await topic.subscribe('g', () => Promise.reject(new Error('no')))).close()
@@ -92,7 +92,7 @@ test('those events are kept for as long as a group needs them', () =>
   }))
 
 test.for([undefined, 100 * HOUR])(
-  'they are kept after a deploy that publishes with a keepMs of %s',
+  'the events of a publisher that has exited are kept after a deploy that publishes with a keepMs of %s',
   (keepMs) =>
     inVirtualTime(async (processes) => {
       const { dure, events } = await abandon(processes)
@@ -128,28 +128,31 @@ test.for([
   },
 )
 
-test.for([1, 1_000])('a group continues if such a trim removes its %i unfinished events', async (count) => {
-  const logger = recordingLogger()
-  await using dure = await testDure({ logger })
-  const topic = dure.topic('t', { key: () => 'k' })
-  for (let i = 0; i < count; i++) await topic.publish('old')
-  const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
-  await trimTopic(context, 't', { upTo: `${count}` }, async (end) => {
-    const first = await topic.subscribe('new', () => Promise.reject(new Error('down')))
-    await topic.publish('kept')
-    await dure.advance(500)
-    await first.close()
-    return end
-  })
-  const seen: unknown[] = []
-  await topic.subscribe('new', ({ data }) => void seen.push(data))
-  await dure.advance(MINUTE)
-  expect(seen).toEqual(['kept'])
-  expect(logger.events()).toContain('group-overtaken')
-  expect(await topic.trim({ olderThanMs: 0 })).toBe(1)
-})
+test.for([1, 1_000])(
+  'a group that is created during a trim continues if the trim removes its %i unfinished events',
+  async (count) => {
+    const logger = recordingLogger()
+    await using dure = await testDure({ logger })
+    const topic = dure.topic('t', { key: () => 'k' })
+    for (let i = 0; i < count; i++) await topic.publish('old')
+    const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
+    await trimTopic(context, 't', { upTo: `${count}` }, async (end) => {
+      const first = await topic.subscribe('new', () => Promise.reject(new Error('down')))
+      await topic.publish('kept')
+      await dure.advance(500)
+      await first.close()
+      return end
+    })
+    const seen: unknown[] = []
+    await topic.subscribe('new', ({ data }) => void seen.push(data))
+    await dure.advance(MINUTE)
+    expect(seen).toEqual(['kept'])
+    expect(logger.events()).toContain('group-overtaken')
+    expect(await topic.trim({ olderThanMs: 0 })).toBe(1)
+  },
+)
 
-test('a group skips a retry whose payload such a trim has removed', async () => {
+test('a group that is created during a trim skips a retry whose payload the trim has removed', async () => {
   const logger = recordingLogger()
   await using dure = await testDure({ logger })
   const topic = dure.topic<{ key: string; text: string }>('t', { key: ({ key }) => key })

@@ -34,7 +34,7 @@ test('promote waits for as long as the node catches up, unless a timeout is give
   expect(await cluster.run('member', 'promote', '3')).toMatchObject({ code: 0 })
 })
 
-test('replace: a dead node that never was is refused, and no voter is left behind', async () => {
+test('replace: a node id that never existed is refused, and the members are unchanged', async () => {
   const refused = await cluster.run('member', 'replace', '9', '4')
   expect(refused).toMatchObject({ code: 64, stdout: '' })
   expect(refused.stderr).toContain(

@@ -17,7 +17,7 @@ const run = (args: readonly string[], interrupted = new AbortController().signal
     interrupted,
   })
 
-test('a program that ends with an error is started again, and one that ends well is not', async () => {
+test('a program that exits with an error is restarted, and one that exits with 0 is not', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-service-'))
   const notes = join(directory, 'notes')
   const program = `const fs = require('fs'); fs.appendFileSync(${JSON.stringify(notes)}, process.env.DURE_SERVICE + ' ')
@@ -28,7 +28,7 @@ test('a program that ends with an error is started again, and one that ends well
   rmSync(directory, { recursive: true })
 })
 
-test('a program that answers is listed until it ends, also while its database is down', async () => {
+test('a program that responds is listed until it exits, even while its database is down', async () => {
   expect((await run(['service', 'list'])).stderr).toContain('no service instance is registered')
   const [port] = await freePorts(1)
   const url = `http://127.0.0.1:${port}`
@@ -73,7 +73,7 @@ test('an interrupted command deregisters its program before it stops it', async 
 })
 
 // This test is slow, because a program counts as hung only after ten seconds without a response.
-test('a program that hung is started again, although it then ends well', async () => {
+test('a program that hung is restarted, even if it exits with 0 when it is stopped', async () => {
   const [port] = await freePorts(1)
   const program = `let asked = 0; process.on('SIGTERM', () => process.exit(0))
     require('http').createServer((_, response) => asked++ || response.end()).listen(${port}, '127.0.0.1')`

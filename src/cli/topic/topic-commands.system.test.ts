@@ -13,7 +13,7 @@ const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
 const run = (...args: readonly string[]) =>
   runInProcess(['--connect', '127.0.0.1:7001', ...args], { store: () => new ReferenceStore(model) })
 
-test('topics are listed and read, and what a group gave up is shown and given to it again', async () => {
+test('topics are listed and read, and the dead letters of a group are shown and replayed', async () => {
   expect((await run('topic', 'list')).stderr).toContain('there is no topic yet')
   const orders = new Dure(new ReferenceStore(model)).topic('orders', {
     key: (order: { readonly orderId: string }) => order.orderId,

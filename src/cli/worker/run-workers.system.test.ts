@@ -16,7 +16,7 @@ test.each([
   ['there are as many as may be', 4, { oldestWaitMs: 9_000, sinceChangeMs: 9_000, calmMs: 0 }, 4],
   ['nothing waits', 3, { oldestWaitMs: 0, sinceChangeMs: 60_000, calmMs: 31_000 }, 2],
   ['nothing waits, and there are few', 1, { oldestWaitMs: 0, sinceChangeMs: 60_000, calmMs: 60_000 }, 1],
-] as const)('when %s, %d become the right number', (_, running, seen, wanted) =>
+] as const)('when %s, the number of processes is scaled correctly from %d', (_, running, seen, wanted) =>
   expect(processesWanted(running, { least: 1, most: 4 }, seen)).toBe(wanted),
 )
 
@@ -24,7 +24,7 @@ test.each([
   ['queue run mails', 'mails', 'DURE_QUEUE'],
   ['topic run orders payment', 'payment', 'DURE_GROUP'],
 ])(
-  '%s begins more processes while something waits, and all end with the command',
+  '%s starts more processes while work is waiting, and all of them exit with the command',
   async (line, name, variable) => {
     const { clock, timer } = nodeTime
     const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
@@ -55,7 +55,7 @@ test.each([
   },
 )
 
-test('a program that is not there is refused before any process begins', async () => {
+test('a program that does not exist is refused before any process starts', async () => {
   const store = () => new ReferenceStore(new ReferenceModel())
   const words = ['queue', 'run', 'mails', '--', '/nowhere/mails']
   const { code, stderr } = await runInProcess(['--connect', '127.0.0.1:7001', ...words], { store })
@@ -63,7 +63,7 @@ test('a program that is not there is refused before any process begins', async (
   expect(code).toBe(64)
 })
 
-test('no process is left when the store refuses to say what waits', async () => {
+test('no process is left running if the store refuses to count the waiting jobs', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-workers-'))
   const program = `require('fs').mkdirSync(${JSON.stringify(directory)} + '/' + process.pid); setInterval(() => {}, 1e6)`
   const words = ['queue', 'run', 'mails', '--', process.execPath, '-e', program]

@@ -91,7 +91,7 @@ describe('a role', () => {
     ['+request\0\0k', 'writer:+request/*'],
     ['+breaker\0billing\0a', 'caller:billing'],
     ['+retention\0orders', 'publisher:orders'],
-  ])('that is missing to write %j is %s', (key, role) => {
+  ])('that a refusal recommends for writing %j is %s', (key, role) => {
     expect([missingRole(utf8(key), 'write'), allows(role, key)]).toEqual([role, 'writes'])
   })
 

@@ -47,7 +47,7 @@ test('a timer fires once, never early, and not after it was cancelled', async ()
   expect(fired).toBe(false)
 })
 
-test('soon comes after this turn, once for each call', async () => {
+test('soon runs each callback once, after the current synchronous code', async () => {
   const runtime = await runtimeWith()
   const order: string[] = []
   await new Promise<void>((resolve) => {
@@ -103,7 +103,7 @@ test('a port in use is reported before anything runs', async () => {
   await expect(runtimeWith({ network })).rejects.toThrow(/cannot listen on 127\.0\.0\.1:\d+: another process/)
 })
 
-test('abort hands over the reason and never returns', async () => {
+test('abort passes the reason to its hook, and then throws it', async () => {
   const abort = vi.fn()
   const runtime = await runtimeWith({ abort })
   const reason = new Error('the disk failed')

@@ -28,7 +28,7 @@ describe('the page about simulating your own service', () => {
     for (const block of shown) expect(code).toContain(block)
   })
 
-  test('finds the bug, shows what is printed, and replays it by its seed', async () => {
+  test('has a scenario that finds the bug, prints the output shown, and is replayed by its seed', async () => {
     const found = await failureOf(countThroughFaults({ seeds: 100 }, 'write'))
     const printed = /```text\n([\s\S]*?)```/.exec(page)![1]!
     for (const line of printed.split('\n')) expect(found.message).toContain(line.trim())
@@ -37,7 +37,7 @@ describe('the page about simulating your own service', () => {
     expect(again.message).toBe(found.message)
   })
 
-  test('fixes it', async () => {
+  test('has a fix that passes the same scenario', async () => {
     expect((await countThroughFaults({ seeds: 100 }, 'writeSynced')).length).toBe(100)
   })
 })

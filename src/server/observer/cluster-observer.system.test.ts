@@ -55,7 +55,7 @@ async function look(node: Partial<ObservedNode> = {}) {
   return { observer, life: seen!.lives.at(-1)?.life, states: seen!.states }
 }
 
-test('a node that does not answer is silent, and so is another one at its address', async () => {
+test('a node is shown as silent if it does not respond, or if another node responds at its address', async () => {
   expect((await look()).life).toBe('running')
   answers['/status'] = undefined
   expect((await look()).life).toBe('silent')
@@ -63,11 +63,11 @@ test('a node that does not answer is silent, and so is another one at its addres
   expect((await look()).life).toBe('silent')
 })
 
-test('what its supervisor says goes before what it said last', async () => {
+test('the state that the supervisor reports overrides the last status of the node', async () => {
   expect((await look({ process: { life: 'paused', ending: undefined } })).life).toBe('paused')
 })
 
-test('a node whose HTTP is not to be reached is shown as another one hears it', async () => {
+test('a node whose HTTP port is unreachable is shown with the state that another node reports for it', async () => {
   answers['/status'] = undefined
   const { life, states } = await look({ heard: { state: 'leader', term: 7, leader_id: 1 } })
   expect([life, states.at(-1)]).toMatchObject(['running', { state: 'leader', term: 7 }])
@@ -95,14 +95,14 @@ test('timestamps of a node whose clock is an hour ahead are converted to the loc
   expect(respondedMs).toBeLessThanOrEqual(nowMs())
 })
 
-test('what was reported in a round is not reported again', async () => {
+test('a state that was reported in one round is not reported again', async () => {
   const { observer } = await look()
   const { round, nodes } = await observer.readState(0)
   expect(nodes[0]!.states).toHaveLength(1)
   expect((await observer.readState(round)).nodes[0]!.states).toHaveLength(0)
 })
 
-test('where all members have the same address on loopback, a node does not take its own answers for theirs', async () => {
+test('if all members have the same loopback address, a node does not mistake its own responses for theirs', async () => {
   const self = { status: () => statusOf(1) as never, timeline: () => timelineOf(1, Date.now()) }
   const nodes = [
     { node: 1, http: address, self },
@@ -113,7 +113,7 @@ test('where all members have the same address on loopback, a node does not take 
   expect(await observer.requestAll('/status')).toHaveLength(1)
 })
 
-test('a member that failed before the first poll is silent since this node lost it', async () => {
+test('a member that failed before the first poll is shown as silent from the time this node lost contact', async () => {
   answers['/status'] = undefined
   const beganMs = Date.now()
   const timeline = (): TimelineJson => {

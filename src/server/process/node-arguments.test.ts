@@ -17,7 +17,7 @@ const parse = (changes: Record<string, string | undefined> = {}, ...flags: strin
     ...flags,
   ])
 
-test('all that a node needs', () => {
+test('the required arguments are parsed, and the other options get their defaults', () => {
   expect(parse({}, '--allow-faults')).toEqual({
     nodeId: 1,
     electionTimeoutMs: 400,
@@ -80,7 +80,7 @@ test.for([
   { http: '192.168.0.7:8080' },
   { members: '1=0.0.0.0:7001' },
   { members: '1=db.example:7001' },
-])('%j leaves this machine only with --insecure', (changes) => {
+])('%j is not on loopback, and therefore requires --insecure', (changes) => {
   expect(() => parse(changes)).toThrow('without encryption or passwords')
   expect(parse(changes, '--insecure').nodeId).toBe(1)
 })
@@ -94,7 +94,7 @@ test('a node may listen at another address than it advertises, and never adverti
   expect(() => parse({ listen: '0.0.0.0:7001' })).toThrow('--listen listens on 0.0.0.0, beyond this machine')
 })
 
-test('clients may ask for the name that peers know it by, and for those that are allowed', () => {
+test('HTTP accepts the host name of the peer address, and those in --http-allowed-hosts', () => {
   const named = {
     members: '1=db-1.internal:7001,2=db-2.internal:7001',
     'http-allowed-hosts': 'db.internal,db',
@@ -102,7 +102,7 @@ test('clients may ask for the name that peers know it by, and for those that are
   expect(parse(named, '--insecure').httpHostNames).toEqual(['db-1.internal', 'db.internal', 'db'])
 })
 
-test('the election timeout and the warning of an old backup take times', () => {
+test('--election-timeout and --backup-warning accept durations, and refuse invalid ones', () => {
   expect(parse({}, '--election-timeout', '2s', '--backup-warning', 'off')).toMatchObject({
     electionTimeoutMs: 2_000,
     backupAgeMsMax: Number.POSITIVE_INFINITY,

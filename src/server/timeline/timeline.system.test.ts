@@ -18,7 +18,7 @@ const raft = (role: Raft['role'], term: number, leader?: number) =>
 const status = (unreachable: number[] = []) =>
   ({ unreachable, commit_index: 7, applied_index: 6 }) as unknown as NodeStatus
 
-test('a state is noted once, however many events leave it as it is', () => {
+test('a state is recorded once, however many events leave it unchanged', () => {
   const kept = timeline()
   for (const [ms, core] of [
     [1_000, raft('follower', 1)],
@@ -42,7 +42,7 @@ test('a state is noted once, however many events leave it as it is', () => {
   ])
 })
 
-test('each second has its own figures, and the last 15 minutes are kept', () => {
+test('each second has its own statistics, and the last 15 minutes are kept', () => {
   const kept = timeline()
   for (let second = 0; second < 1_000; second++) {
     nowMs = 1_000 * second
@@ -61,7 +61,7 @@ test('each second has its own figures, and the last 15 minutes are kept', () => 
   expect(kept.read({ fromMs: 997_000, toMs: 998_000 }).seconds.map(({ at_ms }) => at_ms)).toEqual([998_000])
 })
 
-test('quantiles are right to a few percent', () => {
+test('quantiles are accurate to a few percent', () => {
   const latencies = new Latencies()
   expect(latencies.quantileMs(0.99)).toBe(0)
   for (let ms = 1; ms <= 1_000; ms++) latencies.add(ms)
@@ -73,7 +73,7 @@ test('quantiles are right to a few percent', () => {
   expect(latencies.quantileMs(0.5)).toBe(0)
 })
 
-test('what happens in the millisecond of an answer comes after it', () => {
+test('a change in the same millisecond as a response appears in the next response', () => {
   const kept = timeline()
   nowMs = 5_000
   kept.observer.stepped!(groupId(0), raft('leader', 1, 1))
@@ -93,7 +93,7 @@ test('a response ends after all that it reports, so the next one repeats nothing
   expect([seconds.length, kept.read({ fromMs: now_ms }).seconds.length]).toEqual([1, 0])
 })
 
-test('the first write after a quiet second is news at once, and the next ones wait for the end of the second', async () => {
+test('the first write after an idle second is announced at once, and later ones at the end of the second', async () => {
   const kept = timeline()
   const isNews = (last_index: number) => {
     const news = kept.nextChange().then(() => true)

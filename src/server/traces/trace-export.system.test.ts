@@ -41,7 +41,7 @@ const readOf = (service: string, spans: readonly object[]) => {
 }
 const failed = { status: { code: 2, message: 'no money' } }
 
-test('a trace is passed on whole once something in it fails; others are not', async () => {
+test('a whole trace is exported once one of its spans fails, and other traces are not', async () => {
   using other = await collectorThat([])
   const passingOn = new TraceExport({ url: other.url, share: 0 }, { warn: vi.fn() })
   const collector = new TraceCollector(passingOn)
@@ -124,7 +124,7 @@ test('fields that are null or of another type do not stop the spans for a Zipkin
   expect(passingOn.passedOn).toBe(3)
 })
 
-test('spans that cannot be written are counted as lost, and later ones are passed on', async () => {
+test('spans that cannot be serialized are counted as lost, and later ones are exported', async () => {
   using other = await collectorThat([])
   const passingOn = new TraceExport({ url: other.url, share: 1 }, { warn: vi.fn() })
   for (const rest of [{ more: JSON.parse('['.repeat(50_000) + ']'.repeat(50_000)) }, {}]) {

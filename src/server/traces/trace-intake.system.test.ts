@@ -54,7 +54,7 @@ const tracesOf = async (node: number): Promise<TracesJson['traces']> => {
   return ((await answer.json()) as TracesJson).traces
 }
 
-test('spans of one trace meet on one node, whichever they are sent to; when it is gone, they stay where they came', async () => {
+test('the spans of a trace are collected on one node, and stay on the receiving node if that one is down', async () => {
   for (let trace = 1; trace <= 20; trace++) for (const node of nodes) await send(node, trace, node)
   await expect
     .poll(async () => (await Promise.all(nodes.map(tracesOf))).flat().map(({ spans }) => spans))
@@ -88,11 +88,11 @@ test('spans of one trace meet on one node, whichever they are sent to; when it i
     .toBe(20)
 })
 
-test('spans for another node are refused: its address may be this one’s', async () => {
+test('spans that are addressed to another node are refused', async () => {
   expect((await send(1, 500, 1, { 'x-dure-node': '2' })).status).toBe(400)
 })
 
-test('spans that cannot be written for another node stay where they came', async () => {
+test('spans that cannot be serialized for another node stay on the receiving node', async () => {
   const members = [{ node_id: 2, http_address: `127.0.0.1:${servers[1]!.port}` }]
   const intake = new TraceIntake({ status: () => ({ node_id: 1, members, unreachable: [] }) as never })
   const more: unknown = JSON.parse('['.repeat(50_000) + ']'.repeat(50_000))

@@ -64,7 +64,7 @@ test.for([
   '127.0.0.1.evil.example:{port}',
   'notlocalhost:{port}',
   'db.internal.evil.example',
-])('a page that pointed its name %s at this machine gets nothing', async (host) => {
+])('a request for the foreign host %s is refused, which prevents DNS rebinding', async (host) => {
   for (const path of ['/v1/backup', '/v1/keys/a', '/v1/range', '/status', '/metrics', '/nowhere']) {
     expect(await ask('GET', path, { host })).toEqual(refused('--http-allowed-hosts'))
   }
@@ -85,7 +85,7 @@ test.for([
   'localhost.',
   'db.internal:{port}',
   'DB.Internal',
-])('health checks, figures and calls for %s are served', async (host) => {
+])('health checks, metrics and API calls for the host %s are served', async (host) => {
   for (const path of ['/healthz', '/status', '/metrics', '/v1/range']) {
     expect(await ask('GET', path, { host })).toMatchObject({ status: 200 })
   }
@@ -100,7 +100,7 @@ test.for<Record<string, string>>([
   { 'sec-fetch-site': 'cross-site' },
   { 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'no-cors' },
   { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' },
-])('a page elsewhere changes nothing: %j', async (headers) => {
+])('a cross-site request changes nothing: %j', async (headers) => {
   for (const path of ['/v1/members/2/promote?force=true', '/v1/leases/1/keep-alive']) {
     expect(await ask('POST', path, headers)).toEqual(refused('other origins|another site'))
   }
@@ -114,13 +114,13 @@ test.for([
   [{ 'sec-fetch-site': 'none', 'sec-fetch-mode': 'navigate' }, 200],
   [{ 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'cors' }, 200],
 ] as const)(
-  'a page elsewhere loads nothing from a node, and may link to it: %j gives %i',
+  'another site may link to a node, but not load from it: %j gives %i',
   async ([headers, status]) => {
     expect(await ask('GET', '/status', headers)).toMatchObject({ status })
   },
 )
 
-test('a page of the node itself may ask for everything', async () => {
+test('a same-origin request is allowed, also through a proxy', async () => {
   const own = { host: 'localhost:{port}', origin: 'http://localhost:{port}', 'sec-fetch-site': 'same-origin' }
   expect(await ask('POST', '/v1/members/2/promote', own)).toMatchObject({ status: 200 })
   // These are the headers that arrive through a TLS-terminating proxy that forwards `Host`.

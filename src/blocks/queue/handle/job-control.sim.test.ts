@@ -54,7 +54,7 @@ test('a timeout aborts the signal, frees the slot after graceMs, and fences off 
     })
   }))
 
-test('backoffMs, retryInMs and snoozes set the time of the next attempt, and only snoozes use none', () =>
+test('backoffMs, retryInMs and snoozes set the time of the next attempt, and only a snooze uses no attempt', () =>
   inVirtualTime(async ({ start, runtime, sleep }) => {
     const { dure, store } = start()
     const queue = dure.queue('hooks')
@@ -121,7 +121,7 @@ test('runAt may be years ahead', () =>
     await result({ waitMs: 6_000 })
   }))
 
-test('a job expires before its first attempt, even without a worker, but not after it', () =>
+test('a job can expire before its first attempt, even without a worker, but not once it has started', () =>
   inVirtualTime(async ({ start }) => {
     const queue = start().dure.queue<string>('codes')
     const stale = await queue.add('stale', { expiresInMs: 1_000 })

@@ -144,7 +144,7 @@ test('work() rejects when the role is missing, and starts during an outage', () 
     await (await queue.add(1)).result()
   }))
 
-test('the options of other queues get one warning that names ours', () =>
+test('each option of another queue library gets one warning that names the equivalent in Dure', () =>
   inVirtualTime(async ({ start }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })

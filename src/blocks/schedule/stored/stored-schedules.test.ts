@@ -59,19 +59,21 @@ test.for([
   ['once', [1, 5]],
   ['all', [1, 2, 3, 4, 5]],
   ['never', [4, 5]],
-] as const)('catchUp %s, also if the schedule was put again meanwhile', ([catchUp, expected]) =>
-  inVirtualTime(async (processes) => {
-    const { dure, schedules, minutes, work } = await setUp(processes)
-    const putInTx = () => dure.transact((tx) => schedules.put('a', EACH_MINUTE, 'x', { catchUp, tx }))
-    await putInTx()
-    await processes.sleep(2 * MINUTE)
-    await putInTx()
-    await processes.sleep(2 * MINUTE)
-    await schedules.put('a', EACH_MINUTE, 'y', { catchUp })
-    await work()
-    await processes.sleep(MINUTE)
-    expect(minutes).toEqual(expected)
-  }),
+] as const)(
+  'missed occurrences follow catchUp %s, even if the schedule was put again meanwhile',
+  ([catchUp, expected]) =>
+    inVirtualTime(async (processes) => {
+      const { dure, schedules, minutes, work } = await setUp(processes)
+      const putInTx = () => dure.transact((tx) => schedules.put('a', EACH_MINUTE, 'x', { catchUp, tx }))
+      await putInTx()
+      await processes.sleep(2 * MINUTE)
+      await putInTx()
+      await processes.sleep(2 * MINUTE)
+      await schedules.put('a', EACH_MINUTE, 'y', { catchUp })
+      await work()
+      await processes.sleep(MINUTE)
+      expect(minutes).toEqual(expected)
+    }),
 )
 
 test('a paused schedule stays paused when it is put, can be run by hand, and resumes without catching up', () =>
@@ -367,15 +369,17 @@ test.for([
 test.for([
   ['has expired in the queue', true, 0],
   ['started before its expiry', false, 1],
-] as const)("overlap: 'skip' after a job that %s", ([, isPaused, skipped]) =>
-  inVirtualTime(async (processes) => {
-    const { schedules, queue } = await setUp(processes)
-    await schedules.put('a', EACH_MINUTE, 'x', { overlap: 'skip', expiresInMs: 30_000 })
-    if (isPaused) await queue.pause()
-    await queue.work(() => processes.sleep(65_000))
-    await processes.sleep(2 * MINUTE)
-    expect(await schedules.get('a')).toMatchObject({ fired: 2 - skipped, skipped })
-  }),
+] as const)(
+  "overlap: 'skip' skips an occurrence only while the previous job is unfinished: a job that %s",
+  ([, isPaused, skipped]) =>
+    inVirtualTime(async (processes) => {
+      const { schedules, queue } = await setUp(processes)
+      await schedules.put('a', EACH_MINUTE, 'x', { overlap: 'skip', expiresInMs: 30_000 })
+      if (isPaused) await queue.pause()
+      await queue.work(() => processes.sleep(65_000))
+      await processes.sleep(2 * MINUTE)
+      expect(await schedules.get('a')).toMatchObject({ fired: 2 - skipped, skipped })
+    }),
 )
 
 test.for([

@@ -50,7 +50,7 @@ function join({ start, runtime }: Processes, groupLimits = SMALL, external?: Eve
 }
 
 test(
-  'other keys pass a backlog, which drains in order with about one more pass over the log',
+  'other keys overtake the backlog of a key, which drains in order with about one more pass over the log',
   () =>
     inVirtualTime(async (processes) => {
       const { topic, log } = join(processes, { ...SMALL, bufferBytes: 200 * EVENT_OVERHEAD_BYTES })

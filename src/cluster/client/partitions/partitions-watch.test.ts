@@ -83,7 +83,7 @@ function watchTwo(learn?: () => readonly Partition[]) {
 const entriesIn = (cursor: Cursor | undefined): readonly number[] =>
   cursor!.split('.').map((part) => readCursor(part as Cursor).position.index)
 
-test('its cursor never passes a change that was not shown, also when several partitions change at the same moment', async () => {
+test('the cursor of a watch never passes an undelivered change, even if several partitions change at once', async () => {
   const { watch, left, right } = watchTwo()
   await watch.ready
   const changes = watch[Symbol.asyncIterator]()
@@ -102,7 +102,7 @@ test('its cursor never passes a change that was not shown, also when several par
   }
 })
 
-test('it continues after a split even if no node can supply the map at first', async () => {
+test('a watch continues after a split even if no node can supply the partition map at first', async () => {
   const answers = [
     () => {
       throw new DureError('timeout', 'no leader', { retryable: true })

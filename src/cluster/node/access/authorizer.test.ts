@@ -254,12 +254,12 @@ const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], read
   ],
 }
 
-describe('the guard', () => {
+describe('the authorizer', () => {
   test.each(
     Object.entries({ ...requests, ...commands }).flatMap(([kind, cases]) =>
       cases.map(([about, request, served]) => [`${kind} ${about}`, request, served] as const),
     ),
-  )('serves a request to %s to those who may', (_, request, served) => {
+  )('allows a request to %s only for the users that have the permission', (_, request, served) => {
     const found = Object.keys(callers).filter(
       (name) => refusalOf(callers[name as Name], request) === undefined,
     )
@@ -302,13 +302,13 @@ describe('the guard', () => {
     expect(admit(writer, asked)).toEqual(expired)
   })
 
-  test('a node that is behind takes the word of the node that has admitted a request', () => {
+  test('a lagging node trusts the node that admitted a forwarded request of a user that it does not know yet', () => {
     const refusal = (admittedAt: number) =>
       authorizer.refusalOfForwarded({ name: 'new', admittedAt }, { kind: 'cursor' })
     expect([refusal(101), refusal(99)?.code]).toEqual([undefined, 'forbidden'])
   })
 
-  test('says who asked for what, and what to do', () => {
+  test('names the user, the request and the remedy in a refusal', () => {
     expect(refusalOf(callers.elsewhere, { kind: 'get', key, consistency: 'strong' })).toMatchObject({
       code: 'forbidden',
       message: expect.stringContaining('elsewhere may not read "accounts/alice": an administrator can'),
@@ -338,7 +338,7 @@ describe('the guard', () => {
     expect(refusalOf(callers.reader, { kind: 'status' })).toBeUndefined()
   })
 
-  test('a user who moves too much waits until its bytes are even again', () => {
+  test('a user over the byte limit is refused until the allowance returns, but can still renew leases', () => {
     const limits = { bytesPerSecond: 100 }
     const caller = limited('heavy', limits)
     const action = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
@@ -356,7 +356,7 @@ describe('the guard', () => {
     expect([authorizer.waitMs(caller), action()]).toEqual([0, undefined])
   })
 
-  test('a user has so many connections and watches, and no more', () => {
+  test('the connections and watches of a user are limited', () => {
     const caller = limited('wide', { watches: 2, connections: 1 })
     let watches = 0
     const connection = { isConnection: true, watches: () => watches, end: () => {} }
@@ -375,7 +375,7 @@ describe('the guard', () => {
     })
   })
 
-  test('a changed user counts at once, and what it has open ends', () => {
+  test('a change to a user takes effect at once, and closes the connections of that user', () => {
     const caller = known('leaver', 'reader:accounts/*')
     let ended = 0
     authorizer.hold(caller, 'connection', { isConnection: true, watches: () => 0, end: () => ended++ })
@@ -388,7 +388,7 @@ describe('the guard', () => {
     ])
   })
 
-  test('a user that a snapshot no longer holds counts as changed', () => {
+  test('a user that is missing from a loaded snapshot is reported as changed', () => {
     const behind = new Users()
     behind.changed(userKey('leaver'), encodeUser({ fingerprint: 'old', roles: [], createdMs: 0 }))
     const changed: string[] = []
@@ -397,16 +397,19 @@ describe('the guard', () => {
     expect(changed).toEqual(['leaver'])
   })
 
-  test('the context of siblings counts among the bytes of a user', () => {
+  test('the causal context of a write counts toward the bytes of its user', () => {
     admit(known('merger', 'writer:accounts/*'), replacing('1.a:1,'.repeat(1_000)))
     expect(authorizer.statistics.find(({ name }) => name === 'merger')!.bytes).toBeGreaterThan(6_000)
   })
 
-  test.each([2, 2_000])('a split of a keyspace is noted, with values of %i bytes', (length) => {
-    const notes: string[] = []
-    authorizer.audit = (who, what) => notes.push(`${who}: ${what}`)
-    const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
-    authorizer.auditAdministrator(commit([put('+topic\0orders'), put('+partitions\0orders')]))
-    expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
-  })
+  test.each([2, 2_000])(
+    'a split of a keyspace is recorded in the audit log, with values of %i bytes',
+    (length) => {
+      const notes: string[] = []
+      authorizer.audit = (who, what) => notes.push(`${who}: ${what}`)
+      const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
+      authorizer.auditAdministrator(commit([put('+topic\0orders'), put('+partitions\0orders')]))
+      expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
+    },
+  )
 })

@@ -70,7 +70,7 @@ test('a backup that is given more time may hold its pause for longer', async () 
   expect(answer.source).toBeDefined()
 })
 
-test('a restore leaves the pause of its backup behind, and keeps other rows that expire', async () => {
+test('a restore omits the rows that paused commits during the backup, and keeps other rows that expire', async () => {
   const { cluster, open } = await splitCluster()
   const { answer, hasEnded } = open(one, 5_000)
   cluster.until('a backup', hasEnded)

@@ -49,7 +49,7 @@ test('a comparison that fails changes nothing and returns what was found', () =>
   expect([machine.read('a'), machine.read('b')]).toEqual(['1', undefined])
 })
 
-test('a retry is answered by the first response, a failed comparison included', () => {
+test('a retry gets the original response, even if that was a failed comparison', () => {
   const machine = new Machine()
   machine.apply(openSession())
   const session = sessionId(1)
@@ -69,7 +69,7 @@ test('a retry is answered by the first response, a failed comparison included', 
   expect(machine.read('a')).toBeUndefined()
 })
 
-test('below the low-water mark nothing runs again', () => {
+test('a command below the low-water mark of its session is not applied again', () => {
   const machine = new Machine()
   machine.apply(openSession())
   const session = sessionId(1)
@@ -81,7 +81,7 @@ test('below the low-water mark nothing runs again', () => {
   expect(machine.read('a')).toBe('2')
 })
 
-test('sessions and their responses survive a flush, a crash and what is applied again', () => {
+test('sessions and their responses survive a flush, a crash and the replay of the log', () => {
   const machine = new Machine()
   machine.apply(openSession())
   const write = commit({ session: sessionId(1), sequence: 1, lowWater: 1, operations: [put('a', '1')] })
@@ -91,7 +91,7 @@ test('sessions and their responses survive a flush, a crash and what is applied 
   expect(machine.apply(write)).toEqual(first)
 })
 
-test('an idle session expires by log time, and is never run again', () => {
+test('an idle session expires by log time, and its commands are not applied again', () => {
   const machine = new Machine()
   machine.apply(openSession(1_000))
   const write = commit({ session: sessionId(1), sequence: 1, lowWater: 1, operations: [put('a', '1')] })
@@ -123,7 +123,7 @@ test('an idempotency key takes effect once, and a different request under the sa
   expect(machine.apply({ ...write, operations: withTtl })).toEqual({ kind: 'token-reused' })
 })
 
-test('an expired idempotency key can be reused, and its new record lives its full time', () => {
+test('an expired idempotency key can be reused, and its new record is kept for the full retention', () => {
   const machine = new Machine()
   const write = (logTimeMs: number) =>
     commit({ logTimeMs, idempotencyKey: 'k', operations: [put('a', String(logTimeMs))] })
@@ -163,7 +163,7 @@ test('an acknowledgement of any number costs no more than the responses that are
   expect(machine.apply(next)).toEqual(second)
 })
 
-test('responses that a client does not acknowledge end in a refusal before a session outgrows a message', () => {
+test('a client that does not acknowledge responses is refused before its session outgrows a message', () => {
   const machine = new Machine()
   machine.apply(openSession())
   const comparisons = Array.from({ length: 128 }, (_, i) => ({
@@ -198,7 +198,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
   expect(machine.rows()).toEqual(rows)
 })
 
-test('any bytes have an answer, or are of a newer version', () => {
+test('arbitrary bytes either produce a result or are reported as a command of a newer version', () => {
   const machine = new Machine()
   fc.assert(
     fc.property(fc.nat({ max: SET_WALL_CLOCK + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
@@ -231,7 +231,7 @@ test('any bytes have an answer, or are of a newer version', () => {
   )
 })
 
-test('rows whose cluster uses a newer protocol version, as a snapshot may bring them, are not gone on with', () => {
+test('the state machine refuses to open a table whose cluster uses a newer protocol version', () => {
   const machine = new Machine()
   machine.apply({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX })
   const table = machine.tableOf([])
@@ -242,7 +242,7 @@ test('rows whose cluster uses a newer protocol version, as a snapshot may bring 
   expect(open(PROTOCOL_VERSION_MAX).protocolVersion).toBe(PROTOCOL_VERSION_MAX)
 })
 
-test('a command of a newer version is never passed over: nothing changes, and the node has to stop', () => {
+test('a command of a newer version is never skipped: it changes nothing, and stops the node', () => {
   const operation = encodeCommand(commit({ operations: [put('a', '1'), { kind: 'delete', key: utf8('b') }] }))
   operation[operation.length - 3] = APPEND_WITH_LEASE + 1
   for (const [what, bytes] of [
@@ -300,7 +300,7 @@ const commands = fc.oneof(
     .map((idempotencyKey) => commit({ idempotencyKey, operations: [put('a', idempotencyKey)] })),
 )
 
-test('a node that crashes and applies the tail again answers as one that never did', () => {
+test('a node that crashes and replays the tail of its log returns the same results as one that never crashed', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(commands, fc.constantFrom('go on', 'flush', 'crash')), { maxLength: 40 }),

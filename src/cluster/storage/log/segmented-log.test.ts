@@ -3,7 +3,7 @@ import { entries, entry, group, hardState, openTestLog, place } from '../testing
 import { MemoryDisk } from '../testing/memory-disk.ts'
 
 describe('the log', () => {
-  test('gives back after a power loss what it acknowledged', async () => {
+  test('recovers every acknowledged record after a power loss', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk)
     expect(first.groups).toEqual([])
@@ -19,7 +19,7 @@ describe('the log', () => {
     ])
   })
 
-  test('entries replace everything at or after their first', async () => {
+  test('appended entries replace all entries at or after their first index', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk)
     await first.append({ group: group(1), entries: entries(1, 9, 1) })
@@ -29,7 +29,7 @@ describe('the log', () => {
     expect(groups[0]!.entries).toEqual([...entries(1, 3, 1), entry(4, 2)])
   })
 
-  test('a reset drops the log of the group; compaction drops its beginning', async () => {
+  test('a reset drops the whole log of a group, and compaction drops its prefix', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk)
     await first.append({ group: group(1), entries: entries(1, 9, 1) })
@@ -42,7 +42,7 @@ describe('the log', () => {
     expect(groups[1]).toMatchObject({ base: place(100, 4), entries: entries(101, 102, 4) })
   })
 
-  test('records of one event share one sync, and so do those that gather meanwhile', async () => {
+  test('concurrent appends share one sync', async () => {
     const disk = new MemoryDisk()
     const { append } = await openTestLog(disk)
     await disk.idle()
@@ -53,7 +53,7 @@ describe('the log', () => {
     expect(disk.syncs.length).toBe(before + 1)
   })
 
-  test('continues over many segments and removes those that nothing needs', async () => {
+  test('spans many segments, and removes those that are no longer needed', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk, { segmentBytes: 8192 })
     await first.append({ group: group(7), hardState: hardState(5, 1, 0) })
@@ -72,7 +72,7 @@ describe('the log', () => {
     expect(groups[1]!.hardState).toEqual(hardState(5, 1, 0))
   })
 
-  test('takes a batch that is larger than a segment', async () => {
+  test('accepts a batch that is larger than a segment', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk, { segmentBytes: 4096 })
     const large = entries(1, 50, 1, 1000)

@@ -312,7 +312,7 @@ function read(message: Uint8Array): Envelope[] {
 }
 
 describe('envelopes', () => {
-  it('come back from their message, in order, one message after another', () => {
+  it('are decoded in the order in which they were encoded, across several messages', () => {
     fc.assert(
       fc.property(
         fc.array(fc.array(anyEnvelope, { minLength: 1, maxLength: 6 }), { maxLength: 4 }),
@@ -326,7 +326,7 @@ describe('envelopes', () => {
     )
   })
 
-  it('hold views of the message, also when it came from a socket', () => {
+  it('refer to the bytes of the message without copying them, even if it is a Buffer', () => {
     const message = Buffer.from(
       write([
         { type: 'response', id: 1, response: { status: 'value', value: utf8('abc'), version: 1 as Version } },
@@ -337,7 +337,7 @@ describe('envelopes', () => {
     expect(envelope).toMatchObject({ response: { value: utf8('abd') } })
   })
 
-  it('with a deadline that is not whole carry it rounded up, never below zero', () => {
+  it('round a fractional timeout up, and a negative one to zero', () => {
     const request = (timeoutMs: number): Envelope => ({
       type: 'request',
       id: 1,
@@ -349,7 +349,7 @@ describe('envelopes', () => {
     expect(read(write([request(12.25), request(-3)]))).toEqual([request(13), request(0)])
   })
 
-  it('made wrong end in a protocol error and never in anything else', () => {
+  it('that are corrupted cause a protocol error, and never another error', () => {
     const real = fc
       .array(anyEnvelope, { minLength: 1, maxLength: 4 })
       .chain((envelopes) => anyMutation(write(envelopes)))
@@ -398,7 +398,7 @@ describe('envelopes', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), expectProtocolErrorOrEnvelopes))
   })
 
-  it('for no node to wait for are commands as usual', () => {
+  it('that ask for zero acknowledgements are decoded as ordinary commands', () => {
     const command = Uint8Array.of(7)
     const envelope = { type: 'request', id: 1, group: groupId(0), timeoutMs: 5, hops: 0 } as const
     const message = write([{ ...envelope, request: { kind: 'command', command, acknowledge: 3 } }])
@@ -406,7 +406,7 @@ describe('envelopes', () => {
     expect(read(message.with(at, 0))).toEqual([{ ...envelope, request: { kind: 'command', command } }])
   })
 
-  it('name what was found and where', () => {
+  it('that are malformed cause an error that says what was found and at which offset', () => {
     expect(() => read(Uint8Array.of())).toThrow('expected a byte, found the end at offset 0 of 0 bytes')
     expect(() => read(Uint8Array.of(2))).toThrow('expected format 1, found 2 at offset 0 of 1 bytes')
     expect(() => read(Uint8Array.of(1, 200, 7))).toThrow(
@@ -417,7 +417,7 @@ describe('envelopes', () => {
     )
   })
 
-  it('before a malformed one are handed over', () => {
+  it('that precede a malformed one are still delivered', () => {
     const message = Uint8Array.of(...write([{ type: 'response', id: 7, response: { status: 'done' } }]), 99)
     const envelopes: Envelope[] = []
     expect(() => readEnvelopes(message, (envelope) => envelopes.push(envelope))).toThrow(DureError)

@@ -30,7 +30,7 @@ async function call(
   }
 }
 
-test('a call answers with the message of the response, in however many pieces it comes', async () => {
+test('a call returns the response message, however it is split into chunks', async () => {
   const { status, body } = await call((stream, request) => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
@@ -39,7 +39,7 @@ test('a call answers with the message of the response, in however many pieces it
   expect({ status, body: [...body] }).toEqual({ status: 0, body: [42, 43] })
 })
 
-test('a call carries its deadline and the token, and the reason it is refused for is readable', async () => {
+test('a call sends its deadline and token, and the reason for a refusal is decoded', async () => {
   const { message } = await call((stream, _, headers) => {
     const reason = encodeURIComponent(`${headers['grpc-timeout']} and ${headers.token}`)
     stream.respond({ ':status': 200, 'grpc-status': '3', 'grpc-message': reason }, { endStream: true })
@@ -47,7 +47,7 @@ test('a call carries its deadline and the token, and the reason it is refused fo
   expect(message).toBe('1000m and the token')
 })
 
-test('a status other than 0 comes with its words, in the headers or in the trailers', async () => {
+test('a status other than 0 is returned with its message, from the headers or the trailers', async () => {
   const inHeaders = await call((stream) => {
     stream.respond({ ':status': 200, 'grpc-status': '14', 'grpc-message': 'no leader' }, { endStream: true })
   })
@@ -86,7 +86,7 @@ test('a call on a closed connection is not sent', async () => {
   await expect(Connection.open({ authority, tls: undefined }, 1_000)).rejects.toThrow('ECONNREFUSED')
 })
 
-test('a connection that used up its streams takes no more, and those that are open end in peace', async () => {
+test('a connection that has used up its streams refuses new calls, and lets open calls finish', async () => {
   const server = createServer()
   const waiting: ServerHttp2Stream[] = []
   server.on('stream', (stream) => {

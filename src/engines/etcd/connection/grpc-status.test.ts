@@ -40,11 +40,14 @@ test.for([
   [5, 'etcdserver: requested lease not found', 'final', 'lease-lost'],
   [11, 'etcdserver: mvcc: required revision has been compacted', 'final', 'snapshot-expired'],
   [12, 'unknown method', 'final', 'unsupported'],
-] as const)('status %i, "%s": %s, %s', ([status, message, verdict, code]) => {
-  expect(classifyResult(ended(status, message))).toBe(verdict)
-  expect(toDureError(ended(status, message)).code).toBe(code)
-})
+] as const)(
+  'gRPC status %i with the message "%s" is classified as %s, with the error code %s',
+  ([status, message, verdict, code]) => {
+    expect(classifyResult(ended(status, message))).toBe(verdict)
+    expect(toDureError(ended(status, message)).code).toBe(code)
+  },
+)
 
-test('what never left did not happen', () => {
+test('a request that was never sent is classified as refused', () => {
   expect(classifyResult(ended(14, 'ECONNREFUSED', true))).toBe('refused')
 })

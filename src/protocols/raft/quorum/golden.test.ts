@@ -13,7 +13,7 @@ const files = goldenFiles('quorum')
 describe.skipIf(files === undefined)(
   "etcd-io/raft's golden files of quorums (missing here when skipped)",
   () => {
-    test('all four files are there', () => {
+    test('all four golden files are found', () => {
       expect(files!.map(({ name }) => name)).toEqual([
         'joint_commit.txt',
         'joint_vote.txt',

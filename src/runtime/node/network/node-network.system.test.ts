@@ -98,7 +98,7 @@ async function silentNode(): Promise<string> {
   return `127.0.0.1:${(server.address() as { port: number }).port}`
 }
 
-describe('the Node network, as every network', () => {
+describe('the Node network passes the conformance cases', () => {
   for (const { name, run } of networkCases) test(name, async () => run(await pair()))
 })
 
@@ -160,7 +160,7 @@ describe('a greeting that is refused', () => {
     }
   })
 
-  test('is that of the version before, which knows no leases and no members', async () => {
+  test('reports a peer that speaks only protocol version 1, and advises an update', async () => {
     const one = await node(1)
     one.onMessage(() => {})
     const former = { ...tcpFraming, versionMin: 1, versionMax: 1 }
@@ -211,7 +211,7 @@ test.each(['', 'localhost', '127.0.0.1:', ':7001', '127.0.0.1:99999', '127.0.0.1
   },
 )
 
-describe('a stream that makes no sense', () => {
+describe('a malformed stream', () => {
   async function raw(address: string): Promise<Socket> {
     const [host, port] = address.split(':')
     const socket = createConnection({ host: host!, port: Number(port) })
@@ -226,7 +226,7 @@ describe('a stream that makes no sense', () => {
     ['a web browser', utf8('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')],
     ['a length over the limit', new Uint8Array([255, 255, 255, 255, 0, 0, 0, 0, 1])],
     ['a wrong checksum', new Uint8Array([1, 0, 0, 0, 9, 9, 9, 9, 1])],
-  ])('closes the connection and says so: %s', async (_, bytes) => {
+  ])('closes the connection and is reported: %s', async (_, bytes) => {
     const one = await node(1)
     one.onMessage(() => {})
     const socket = await raw(one.address!)
@@ -282,7 +282,7 @@ test('mutated real streams end connections, never the node', async () => {
   await until(() => heard.length > before)
 })
 
-test('a member that comes back is dialed when it dials, not after the backoff', async () => {
+test('a returning member is dialed as soon as it dials in, without waiting for the backoff', async () => {
   // Timers are frozen, so no backoff ever ends.
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   closing.push(() => void vi.useRealTimers())
@@ -350,7 +350,7 @@ test('a member whose configured address is wrong is answered on the connection t
   await until(() => one.send(endpoint(2), utf8('gone')) === 'unreachable')
 })
 
-test('a member that comes back from another machine is answered, though the connection to the old one seems to stand', async () => {
+test('a member that returns on another machine gets responses, although the old connection still seems open', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   closing.push(() => void vi.useRealTimers())
   // The machine has vanished: messages to it are neither refused nor answered.
@@ -368,7 +368,7 @@ test('a member that comes back from another machine is answered, though the conn
   await until(() => heard.length === 1)
 })
 
-test('an address of HTTP is named as such, and so is a URL', async () => {
+test('connecting to an HTTP port, or to a URL, gives an error that names the mistake', async () => {
   const http = createHttpServer().listen(0, '127.0.0.1')
   closing.push(() => void http.close())
   await once(http, 'listening')
@@ -397,7 +397,7 @@ test('connections that arrive before there is a listener wait', async () => {
 })
 
 describe('a send queue', () => {
-  test('is bounded, and answers full', async () => {
+  test('is bounded, and refuses messages when it is full', async () => {
     const one = await node(1, { queueBytesMax: 1 << 20, peers: new Map([[2, await silentNode()]]) })
     await until(() => one.isReachable(endpoint(2)))
     let accepted = 0

@@ -115,7 +115,7 @@ test('the entries of a cache are counted up to a limit', async () => {
   ])
 })
 
-test('a hundred are returned at a time', async () => {
+test('a list is returned in pages of 100 items', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   await using dure = new Dure(store)
   const names = Array.from({ length: 130 }, (_, i) => `k${String(i).padStart(3, '0')}`)
@@ -138,7 +138,7 @@ test('topics and schedules continue after a name that has been deleted, as their
       .toMatchObject({ items: [{ name: 'c' }] })
 })
 
-test('the breaker of a guard stands among the services until it closes', async () => {
+test('the open circuit breaker of a guard is listed among the services until it closes', async () => {
   await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
   const options = { name: 'bank', reportTo: dure, callsMin: 1, restMs: 1, fallback: () => 0 }
   const ask = guard((isUp: boolean) => (isUp ? 1 : Promise.reject(new Error('down'))), options)

@@ -100,7 +100,7 @@ const metric = async (name: string): Promise<string | undefined> => {
   return new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]
 }
 
-test('changes come as events, with the cursor as their id', async () => {
+test('changes are sent as server-sent events, with the cursor as their id', async () => {
   const reader = await EventReader.open('?prefix=flags/')
   expect(reader.answer.statusCode).toBe(200)
   expect(reader.answer.headers['content-type']).toContain('text/event-stream')
@@ -151,7 +151,7 @@ test('the start position of a watch is sent at once, so that nothing is missed b
   expect(dataOf((await resumed.next(1))[0]!)).toMatchObject({ key: 'a' })
 })
 
-test('a place that is gone is 410 at the beginning', async () => {
+test('a watch from a compacted cursor gets 410', async () => {
   const reader = await EventReader.open('')
   await put('a', '1')
   const [{ id }] = (await reader.next(1)) as [ServerSentEvent]
@@ -162,7 +162,7 @@ test('a place that is gone is 410 at the beginning', async () => {
   expect(await late.json()).toMatchObject({ code: 'compacted', retryable: false })
 })
 
-test("a browser's EventSource asks again where nobody leads, and others get the error", async () => {
+test('without a leader, an EventSource gets a stream that makes it reconnect, and other clients get 503', async () => {
   const watch = vi.spyOn(store, 'watch').mockImplementation(() => {
     throw new DureError('unavailable', 'no leader is known', { retryable: true })
   })
@@ -231,7 +231,7 @@ test('a client that does not read holds back its own watch, which takes no chang
   expect(await reader.next(200)).toHaveLength(200)
 })
 
-test('what is malformed is 400, and another method 405', async () => {
+test('a malformed query gets 400, and an unsupported method gets 405', async () => {
   const url = `http://${server.host}:${server.port}/v1/watch`
   for (const query of ['?cursor=nonsense', '?prefix=a&from=b', '?keyspace=UPPER', '?what=1']) {
     const answer = await fetch(url + query)

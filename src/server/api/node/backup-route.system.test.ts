@@ -82,7 +82,7 @@ function application(open: () => Promise<BackupSource>, pace = { graceMs: 60_000
   return { application: createApplication(served), node, log }
 }
 
-test('the whole of it comes as one file, and the snapshot is let go', async () => {
+test('a backup is sent as one complete file, and its snapshot is released', async () => {
   const source = new ScriptedSource(20)
   const { application: served, node } = application(async () => source)
   const response = await served.request('/v1/backup?timeout_ms=700')
@@ -95,7 +95,7 @@ test('the whole of it comes as one file, and the snapshot is let go', async () =
   expect(source.closed).toBe(1)
 })
 
-test('nothing is read ahead of a reader that does not take it', async () => {
+test('the backup is not read ahead of a client that has stopped reading', async () => {
   const source = new ScriptedSource(1_000)
   const { application: served } = application(async () => source)
   const response = await served.request('/v1/backup')
@@ -122,7 +122,7 @@ test('a reader that is too slow loses its snapshot, and its response ends incomp
   expect(log.warn).toHaveBeenCalledWith('backup-failed', expect.anything())
 })
 
-test('an error in the middle ends it without a trailer', async () => {
+test('an error during a backup ends the response without a trailer', async () => {
   const source = new ScriptedSource(3, new DureError('closed', 'the node is closing'))
   const { application: served } = application(async () => source)
   const response = await served.request('/v1/backup')
@@ -130,7 +130,7 @@ test('an error in the middle ends it without a trailer', async () => {
   expect(source.closed).toBe(1)
 })
 
-test('no read point is an answer with its outcome', async () => {
+test('a backup that cannot be opened gets 503, with the code and the outcome of the error', async () => {
   const refuse = async () => {
     throw new DureError('not-leader', 'no leader is known', { retryable: true })
   }

@@ -3,7 +3,7 @@ import { TraceCollector } from '../../traces/trace-collector.ts'
 import { routerOf } from '../router.ts'
 import { traceRoutes } from './trace-routes.ts'
 
-test('slow traces, which are kept longer than the others, do not count as usual', async () => {
+test('slow traces, which are retained longer than others, do not skew the usual duration of a call', async () => {
   const collector = new TraceCollector()
   const idOf = (trace: number) => trace.toString(16).padStart(32, '0')
   for (let trace = 1; trace <= 30_000; trace++) {

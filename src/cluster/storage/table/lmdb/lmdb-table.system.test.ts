@@ -82,7 +82,7 @@ test('a range that was empty shows its new rows before, during and after their f
   await close(store)
 })
 
-test('a range that is known to be empty follows a row that comes, grows and goes again and again', async () => {
+test('a range that is cached as empty reflects a row that is repeatedly inserted, enlarged and deleted', async () => {
   const store = await open(directory())
   const table = store.open(group, membership)
   const values = () => [...table.scan(utf8('b'), utf8('c'))].map(({ value }) => text(value))
@@ -103,7 +103,7 @@ test('a range that is known to be empty follows a row that comes, grows and goes
   await close(store)
 })
 
-test('a row and a short range that were read again and again show what later flushes made of them', async () => {
+test('a row and a short range that are read repeatedly reflect later flushes', async () => {
   const store = await open(directory())
   const table = store.open(group, membership)
   const scanned = (reverse: boolean) =>
@@ -196,7 +196,7 @@ const inWorker = `-e "const [path, ...argv] = process.argv.slice(1); new worker_
 test.for([
   ['the main thread', ''],
   ['a worker', inWorker],
-])('a full disk stops a node in %s with a sentence, and what was durable stays', async ([, flags]) => {
+])('a full disk stops a node in %s with a clear error, and durable rows are kept', async ([, flags]) => {
   skipWithout('posix')
   const path = directory()
   // A file size limit, which affects LMDB like a full disk.
@@ -257,7 +257,7 @@ test('rows of a table that a snapshot replaced are removed after a while', async
   await database.close()
 })
 
-test('a process that is killed at any time leaves rows and position of one flush', async () => {
+test('a process that is killed at any time leaves rows and a position that belong to the same flush', async () => {
   const path = directory()
   let least = 0
   for (let run = 0; run < 3; run++) {
