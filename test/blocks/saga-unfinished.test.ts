@@ -71,7 +71,7 @@ const added: Record<string, (steps: Steps, dure: TestDure) => Promise<unknown>> 
 }
 
 test.for(Object.keys(added))(
-  'a compensation gets past %s that new code has put before its step',
+  'a saga is compensated even if a deploy has added %s before the completed step',
   async (name) => {
     let isNew = false
     let refunds = 0

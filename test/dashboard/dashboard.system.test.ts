@@ -39,7 +39,7 @@ afterAll(() => {
   fake.close()
 })
 
-test('only the page itself may change something', async () => {
+test('an action requires the origin and the token of the dashboard page', async () => {
   const page = await (await fetch(url)).text()
   const token = /name="dure-token" content="([\w-]+)"/.exec(page)![1]!
   const heal = (headers: Record<string, string>) =>
@@ -57,7 +57,7 @@ test('only the page itself may change something', async () => {
   expect(fake.acted.splice(0)).toEqual([{ command: 'heal' }])
 })
 
-test('a list that the server shares among pages tells its age', async () => {
+test('a cached list reports its age in the Age header', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const listCache = createListCache()
@@ -81,7 +81,7 @@ describe.runIf(requireChromium())('in a browser', () => {
   })
   afterAll(() => browser?.close())
 
-  test('the first heading says that all is well; a button kills a node, and it is shown as dead', async () => {
+  test('the main heading says that all nodes are healthy, and a button kills a node, which is then shown as stopped', async () => {
     await page.goto(url)
     const heading = page.getByRole('heading', { level: 1 })
     await expect.poll(() => heading.textContent()).toBe('All 3 nodes are healthy')
@@ -92,7 +92,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(problems).toEqual([])
   })
 
-  test('a line that is drawn across the nodes cuts them there, and shows its command meanwhile', async () => {
+  test('dragging a line across the nodes previews the command, and then partitions the network', async () => {
     const { x, y, width, height } = (await page.locator('.cluster-now .ring').boundingBox())!
     await page.mouse.move(x + 0.1 * width, y + 0.4 * height)
     await page.mouse.down()
@@ -102,7 +102,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => fake.acted.at(-1)).toEqual({ command: 'partition', split: '1|2,3' })
   })
 
-  test('the keyboard moves the cursor back to when all was well, and the address holds that moment', async () => {
+  test('the keyboard moves the time cursor into the past, and the URL links to that moment', async () => {
     const heading = () => page.getByRole('heading', { level: 1 }).textContent()
     await page.getByRole('slider').press('Shift+ArrowLeft')
     await page.getByRole('slider').press('PageDown')
@@ -115,7 +115,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(page.url()).toBe(`${url}/#/cluster`)
   })
 
-  test('partitions without a leader are told before and after the script runs', async () => {
+  test('partitions without a leader are reported both in the served HTML and after the script runs', async () => {
     const all = Array.from({ length: 90 }, (_, i) => i + 1)
     fake.partitions = { total: 90, kept: all, led: all.slice(44), without_leader: all.slice(0, 44) }
     onTestFinished(() => void (fake.partitions = undefined))
@@ -277,7 +277,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(problems).toEqual([])
   })
 
-  test('who may not see the audit is told so, and the page does not ask again: each refusal would be in the audit', async () => {
+  test('a user who may not read the audit log sees the refusal, and the page does not repeat the request', async () => {
     const other = await browser.newPage()
     await other.clock.install()
     let asked = 0
@@ -294,7 +294,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await other.close()
   })
 
-  test('a page whose token has ended says so and stops asking; the title tells only what is current', async () => {
+  test('a page whose token is no longer valid says so and stops polling, and its title shows no stale state', async () => {
     await using other = await browser.newPage()
     await other.clock.install()
     await other.goto(url)
@@ -318,7 +318,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(await other.title()).toBe('Dure')
   })
 
-  test('traces say what matters, show where the time went, and who calls whom', async () => {
+  test('the trace pages show the finding, the waterfall of spans, and the calls between services', async () => {
     await page.getByRole('link', { name: 'Traces' }).click()
     await page.getByRole('link', { name: 'POST /orders' }).click()
     await expect

@@ -46,26 +46,29 @@ describe.runIf(requireChromium())('the tour', { timeout: WITHIN_MS }, () => {
     rmSync(directory, { recursive: true, force: true })
   }, WITHIN_MS)
 
-  test.for(['en', 'ko'] as const)('in %s: each step ends as it says', async (language) => {
-    const context = await browser.newContext({ locale: language })
-    const page = await context.newPage()
-    page.setDefaultTimeout(WITHIN_MS / 2)
-    await page.goto(url)
-    const words = tourMessages[language]
-    const well = translations[language].condition.well(5)
-    await page.getByRole('button', { name: words.open, exact: true }).click()
-    const tour = page.getByRole('complementary')
-    for (const [at, { button }] of words.steps.entries()) {
-      await tour.getByRole('button', { name: button, exact: true }).click()
-      const isLast = at === words.steps.length - 1
-      await tour.getByRole('button', { name: isLast ? words.end : words.next, exact: true }).click()
-      // The node that was stopped comes back, so that a cut leaves a majority.
-      if (at === 0) await page.getByRole('heading', { name: well }).waitFor()
-    }
-    await expect.poll(() => page.getByRole('heading', { level: 1 }).textContent()).toBe(well)
-    await page.evaluate(axe.source)
-    const found = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
-    expect(found.violations.map(({ id }) => id)).toEqual([])
-    await context.close()
-  })
+  test.for(['en', 'ko'] as const)(
+    'in %s: each step ends in the state that it describes',
+    async (language) => {
+      const context = await browser.newContext({ locale: language })
+      const page = await context.newPage()
+      page.setDefaultTimeout(WITHIN_MS / 2)
+      await page.goto(url)
+      const words = tourMessages[language]
+      const well = translations[language].condition.well(5)
+      await page.getByRole('button', { name: words.open, exact: true }).click()
+      const tour = page.getByRole('complementary')
+      for (const [at, { button }] of words.steps.entries()) {
+        await tour.getByRole('button', { name: button, exact: true }).click()
+        const isLast = at === words.steps.length - 1
+        await tour.getByRole('button', { name: isLast ? words.end : words.next, exact: true }).click()
+        // The node that was stopped comes back, so that a cut leaves a majority.
+        if (at === 0) await page.getByRole('heading', { name: well }).waitFor()
+      }
+      await expect.poll(() => page.getByRole('heading', { level: 1 }).textContent()).toBe(well)
+      await page.evaluate(axe.source)
+      const found = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
+      expect(found.violations.map(({ id }) => id)).toEqual([])
+      await context.close()
+    },
+  )
 })

@@ -133,7 +133,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     rmSync(directory, { recursive: true, force: true })
   })
 
-  test('people with the certificate look after the cluster, and strangers do not come in', async () => {
+  test('a client with the certificate can manage the cluster, and one without it is refused', async () => {
     const { stdout } = await machines.type(['member', 'list', ...own])
     expect(stdout).toContain('10.0.0.3:7001')
     const stranger = await machines.type(['get', 'x', '--connect', connect, '--timeout-ms', '1000'])
@@ -141,7 +141,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     expect(stranger.stdout).toBe('')
   })
 
-  test('a program does what its roles say', async () => {
+  test('a program can do only what its roles allow', async () => {
     const ofProgram = join(directory, 'program')
     mkdirSync(ofProgram)
     cpSync(join(certificates, 'authority.crt'), join(ofProgram, 'authority.crt'))
@@ -157,7 +157,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     await expect.poll(refusals, { timeout: 20_000 }).toContain('config/zone')
   })
 
-  test('the page of one node has the figures of all, for a user who signs in', async () => {
+  test('the dashboard of one node shows a signed-in user the metrics of all nodes', async () => {
     const token = (await machines.type(['user', 'add', 'night', '--role', 'viewer', ...own])).stdout.trim()
     const curl = [
       'curl',
@@ -204,7 +204,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
       )
   }
 
-  test('the workloads pass over it', async () => {
+  test('the workloads pass on this cluster', async () => {
     const runs = await play('all', SECONDS)
     expect(runs.length).toBeGreaterThan(30)
     const others = []

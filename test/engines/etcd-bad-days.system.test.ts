@@ -13,7 +13,7 @@ import { EtcdCluster, etcdPrograms, eventually, openStore, requireEtcd } from '.
 const one = utf8('1')
 const everything = { from: new Uint8Array(0) }
 
-describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
+describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
   let cleanup = new AsyncDisposableStack()
   afterEach(async () => {
     await cleanup.disposeAsync()
@@ -32,7 +32,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     ['the leader is killed', (cluster: EtcdCluster) => cluster.killLeader()],
     ['each member in turn stands still for three seconds', standStill],
     ['each member in turn is killed and comes back', killEach],
-  ] as const)('clients and a watch go on when %s', async (_, disturb) => {
+  ] as const)('clients and a watch continue when %s', async (_, disturb) => {
     const cluster = await start({ size: 3 })
     const store = await open(cluster)
     const counter = utf8('counter')
@@ -70,7 +70,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     expect(count).toBeLessThanOrEqual(tally.increments + tally.unknown)
   })
 
-  test('an etcd that goes away is unavailable, and when it comes back calls and watches go on', async () => {
+  test('calls fail while etcd is down, and calls and watches continue when it returns', async () => {
     const cluster = await start()
     const store = await open(cluster)
     await store.put(utf8('a'), one)
@@ -87,7 +87,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     expect(await take(watch, 1)).toMatchObject([{ key: utf8('c') }])
   })
 
-  test('a member without a vote is passed over for others, and alone it is unavailable', async () => {
+  test('a client skips an etcd learner in favour of voters, and a learner alone is unavailable', async () => {
     const cluster = await start()
     const store = await open(cluster)
     await store.put(utf8('a'), one)
@@ -122,7 +122,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     }
   })
 
-  test('an etcd that answers slowly delays calls, and nothing happens twice', async () => {
+  test('a slow etcd delays calls, and no write is applied twice', async () => {
     const cluster = await start()
     const store = await open(cluster)
     const { version } = await store.put(utf8('a'), one)
@@ -179,7 +179,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     await expect(store.get(utf8('a'))).rejects.toMatchObject({ code: 'wrong-cluster' })
   })
 
-  test('what is compacted: a watch that is behind, an old cursor, the pages of a range', async () => {
+  test('compaction is reported to a lagging watch, to an old cursor and to a paged range', async () => {
     const cluster = await start()
     const store = await open(cluster)
     const admin = new EtcdAdmin(cluster.endpoints[0]!)
@@ -215,7 +215,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     expect(await take(store.watch(everything, { from: now }), 1)).toMatchObject([{ key: utf8('next') }])
   })
 
-  test('a quota that is used up is an error of the disk, and reads go on', async () => {
+  test('an exhausted quota fails writes with a disk error, and reads continue', async () => {
     const cluster = await start({ args: ['--quota-backend-bytes', `${1 << 20}`] })
     const store = await open(cluster)
     await store.put(utf8('a'), one)
@@ -226,7 +226,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     expect((await store.get(utf8('a'))).value).toEqual(one)
   })
 
-  test('a holder that was paused beyond its lease sees that it is lost before it does anything', async () => {
+  test('a holder that was paused past the expiry of its lease sees the loss as soon as it resumes', async () => {
     const cluster = await start()
     const store = await open(cluster)
     const lease = await store.lease({ ttlMs: 2_000 })

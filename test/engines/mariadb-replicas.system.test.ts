@@ -35,7 +35,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
   }
 
   test.for(Object.entries(libraries))(
-    '500 of 500 reads after a write are fresh through %s, and replicas answer them',
+    '500 of 500 reads after a write are fresh through %s, and replicas serve most of them',
     async ([, library]) => {
       await servers.query('1', 'truncate app.noted')
       await using db = open()
@@ -94,7 +94,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
   }
   const rows = async (pool: Pool, text: string) => (await pool.promise().query<RowDataPacket[]>(text))[0]
 
-  test('whatever writes is seen by the next read, also while replicas stand still', async () => {
+  test('the next read sees every kind of write, even while replication is paused', async () => {
     await servers.query('1', 'truncate app.noted')
     await using db = open(50)
     await rows(db.pool, 'select 1')
@@ -132,7 +132,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     })
   })
 
-  test('callbacks, streams, mistakes and open transactions are as with mysql2', async () => {
+  test('callbacks, streams, errors and open transactions behave as in mysql2', async () => {
     await servers.query('1', 'truncate app.noted')
     await using db = open()
     const answer = await new Promise((resolve, reject) => {
@@ -157,7 +157,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     expect(stdout.match(/replica +\d+ +\d+ ms +0\n/g)).toHaveLength(2)
   })
 
-  test('of 40 statements, replicas answer those that only read, and the next read sees each write', async () => {
+  test('replicas serve the read-only ones of 40 statements, and the next read sees each write', async () => {
     await servers.query(
       '1',
       'create function app.note(id int) returns int deterministic begin insert into noted values (id, id); return id; end',
@@ -262,7 +262,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     })
   })
 
-  test('after a write without an answer the next read shows whether it happened', async () => {
+  test('after a write whose response was lost, the next read shows whether it committed', async () => {
     await servers.query('1', 'truncate app.noted')
     await using door = await TcpDoor.before(new URL(servers.urls[0]!).host)
     await using db = dure.databases({
@@ -281,7 +281,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     })
   })
 
-  test('a write on another primary with the same name of its database hides no write on this one', async () => {
+  test('a write to another primary with the same database name does not hide a write to this one', async () => {
     await servers.query('1', 'truncate app.noted')
     await using apart = await testMariadb()
     await using other = dure.databases({ kind: 'mariadb', primary: apart.urls[0]! })
@@ -297,7 +297,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     )
   })
 
-  test('when roles are swapped and nobody is killed, the very next write finds the new primary', async () => {
+  test('after a switchover, the next write finds the new primary', async () => {
     await using db = open(50)
     await rows(db.pool, 'truncate noted')
     for (const [i, node] of ['2', '1'].entries()) {
@@ -333,7 +333,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     expect(await rows(db.pool, 'select id from once')).toHaveLength(1)
   })
 
-  test('a write that a failover lost is not shown by a replica that has it, and all go on', async () => {
+  test('a replica that has a write which the failover lost is excluded, and reads and writes continue', async () => {
     await servers.query('1', 'truncate app.noted')
     await using db = open(50)
     await db.pool.promise().query('insert into noted values (1, 1)')

@@ -51,7 +51,7 @@ describe.runIf(requireMariadb())(
     const pendingCount = async () =>
       (await shop.query('select from pg_prepared_xacts')).rowCount! + (await rowsOf('xa recover')).length
 
-    test('all commit, or none does: whatever the function or a database refuses', async () => {
+    test('both databases commit or neither does, whether the function or a database fails', async () => {
       await using dure = await open({ engine: engine() })
       await using both = joined(dure)
       expect(await pay(both, 'a')).toBe(1)
@@ -175,7 +175,7 @@ describe.runIf(requireMariadb())(
       })
     })
 
-    test('the identity of a server tells its run from its address', async () => {
+    test('the identity of a server distinguishes its instance from its address', async () => {
       const identityAt = async (url: string) => {
         const { branches, close } = mariadb(url)
         return branches.identity!().finally(close)
@@ -188,7 +188,7 @@ describe.runIf(requireMariadb())(
       expect(await identityAt(bankUrl())).toEqual(own)
     })
 
-    test('a branch ends by another connection only when its own one is gone; then also one that has only read', async () => {
+    test('another connection can finish a branch, even a read-only one, only after its own connection has closed', async () => {
       const [own, other] = [mariadb(bankUrl()), mariadb(bankUrl())]
       const branch = await own.branches.begin('dure-reader')
       await branch.sql.query('select * from payments')
@@ -223,7 +223,7 @@ describe.runIf(requireMariadb())(
       await expect.poll(() => alive(opened)).toEqual([])
     })
 
-    test('a deadlock that the function swallows leaves nothing', async () => {
+    test('a deadlock rolls back the whole transaction, even if the function catches the error', async () => {
       await using dure = await open({ engine: engine() })
       await using both = joined(dure)
       await bank.query("insert into payments values ('x'), ('y')")
@@ -263,7 +263,7 @@ describe.runIf(requireMariadb())(
       ['prepare', [0, 0]],
       ['finish', [1, 1]],
     ] as const)(
-      'after a death before %s another process and a server that starts again end it',
+      'after a crash before %s and a server restart, dure database pending --finish resolves the transaction',
       async (when, expected) => {
         const first = await open({ engine: engine() })
         void pay(joined(first, dying(when)), when).catch(() => undefined)

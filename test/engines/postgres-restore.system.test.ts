@@ -135,7 +135,7 @@ describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 
     expect((await pages.put('home', 'third')).version).toBeGreaterThan(version)
   })
 
-  test('maintenance and a restart are no restore', async () => {
+  test('maintenance and a restart are not mistaken for a restore', async () => {
     const url = await createOriginal()
     for (const command of ['vacuum full', 'vacuum freeze', 'reindex schema dure']) await ask(url, command)
     const dure = await openOn(url)
@@ -173,7 +173,7 @@ describe.runIf(requirePostgres())('copies of a store on PostgreSQL', { timeout: 
     }
   })
 
-  test('pg_upgrade, which keeps the rows and changes the server, is no restore', async () => {
+  test('pg_upgrade, which keeps the rows and changes the server, is not mistaken for a restore', async () => {
     const url = await createOriginal()
     await ask(
       url,

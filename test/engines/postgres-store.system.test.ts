@@ -64,7 +64,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect(rows).toEqual([{ revision: `${REVISION}` }])
   })
 
-  test('a named server that refuses connections does not keep the store from its primary', async () => {
+  test('a configured server that refuses connections does not prevent the store from finding its primary', async () => {
     const refusing = server.url.replace('app@', 'stranger@')
     await using found = await postgres({ url: refusing, replicas: [server.url] }).open()
     await found.put(utf8('found'), utf8('1'))
@@ -72,14 +72,14 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     await expect(refused.get(utf8('found'))).rejects.toMatchObject({ code: 'invalid' })
   })
 
-  test('every idempotency key that the port allows is taken, and none disturbs other writes', async () => {
+  test('an idempotency key with a NUL character is accepted, and does not affect other writes', async () => {
     const put = (name: string, idempotencyKey?: string) =>
       store.put(utf8(name), utf8('1'), { ifVersion: absent, ...(idempotencyKey && { idempotencyKey }) })
     const [first] = await Promise.all([put('keyed', 'a\0b'), put('neighbour')])
     expect(await put('keyed', 'a\0b')).toEqual(first)
   })
 
-  test('a range ends in its time when the server falls silent in the middle of it', async () => {
+  test('a range read times out if the server stops responding between its pages', async () => {
     await using door = await TcpDoor.before(new URL(server.url).host)
     const cutOff = await postgres({ url: server.url.replace(/127.*(?=\/)/, door.endpoint) }).open()
     const operations = Array.from(
@@ -101,14 +101,14 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     await cutOff.close({ timeoutMs: 0 })
   })
 
-  test('a write without an answer in a transaction of the caller may have happened', async () => {
+  test('a write that gets no response inside the transaction of the caller has an unknown outcome', async () => {
     const tx = { getTransactionStatus: () => 'T', query: () => new Promise<never>(() => {}) }
     const options = { tx, timeoutMs: 50 } as object
     const commit = store.commit({ operations: [{ kind: 'delete', key: utf8('a') }] }, options)
     await expect(commit).rejects.toMatchObject({ code: 'timeout', outcome: 'unknown' })
   })
 
-  test('transact is committed and rolled back with a transaction of kysely or drizzle, and refuses what is no transaction', async () => {
+  test('transact commits and rolls back with a Kysely or Drizzle transaction, and refuses a tx that is not a transaction', async () => {
     await using dure = new Dure(await server.open())
     const pool = new pg.Pool({ connectionString: server.url })
     const kysely = new Kysely({ dialect: new PostgresDialect({ pool }) })
@@ -171,7 +171,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect(handled).toEqual(Array.from({ length: 20 }, (_, i) => i))
   })
 
-  test('among the tables of others it makes one schema, and dropping that leaves nothing', async () => {
+  test('it creates only one schema beside existing tables, and dropping that schema leaves nothing behind', async () => {
     await client.query(
       "create table entry as select 'mine' as key; create table state as select 7 as commits",
     )
@@ -193,7 +193,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect((await client.query('select * from entry, state')).rows).toEqual([{ key: 'mine', commits: 7 }])
   })
 
-  test('the dashboard shows its queues and databases, no password, and when the server is away', async () => {
+  test('the dashboard shows its queues and databases without a password, and reports an outage of the server', async () => {
     await using dure = new Dure(await server.open())
     await dure.queue('mails').add('hello')
     await using db = dure.databases({ primary: server.url })

@@ -14,7 +14,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true })
 })
 
-test('the requests of its README are answered as it says', async () => {
+test('the requests in the README get the responses that it shows', async () => {
   const readme = readFileSync(new URL('../../examples/bank/README.md', import.meta.url), 'utf8')
   const service = bankService(new Bank(dure))
   const lines = [
@@ -61,7 +61,7 @@ describe.for(ways)('the bank of examples/bank, with %s', (way) => {
     })
   })
 
-  test('pays out no more than there is when many ask at once', async () => {
+  test('does not overdraw an account under concurrent transfers', async () => {
     const answers = await Promise.all(
       Array.from({ length: 12 }, (_, i) => transfer(`many-${i}`, 30, {}, services[i % services.length])),
     )
@@ -70,7 +70,7 @@ describe.for(ways)('the bank of examples/bank, with %s', (way) => {
     expect(await call('GET', '/accounts/alice')).toEqual({ status: 200, balance: 10 })
   })
 
-  test('answers a refused transfer the same way when it is repeated with more money there', async () => {
+  test('refuses a repeated transfer again, even if the account now has enough money', async () => {
     const refused = { status: 409, refused: 'not enough money: alice has 100' }
     expect(await transfer('car', 101)).toMatchObject(refused)
     await call('PUT', '/accounts/carol', { balance: 500 })
@@ -79,7 +79,7 @@ describe.for(ways)('the bank of examples/bank, with %s', (way) => {
     expect(await transfer('car-2', 101)).toMatchObject({ status: 200 })
   })
 
-  test('refuses what would make money, and what it cannot read', async () => {
+  test('refuses malformed requests, and those that would create money', async () => {
     await transfer('first', 1)
     expect(await transfer('first', 2)).toMatchObject({ status: 422 })
     expect(await transfer('self', 1, { to: 'alice' })).toMatchObject({ status: 400 })

@@ -8,7 +8,7 @@ import { testCluster } from '../../src/entries/testing.ts'
 const CURL = /^curl (?:-X (\w+) )?'?localhost:900(\d)([^\s']+)'?(?: -d '([^']*)')?(?: +# (\d{3})? ?(.+)?)?$/
 
 test.for(Object.entries({ hotel, ml }))(
-  'the service of %s answers as its page says',
+  'the service of the example %s responds as its README shows',
   async ([name, service], { onTestFailed }) => {
     await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
     const apps: Hono[] = []

@@ -94,7 +94,7 @@ test('a damaged row of a user does not end the node that applies it', () => {
   survives(damagedJson(user), (row) => new Users().changed(userKey('a'), utf8(JSON.stringify(row))))
 })
 
-test('the guard judges whatever a client says about a transaction over partitions', () => {
+test('the authorizer handles damaged requests and rows of a cross-partition transaction without crashing', () => {
   const place = { id: 'own', home: 2, startedMs: 0 }
   const parts = [{ group: 1, keys: ['a\0b'] }]
   const settlements = [

@@ -207,7 +207,7 @@ test('a request for a dry run deletes nothing', async () => {
   expect((await get('a')).status).toBe(200)
 })
 
-test('ranges and conditions', async () => {
+test('a download supports range requests and conditional headers', async () => {
   const { get, put } = await setUp(servers.node)
   const current = (await put('a', '0123456789')).headers.get('etag')!
   const whole = [200, null, '0123456789']

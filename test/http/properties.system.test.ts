@@ -94,7 +94,7 @@ afterEach(async () => {
   expect(kept.status).toBe(200)
 })
 
-describe('whatever is asked, the answer is one that the document names', () => {
+describe('every generated request gets a response that the OpenAPI document describes', () => {
   test.for(operations.map((one) => [one.name, one] as const))(
     '%s',
     async ([, { method, path, item, operation }]) => {

@@ -50,7 +50,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
 
   afterAll(() => rm(directory, { recursive: true, force: true }))
 
-  test('holds no tests and nothing of the workshop', () => {
+  test('contains no tests, CI scripts or benchmarks', () => {
     expect(packedFiles.filter((path) => /\.test\.|^test\/|testdata|^\.ci|^bench/.test(path))).toEqual([])
     expect(packedFiles).toContain('LICENSE')
     expect(packedFiles).toContain('bin/dure.js')
@@ -71,7 +71,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await importsEverything(SYSTEM_NODE)
   })
 
-  test('brings no Node of its own', async () => {
+  test('does not install a Node binary', async () => {
     const lock = await readFile(join(project, 'package-lock.json'), 'utf8')
     expect(lock).not.toMatch(/node_modules\/node-(bin-)?(linux|darwin|win)-/)
   })
@@ -89,7 +89,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     },
   )
 
-  test('gives a cluster to a suite of its user, of processes and simulated', async () => {
+  test('provides real and simulated test clusters to the test suite of a user', async () => {
     // The project installs its own vitest, as a user's project would.
     await symlink(join(root, 'node_modules/vitest'), join(project, 'node_modules/vitest'), 'junction')
     await writeFile(join(project, 'cluster.test.js'), suite)
@@ -103,7 +103,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test.runIf(process.platform === 'linux' && process.arch === 'x64')(
-    'starts that cluster on the oldest Node it promises to run on',
+    'starts a test cluster on the oldest supported Node',
     async () => {
       await npm(['install', '--no-save', '--no-fund', '--no-audit', '--prefer-offline', OLDEST_NODE], project)
       const program = `
@@ -157,7 +157,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     })
   })
 
-  test('takes a reader of docs/testing/fault-injection.md from nothing to a verdict, with the code of that page', async () => {
+  test('runs the code of docs/testing/fault-injection.md, and gets the verdicts that the page describes', async () => {
     const page = await readFile(join(root, 'docs/testing/fault-injection.md'), 'utf8')
     const blocks = [...page.matchAll(/```ts\n(\/\/ ([\w.]+\.ts)[\s\S]*?)```/g)].map(([, code, name]) => ({
       code,
@@ -180,7 +180,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(mended.code).toBe(0)
   })
 
-  test('loads for the checks nothing but the checks', async () => {
+  test('loads only the checkers when dure/verify is imported', async () => {
     const sources = await loadedSources("await import('dure/verify')")
     expect(sources).toContainEqual(expect.stringMatching(/^src\/proof\/verify\//))
     const allowed =
@@ -267,7 +267,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     },
   )
 
-  test('simulates on threads by its command', async () => {
+  test('runs dure simulate on worker threads', async () => {
     const command = join(project, 'node_modules/dure/bin/dure.js')
     await execute(process.execPath, [command, 'simulate', '--seeds', '1'], { cwd: project })
   })
@@ -283,7 +283,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(generic, 'annotate the exported value as Uint8Array').toEqual([])
   })
 
-  test('is there for programs of CommonJS, and for compilers that know no exports', async () => {
+  test('works in CommonJS programs, and with compilers that do not support the exports field', async () => {
     const program = `
       import { open } from 'dure'
       async function main(): Promise<void> {
@@ -306,7 +306,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(packedFiles).toEqual(expect.arrayContaining([main, declarations].map((path) => path!.slice(2))))
   })
 
-  test('opens nothing but its entries', async () => {
+  test('refuses imports of files other than its entries', async () => {
     const inside = `await import('dure/dist/entries/index.js')`
     await expect(
       execute(process.execPath, ['--input-type=module', '--eval', inside], { cwd: project }),

@@ -36,7 +36,7 @@ const ourOwn = [
   'Registers',
 ]
 
-test('a program can name every type that the package speaks of', () => {
+test('every type in a public signature is exported', () => {
   const hidden = readHiddenTypes(join(import.meta.dirname, '../..'))
   expect(hidden.filter((each) => !ourOwn.includes(each.split(' ')[0]!))).toEqual([])
   // An empty list would mean that no types were read.

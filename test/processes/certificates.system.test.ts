@@ -52,7 +52,7 @@ test('shared hosts are in the certificate of every node, once, also after a rene
   )
 })
 
-test('three nodes beyond loopback serve whoever has a certificate, and nobody else', async () => {
+test('three nodes beyond loopback serve only clients that have a certificate', async () => {
   const { code, stderr } = await runInProcess([
     'certificates',
     'create',

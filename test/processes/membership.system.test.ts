@@ -49,7 +49,7 @@ async function rolesIn(cluster: TestCluster): Promise<Record<number, string>> {
 }
 
 describe('a live cluster under load', () => {
-  test('grows, shrinks, loses its leader for good and a node to kill -9, and no request fails', async () => {
+  test('fails no request while it grows, shrinks, loses its leader permanently and has a node killed', async () => {
     const cluster = await upWith(5)
     const load = new RecordedLoad(await connect(cluster, 5))
     await load.progress(WRITES)
@@ -117,7 +117,7 @@ describe('a live cluster under load', () => {
     await fine(cluster, 'put', 'a', '1')
   })
 
-  test('is not left without anybody to decide, unless that is meant', async () => {
+  test('refuses a removal that would leave it without a live majority, and a removed node cannot return', async () => {
     const cluster = await upWith(3)
     await fine(cluster, 'kill', '1')
     const leader = await waitFor('a leader', WAIT_MS_MAX, async () => {
@@ -148,8 +148,8 @@ describe('a live cluster under load', () => {
   })
 })
 
-describe('a majority that is lost for good', () => {
-  test('goes on from the most complete survivor, with all that it had', async () => {
+describe('a cluster that has permanently lost its majority', () => {
+  test('recovers from the most complete survivor, with all data of that node', async () => {
     const cluster = await upWith(5)
     const store = await connect(cluster, 5)
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`)

@@ -29,7 +29,7 @@ async function certain(
   return error
 }
 
-test.concurrent('cut in two, the majority goes on and the minority never lies; healed, all agree', async () => {
+test.concurrent('in a network partition the majority continues and the minority serves no stale strong read, and all agree after healing', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 5 })
   await using store = await cluster.connect()
   const load = new RecordedLoad(store)
@@ -98,7 +98,7 @@ test.concurrent('cut in two, the majority goes on and the minority never lies; h
   expect(await load.verdict()).toBeUndefined()
 })
 
-test.concurrent('nodes that neither hear nor reach anybody answer no strong read, and forget no write when they are back', async () => {
+test.concurrent('isolated nodes serve no strong read, and have lost no write when the network heals', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   const { version } = await store.put(utf8('a'), utf8('1'))

@@ -125,12 +125,12 @@ describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the 
     expect(JSON.parse(json).term).toBeLessThan(99)
   })
 
-  test('does not believe that a request is passed on for another user', async () => {
+  test('refuses a request that claims to be forwarded for another user', async () => {
     const caller = { name: 'boss', admittedAt: 2 ** 40 }
     expect(await exchange(name, { ...asking(write), hops: 1, caller })).toMatchObject(refused)
   })
 
-  test('refuses a question about partitions that names a keyspace without a leader', async () => {
+  test('refuses to resolve a cross-partition transaction in a leaderless keyspace', async () => {
     const changes = JSON.stringify({ kind: 'abort', home: 1, secret: 's' })
     const request = { kind: 'keyspace', action: 'resolve', name: 'leaderless', key: '', changes } as const
     expect(await exchange(name, asking(request))).toMatchObject(refused)

@@ -44,7 +44,7 @@ async function afterKill(program?: string): Promise<string | undefined> {
   return undefined
 }
 
-test('with all its syncs a killed node has all that it acknowledged', async () => {
+test('a killed node keeps every acknowledged write when no sync is removed', async () => {
   expect(await afterKill()).toBeUndefined()
 })
 
@@ -53,7 +53,7 @@ test.for([
   ["a new segment's name", /spare-segment\.ts:/, '.syncDirectory(', '.list('],
   ["the log's name", /open-log\.ts:/, '.syncDirectory(', '.list('],
   ["the identity's bytes", /identity-file\.ts:/, '.writeSynced(', '.write('],
-] as const)('without the sync of %s it has not', async ([, file, synced, unsynced]) => {
+] as const)('a killed node loses data when the sync of %s is removed', async ([, file, synced, unsynced]) => {
   const problems: (string | undefined)[] = []
   for (const site of SITES.filter((place) => file.test(place))) {
     using program = MutatedProgram.make(site, synced, unsynced, RAISES_NO_VERSION)

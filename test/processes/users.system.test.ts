@@ -81,7 +81,7 @@ async function tokenOf(name: string, ...roles: readonly string[]): Promise<strin
 const openAs = async (name: string, ...roles: readonly string[]): Promise<Dure> =>
   open({ connect: [address], token: await tokenOf(name, ...roles) })
 
-test('who asks over HTTP is noted by name, with what became of it', async () => {
+test('the audit log records the user of an HTTP request, and whether it was served', async () => {
   const ask = async (path: string, token: string, method = 'GET') => {
     const response = await fetch(web + path, { method, headers: { authorization: `Bearer ${token}` } })
     await response.body?.cancel()
@@ -109,7 +109,7 @@ test('who asks over HTTP is noted by name, with what became of it', async () => 
     ])
 })
 
-test('a user is held to its limits at every door, and the figures tell', async () => {
+test('the limits of a user apply to both the client protocol and HTTP, and appear in the metrics', async () => {
   const token = await tokenOf('greedy', 'reader:accounts/*', 'operator')
   await using dure = await open({ connect: [address], token })
   const accounts = dure.keyspace('accounts')
@@ -181,7 +181,7 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
   'GET /v1/dashboard/placement': ['/v1/dashboard/placement?keyspace=plain&ask=where&key=zone', ''],
 }
 
-test('every route refuses a stranger, and those whose roles are for something else', async () => {
+test('every route refuses an unknown token, and users without the required role', async () => {
   const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
   // test/http/authorization.system.test.ts covers the API of the blocks.
   const blockPaths = apiRoutes.map(({ path }) => path.replace('{key}', '*').replace(/\{(\w+)\}/g, ':$1'))
@@ -268,24 +268,21 @@ test('a browser asks again for a token that is cut short, or lacks the role', as
     expect(await signIn(bad)).toBe(ASKS_AGAIN)
 })
 
-test.each(['renew', 'remove'])(
-  'after user %s, HTTP treats the old token as that of a stranger',
-  async (command) => {
-    const credentials = `:${await tokenOf(command)}`
-    expect(await signIn(credentials, '/status')).toBe('200')
-    await run('user', command, command)
-    expect(await signIn(credentials, '/status')).toBe(ASKS_AGAIN)
-    await expect.poll(async () => (await run('audit', '--refused')).stdout).toContain(`${command}: come in`)
-  },
-)
+test.each(['renew', 'remove'])('after user %s, HTTP treats the old token as unknown', async (command) => {
+  const credentials = `:${await tokenOf(command)}`
+  expect(await signIn(credentials, '/status')).toBe('200')
+  await run('user', command, command)
+  expect(await signIn(credentials, '/status')).toBe(ASKS_AGAIN)
+  await expect.poll(async () => (await run('audit', '--refused')).stdout).toContain(`${command}: come in`)
+})
 
-test('who shows a token that nobody has made is refused at once, and noted', async () => {
+test('a token that was never issued is refused at once, and recorded in the audit log', async () => {
   await using dure = await open({ connect: [address], token: userToken('mallory', 'm'.repeat(43)) })
   await expect(dure.keyspace('accounts').get('alice')).rejects.toMatchObject({ code: 'forbidden' })
   await expect.poll(async () => (await run('audit', '--refused')).stdout).toContain('mallory: come in')
 })
 
-test('a client cannot speak as a member, whatever number it has', async () => {
+test('a client cannot impersonate a member, whatever id it uses', async () => {
   const { term: before } = (await (await fetch(`${web}/status`)).json()) as { readonly term: number }
   const runtime = await createNodeRuntime({ directory, network: { framing: tcpFraming, clusterId: 'shop' } })
   const writer = new EnvelopeWriter()
@@ -308,7 +305,7 @@ test('a client cannot speak as a member, whatever number it has', async () => {
   await runtime.close()
 })
 
-test('a user who may ask where a partition is cannot have its keys counted', async () => {
+test('a user who may locate a partition cannot use that request to count its keys', async () => {
   const network = { framing: tcpFraming, clusterId: '', token: await tokenOf('counter') }
   const runtime = await createNodeRuntime({ directory, network })
   const transport = new RemoteTransport(runtime, [address])
@@ -359,7 +356,7 @@ const runAs = (token: string, ...line: readonly string[]) =>
     connect: (options) => connectRemote({ ...options, token }),
   })
 
-test('commands for members and backups ask as the user of the token', async () => {
+test('the member and backup commands run as the user of the token', async () => {
   const token = await tokenOf('visitor')
   for (const line of [
     ['member', 'remove', '7'],
@@ -368,7 +365,7 @@ test('commands for members and backups ask as the user of the token', async () =
     expect((await runAs(token, ...line)).stderr).toContain('visitor may not')
 })
 
-test('the first user comes from a file, can renew its own token, and stays away once it is removed', async () => {
+test('the first user is read from a file, can renew its own token, and is not recreated after its removal', async () => {
   expect(readFileSync(firstUser, 'utf8')).not.toContain(firstToken)
   // It is the oldest record, and the tests before this one write more than the default limit on a slow machine.
   await expect
@@ -381,7 +378,7 @@ test('the first user comes from a file, can renew its own token, and stays away 
   expect(await addFirstUser(administrator.store, readFirstUser(firstUser))).toBe(false)
 })
 
-test('a publisher passes on to topics elsewhere what its transactions have published', async () => {
+test('a publisher relays the events of its transactions to an external log', async () => {
   const events = Object.assign(new ReferenceEventLog(), { [Symbol.asyncDispose]: async () => {} })
   const token = await tokenOf('shop', 'writer:placed/*', 'publisher:*', 'locker:dure-outbox')
   await using dure = await open({
@@ -397,7 +394,7 @@ test('a publisher passes on to topics elsewhere what its transactions have publi
   await expect.poll(async () => (await events.extent('orders')).end).toEqual([1])
 })
 
-test('a user changes several databases with the roles for that', async () => {
+test('a user with the two-phase commit roles can run a transaction across databases', async () => {
   const sql = { query: async () => ({ rows: [] }) }
   const begin = async () => ({ sql, prepare: async () => {}, rollback: async () => {} })
   const branches = { begin, finish: async () => {}, prepared: async () => [] }
@@ -407,7 +404,7 @@ test('a user changes several databases with the roles for that', async () => {
   expect(await both.transact(async () => 'paid')).toBe('paid')
 })
 
-test('a user changes what it may write by what it may read, over partitions', async () => {
+test('a cross-partition transaction can read one keyspace and write another, as far as the roles of its user allow', async () => {
   await administrator.keyspace('config').put('zone', 'seoul')
   await using dure = await openAs('billing', 'writer:accounts/*', 'reader:config/*')
   const [accounts, config] = [dure.keyspace('accounts'), dure.keyspace('config')]
@@ -424,7 +421,7 @@ test('a user changes what it may write by what it may read, over partitions', as
   await administrator.keyspace('config').put('zone', 'busan', { timeoutMs: 1_000 })
 })
 
-test('a reader sees what a transaction has changed whose client died before it was finished', async () => {
+test('a reader sees the writes of a committed transaction whose client died before finishing it', async () => {
   const runtime = await createNodeRuntime({ directory, network: { framing: tcpFraming, clusterId: '' } })
   const client = new Client(runtime, new RemoteTransport(runtime, [address]))
   const key = utf8('accounts\0bob')
@@ -441,7 +438,7 @@ test('a reader sees what a transaction has changed whose client died before it w
   await runtime.close()
 })
 
-test('a reader cannot end a transaction over partitions, nor a part of it', async () => {
+test('a reader cannot abort a cross-partition transaction, or any part of it', async () => {
   const connect = async (token?: string) => {
     const runtime = await createNodeRuntime({
       directory,

@@ -80,7 +80,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     expect(await selected.getAttribute('class')).toContain('anomalous')
   })
 
-  test('an address ends with an operation', async () => {
+  test('a URL fragment selects an operation', async () => {
     const { events } = wrong.record.history
     const { index } = events.findLast(({ type }) => type === 'ok')!
     const page = await visit('wrong', {}, `#op-${index}`)
@@ -88,7 +88,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     await expect.poll(() => isInView(page, '#timeline')).toBe(true)
   })
 
-  test('the table is filtered, sorted and turned', async () => {
+  test('the table can be filtered, sorted and paged', async () => {
     const page = await visit('wrong')
     const { events } = wrong.record.history
     const calls = events.filter(({ type }) => type === 'invoke')
@@ -148,7 +148,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     await expect.poll(() => page.locator('#list tr.selected').count()).toBe(1)
   })
 
-  test('an operation under the pointer says what it is', async () => {
+  test('hovering over an operation shows its tooltip', async () => {
     const page = await visit('wrong')
     const canvas = page.locator('#timeline canvas').first()
     await canvas.scrollIntoViewIfNeeded()
@@ -162,7 +162,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     await expect.poll(() => tip.isHidden()).toBe(true)
   })
 
-  test('dark and light follow the system, and a switch overrules it', async () => {
+  test('the theme follows the system, and a switch overrides it', async () => {
     const page = await visit('right', { colorScheme: 'dark' })
     const paper = () => page.evaluate<string>('getComputedStyle(document.body).backgroundColor')
     const dark = await paper()
@@ -175,7 +175,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     expect(await paper()).toBe(dark)
   })
 
-  test('printed it is light, whatever the screen is, and the charts are on it', async () => {
+  test('a printed report uses the light theme, and includes the charts', async () => {
     const page = await visit('right', { colorScheme: 'dark' })
     await page.evaluate("dispatchEvent(new Event('beforeprint'))")
     await page.emulateMedia({ media: 'print', colorScheme: 'dark' })
@@ -187,7 +187,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     expect(await page.locator('.chart img').count()).toBe(0)
   })
 
-  test('a cycle is drawn, each transaction a link, each arrow with its sentence', async () => {
+  test('a cycle is drawn with a link for each transaction and an explanation for each edge', async () => {
     const page = await visit('transactions')
     const figure = page.locator('.cycle-figure').first()
     const boxes = await figure.locator('svg a.transaction').count()
@@ -198,13 +198,13 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     await expect.poll(() => page.locator('#operation').isVisible()).toBe(true)
   })
 
-  test('a narrow screen shows all of it without moving sideways', async () => {
+  test('the report fits a narrow screen without horizontal scrolling', async () => {
     const page = await visit('wrong', { viewport: { width: 360, height: 740 } })
     const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')
     expect(overflow).toBeLessThanOrEqual(0)
   })
 
-  test('values with markup in them are text, in the table and in what is said of an operation', async () => {
+  test('markup in values is escaped, in the table and in the details of an operation', async () => {
     const evil = `</script><img src=x onerror="document.title='broken'">`
     const { record, checked } = wrong
     const events = record.history.events.map((event) =>

@@ -18,13 +18,13 @@ describe('imports', () => {
       expect.stringContaining(`${path}:1 imports`),
     ])
 
-  test('go down', () => {
+  test('from a lower layer are allowed', () => {
     allows('src/protocols/raft/raft.ts', `import { assert } from '../../foundation/assert.ts'`)
     allows('src/cli/main.ts', `import { open } from '../cluster/node/host/node.ts'`)
     allows('src/proof/simulation/run.ts', `import { check } from '../verify/check.ts'`)
   })
 
-  test('never up or across', () => {
+  test('from a higher or a sibling layer are refused', () => {
     refuses('src/foundation/assert.ts', `import type { Clock } from '../runtime/clock.ts'`)
     refuses('src/protocols/raft/raft.ts', `import type { Runtime } from '../../runtime/runtime.ts'`)
     refuses('src/cluster/client/client.ts', `import { Log } from '../storage/log/log.ts'`)
@@ -39,19 +39,19 @@ describe('imports', () => {
     refuses('src/proof/runs/run.ts', `import { start } from '../../server/start.ts'`)
   })
 
-  test('hidden ones count: dynamic, in a type, passed on', () => {
+  test('are also checked in dynamic imports, import types and re-exports', () => {
     refuses('src/ports/a.ts', `const x = await import('../cluster/wire/envelope/envelope.ts')`)
     refuses('src/ports/a.ts', `type X = import('../cluster/wire/envelope/envelope.ts').Envelope`)
     refuses('src/ports/a.ts', `export { x } from '../cluster/wire/envelope/envelope.ts'`)
   })
 
-  test('some take types only', () => {
+  test('between some layers are allowed only for types', () => {
     allows('src/cluster/wire/codec.ts', `import type { Message } from '../../protocols/raft/message.ts'`)
     allows('src/cluster/storage/log/log.ts', `import { type Entry } from '../../../protocols/raft/entry.ts'`)
     refuses('src/cluster/wire/codec.ts', `import { x, type Message } from '../../protocols/raft/message.ts'`)
   })
 
-  test('blocks know the interface of the runtime, not what implements it', () => {
+  test('blocks may import the interface of the runtime, but not its implementations', () => {
     allows('src/blocks/lock/lock.ts', `import type { Runtime } from '../../runtime/runtime.ts'`)
     refuses('src/blocks/lock/lock.ts', `import { create } from '../../runtime/node/runtime.ts'`)
   })
@@ -64,13 +64,13 @@ describe('imports', () => {
     refuses('src/dashboard/api/a.ts', `import { x } from '../../sql/two-phase/decision-rows.ts'`)
   })
 
-  test('what only tests use stays with them', () => {
+  test('of test helpers are allowed only in test code', () => {
     refuses('src/cli/main.ts', `import { fake } from './testing/fake.ts'`)
     allows('src/cli/main.system.test.ts', `import { fake } from './testing/fake.ts'`)
     allows('src/cli/testing/fake.ts', `import { fake } from './other.ts'`)
   })
 
-  test('a package with one home is imported there', () => {
+  test('of a package that is confined to one folder are refused elsewhere', () => {
     allows('src/cluster/storage/table/lmdb/table.ts', `import { open } from 'lmdb'`)
     refuses('src/cluster/storage/log/log.ts', `import { open } from 'lmdb'`)
     refuses('src/cli/main.ts', `import { serve } from '@hono/node-server'`)
@@ -128,13 +128,13 @@ describe('forbidden calls', () => {
     expect(check(text)).toEqual([])
   })
 
-  test('a reader of dates makes one of a text, and has no clock', () => {
+  test('a file that parses dates may construct a Date from a string, but may not read the clock', () => {
     const [path] = readersOfDates
     expect(check('const date = new Date(text)', path)).toEqual([])
     expect(check('const t = Date.now()', path)).toHaveLength(1)
   })
 
-  test('doors may', () => {
+  test('are allowed only in the folders that access the operating system', () => {
     const text = `import { open } from 'node:fs'; const t = Date.now()`
     for (const folder of [
       'src/runtime/node',
@@ -156,7 +156,7 @@ describe('forbidden calls', () => {
   })
 })
 
-test('a dead file is one that nothing starts from', () => {
+test('a file that no entry or test reaches is reported as dead', () => {
   const files = readVirtualProject({
     'src/entries/index.ts': `export { a } from '../blocks/a.ts'`,
     'src/blocks/a.ts': `export const a = new URL('./worker.ts', import.meta.url)`,
@@ -195,7 +195,7 @@ test('an unused export is named; a type in an exported signature is not unused',
   ])
 })
 
-test('a long file says why', () => {
+test('a file of more than 500 lines is reported, unless a comment explains its length', () => {
   const lines = 'x()\n'.repeat(501)
   const files = readVirtualProject({
     'src/a.ts': lines,
@@ -205,7 +205,7 @@ test('a long file says why', () => {
   expect(checkLength(files)).toEqual([expect.stringContaining('src/a.ts has 501 lines')])
 })
 
-test('default exports, passing on, and tests that run alone', () => {
+test('default exports, re-exports and focused tests are reported', () => {
   const files = readVirtualProject({
     'src/a.ts': 'export default function a() {}',
     'src/b.ts': 'const b = 1\nexport default b',
@@ -222,7 +222,7 @@ test('default exports, passing on, and tests that run alone', () => {
   expect(checkOnly(files)).toEqual([expect.stringContaining('src/d.test.ts:1')])
 })
 
-test('words of the workshop', () => {
+test('machine paths, issue numbers, to-do markers and private registries are reported', () => {
   const check = (text: string) => checkWords([{ path: 'a.md', text }])
   for (const text of [
     'see /home/someone/x',
@@ -242,7 +242,7 @@ test('words of the workshop', () => {
   }
 })
 
-test('what Node 20 has not is for tests alone', () => {
+test('features that Node 20 lacks are allowed only in tests', () => {
   const text = 'const { promise } = Promise.withResolvers<void>()'
   const files = readVirtualProject({ 'src/cli/a.ts': text, 'src/cli/a.test.ts': text })
   expect(checkOldestNode(files)).toEqual([
@@ -250,7 +250,7 @@ test('what Node 20 has not is for tests alone', () => {
   ])
 })
 
-test('a delay is not multiplied by hand', () => {
+test('a backoff that is computed by hand is reported', () => {
   const check = (text: string, path = 'src/blocks/a.ts') => checkBackoff(readVirtualProject({ [path]: text }))
   for (const text of [
     'const delayMs = Math.min(FIRST_MS * 2 ** attempt, MAX_MS)',

@@ -64,7 +64,7 @@ test('only src/runtime/node/platform asks which operating system this is', () =>
   expect(asking.map(({ path }) => path)).toEqual(['src/runtime/node/platform/system.ts'])
 })
 
-test('the project speaks of itself alone', () => {
+test('no file mentions a machine path, an issue number or a private registry', () => {
   expect(checkWords(textFiles())).toEqual([])
 })
 

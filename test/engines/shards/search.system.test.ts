@@ -150,13 +150,16 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       ['jsonb', '{"a":[-9007199254740993]}', '{"a":[-9007199254740992]}', '{"a":[-9007199254740993]}'],
       ['jsonb', '0.33333333333333333333', '0.333333333333333333', '0.333333333333333333330'],
       ['jsonb[]', '{NULL}', '{"null"}', '{NULL}'],
-    ] as const)('tells the %s %s from %s on another shard', async ([type, value, different, equal]) => {
-      const beside = (other: string) =>
-        `select (case when current_database() = 'shard2' then '${other}' else '${value}' end)::${type} as k,
+    ] as const)(
+      'distinguishes the %s %s from %s on another shard',
+      async ([type, value, different, equal]) => {
+        const beside = (other: string) =>
+          `select (case when current_database() = 'shard2' then '${other}' else '${value}' end)::${type} as k,
           count(*) as total from orders group by 1`
-      await expect(shop.search(beside(different), SUM)).rejects.toThrow('look equal')
-      await expectSame(beside(equal), SUM)
-    })
+        await expect(shop.search(beside(different), SUM)).rejects.toThrow('look equal')
+        await expectSame(beside(equal), SUM)
+      },
+    )
 
     test.runIf(isPostgres)('merges rows that a library has renamed or left unparsed', async () => {
       await using db = newDure().databases({ shards, pool: { options: '-c timezone=America/New_York' } })

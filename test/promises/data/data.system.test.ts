@@ -25,7 +25,7 @@ describe.concurrent('what 8c670ad wrote', () => {
   })
   afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-  test('the directory of a process that was killed opens whole', async () => {
+  test('the directory of a killed process opens with all its data', async () => {
     const sample = samples.embedded
     await using dure = await open({ directory: join(directory, 'embedded') })
     await expectAllOf(sample, dure)
@@ -33,7 +33,7 @@ describe.concurrent('what 8c670ad wrote', () => {
     expect((await dure.lease({ ttlMs: 1_000 })).token).toBeGreaterThan(sample.lease.token)
   })
 
-  test('three nodes that were killed start on their directories, whole', async () => {
+  test('three killed nodes start from their directories with all their data', async () => {
     const sample = samples.cluster
     const cluster = await TestCluster.create()
     try {
@@ -72,7 +72,7 @@ describe.concurrent('what 8c670ad wrote', () => {
     }
   })
 
-  test('a backup becomes a new cluster, whole', async () => {
+  test('a backup is restored into a new cluster with all its data', async () => {
     const sample = samples.cluster
     const into = join(directory, 'restored')
     const { code, stderr } = await runInProcess([

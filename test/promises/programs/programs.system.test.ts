@@ -44,7 +44,7 @@ describe.concurrent('programs written for 8c670ad do what they did', { timeout: 
     expect(await run(program)).toBe(released(program))
   })
 
-  test('dure, in a directory and on a cluster', async () => {
+  test('the program dure.ts prints the same output, in a directory and on a cluster', async () => {
     const program = new URL('./8c670ad/dure.ts', import.meta.url)
     await using cluster = await ProcessCluster.start({ nodeCount: 1 })
     expect(await run(program, cluster.addresses)).toBe(released(program))
