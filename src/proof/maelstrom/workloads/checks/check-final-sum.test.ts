@@ -19,7 +19,7 @@ function check(adds: readonly (readonly [delta: number, EventType])[], reads: re
 }
 
 describe('the final sum of a counter', () => {
-  it('is that of all acknowledged additions', () => {
+  it('equals the sum of the acknowledged additions', () => {
     expect(
       check(
         [
@@ -50,7 +50,7 @@ describe('the final sum of a counter', () => {
     ).toBe('invalid')
   })
 
-  it('may have those in it whose outcome is not known, each or not', () => {
+  it('may include or omit each addition whose outcome is unknown', () => {
     const open = [
       [10, 'ok'],
       [1, 'info'],
@@ -64,7 +64,7 @@ describe('the final sum of a counter', () => {
     ])
   })
 
-  it('is every choice of them, against all choices one by one', () => {
+  it('is valid if and only if some subset of the unknown additions adds up to it', () => {
     const deltas = [4, -3, 7, 7, -11]
     const sums = new Set([0])
     for (const delta of deltas) for (const sum of [...sums]) sums.add(sum + delta)
@@ -77,7 +77,7 @@ describe('the final sum of a counter', () => {
     }
   })
 
-  it('is not known when nobody read it', () => {
+  it('gets the verdict unknown if there is no final read', () => {
     expect(check([[3, 'ok']], []).verdict).toBe('unknown')
   })
 })
