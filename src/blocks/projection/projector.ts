@@ -418,7 +418,8 @@ export class Projector<Data, Access> {
         },
       }
       const isApplied = await target.apply(version, batch).catch((error: unknown) => {
-        if (events.length !== 1 || !hasCode(error, 'invalid') || target.applyLarge === undefined) throw error
+        const isCommitRefused = handling === undefined && hasCode(error, 'invalid')
+        if (events.length !== 1 || !isCommitRefused || target.applyLarge === undefined) throw error
         return target.applyLarge(version, batch)
       })
       if (!isApplied) throw checkpointConflict()

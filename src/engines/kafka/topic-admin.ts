@@ -10,7 +10,8 @@ import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
 
 const PARTITIONS = 12
 /** The special timestamps that ask for a partition's first retained offset, and for its end. */
-export const [EARLIEST, LATEST] = [-2n, -1n]
+const EARLIEST = -2n
+export const LATEST = -1n
 export const READ_COMMITTED = 1
 /** The protocol's resource type of a topic's configuration. */
 const TOPIC_RESOURCE = 2
