@@ -3,7 +3,7 @@ import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, isAtLeast, later, positionToText } from '../../ports/event-log/position.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { isCommitTooLarge, refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
 import { BackgroundTask } from '../core/background-task.ts'
@@ -418,8 +418,7 @@ export class Projector<Data, Access> {
         },
       }
       const isApplied = await target.apply(version, batch).catch((error: unknown) => {
-        const isCommitRefused = handling === undefined && hasCode(error, 'invalid')
-        if (events.length !== 1 || !isCommitRefused || target.applyLarge === undefined) throw error
+        if (events.length !== 1 || !isCommitTooLarge(error) || target.applyLarge === undefined) throw error
         return target.applyLarge(version, batch)
       })
       if (!isApplied) throw checkpointConflict()

@@ -1,5 +1,4 @@
 import { concatBytes } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -11,7 +10,7 @@ import type {
   Stored,
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
-import { limits } from '../../ports/key-value/limits.ts'
+import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
 import { preferLeader } from '../../ports/key-value/prefer-leader.ts'
 import type { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { UsedKey } from './used-keys.ts'
@@ -152,9 +151,9 @@ export class ReadSet {
     const options = { ...this.#options(), consistency: 'strong', limit } as const
     for await (const row of this.#store.range(range, options)) rows.push(row)
     if (rows.length < limit) return rows
-    throw new DureError(
-      'invalid',
-      `a transaction lists more than ${limits.comparedRowsMax} entries: list a smaller range, or use \`keyspace.list\` outside the transaction`,
+    refuseCommitSize(
+      `a transaction lists more than ${limits.comparedRowsMax} entries`,
+      'list a smaller range, or use `keyspace.list` outside the transaction',
     )
   }
 }

@@ -183,3 +183,11 @@ test('only the leader sends a warning about the cluster, and its end is not gues
     expect(await toldIn(10, { warnings })).toEqual(['the last backup is 3 days old'])
     expect(await toldIn(10)).toEqual(['there is a recent backup again'])
   }))
+
+test('a follower sends the warning of frequent elections, because there may be no leader', () =>
+  inVirtualTime(async ({ start }) => {
+    const warnings = [warning('frequent-elections', { value: 5 })]
+    expect(await nodeOn(start().dure)(10, { state: 'follower', warnings })).toEqual([
+      'the cluster held at least 5 elections in 10 minutes',
+    ])
+  }))

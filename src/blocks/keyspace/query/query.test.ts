@@ -1,8 +1,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Dure } from '../../../app/dure.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { SimulatedTestCluster } from '../../../proof/clusters/simulated/simulated-test-cluster.ts'
-import type { QueryOptions } from './query.ts'
+import { type List, type QueryOptions, runQuery } from './query.ts'
 
 interface Item {
   readonly price?: number
@@ -78,4 +79,16 @@ test('paging continues after a split, and a partition without a majority is skip
   const { entries, missing } = await keyspace().query({ timeoutMs: 2_000, partial: true })
   expect(missing).toEqual([2])
   expect(entries.map(({ key }) => key).join('')).toBe('abcqz')
+})
+
+test('a query starts again if its snapshot is lost, and reports each unreadable row once', async () => {
+  const unreadable: string[] = []
+  let scans = 0
+  const list: List<number> = async function* ({ onUnreadable }) {
+    await onUnreadable!({ key: 'bad' } as never)
+    yield { key: 'a', value: 1, version: 1 as never }
+    if (++scans === 1) throw new DureError('snapshot-expired', 'the node is gone')
+  }
+  const { entries } = await runQuery(list, { onUnreadable: ({ key }) => void unreadable.push(key) })
+  expect([entries.length, scans, unreadable]).toEqual([1, 2, ['bad']])
 })

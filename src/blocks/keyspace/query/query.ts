@@ -7,6 +7,7 @@ import { parseCondition } from '../../../ports/key-value/search/condition.ts'
 import { FirstRows, type Ranked } from '../../../ports/key-value/search/first-rows.ts'
 import { fieldOf, Order } from '../../../ports/key-value/search/order.ts'
 import type { RowSearch } from '../../../ports/key-value/search/row-search.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import type { IndexRange } from '../indexes/index-range.ts'
 import type { IndexValue } from '../indexes/index-value.ts'
 import type { ListedEntry, ListOptions } from '../list-options.ts'
@@ -89,15 +90,37 @@ const misplaced = {
   reverse: 'use `sort`, as in createdAt:desc, or `index: { name, reverse: true }`',
 }
 
-/**
- * Runs a query by scanning the entries once. It holds at most two pages of results in memory. `list` may leave out the
- * entries that the search does not need, and the result is the same whether or not it does.
- */
+/** How often a query starts its scan again after the node that held its snapshot was lost. */
+const RESTARTS_MAX = 3
+
+/** Runs a query. Unlike a list, it has returned nothing when its scan fails, so it can start again. */
 export async function runQuery<Value>(
   list: List<Value>,
   options: AnyQuery<Value>,
 ): Promise<QueryPage<unknown>> {
   checkQuery(options)
+  const { onUnreadable } = options
+  const reported = new Set<string>()
+  const reportOnce: OnUnreadable = (entry) => {
+    if (reported.has(entry.key)) return
+    reported.add(entry.key)
+    return onUnreadable!(entry)
+  }
+  const scanned = typeof onUnreadable === 'function' ? { ...options, onUnreadable: reportOnce } : options
+  for (let restarts = 0; ; restarts++) {
+    try {
+      return await scanOnce(list, scanned)
+    } catch (error) {
+      if (restarts === RESTARTS_MAX || !hasCode(error, 'snapshot-expired')) throw error
+    }
+  }
+}
+
+/**
+ * Runs a query by scanning the entries once. It holds at most two pages of results in memory. `list` may leave out the
+ * entries that the search does not need, and the result is the same whether or not it does.
+ */
+async function scanOnce<Value>(list: List<Value>, options: AnyQuery<Value>): Promise<QueryPage<unknown>> {
   const { where, select, sort, limit = 100, after, partial, index: _, ...listing } = options
   const order = new Order(sort)
   const last = after === undefined ? undefined : order.positionIn(after)

@@ -82,8 +82,12 @@ export class DiskGuard {
   }
 }
 
-/** The internal rows that hold jobs, sagas, events and index entries. Working one off deletes a row, and writes others. */
-const BACKLOGS = ['queue', 'saga', 'topic', 'stream', 'index']
+/**
+ * The internal rows that are created for a new job, saga run, event or index entry. Working one off deletes a row, and
+ * writes others. A queue's settings and the journal of a run are left out, because existing work needs them to finish.
+ */
+const NEW_WORK =
+  /^(queue\0[^\0]+\0(job|run|group|new|next|debounce)\0|saga\0[^\0]+\0log\0[^\0]+\0$|(topic|stream|index)\0)/
 
 /**
  * Whether a commit adds data of the application. The rows that coordinate the cluster and its clients do not count,
@@ -95,8 +99,8 @@ export function addsData(operations: readonly CommandOperation[]): boolean {
   if (deletes.some(({ key }) => keyOfIntent(key) !== undefined)) return false
   const isData = (key: Uint8Array): boolean => {
     if (textAfter(BLOB_KEYSPACE_PREFIX, key) !== undefined) return isChunkKey(key)
-    const space = textAfter('+', key)?.split('\0', 1)[0]
-    return space === undefined || space === 'cache' || (deletes.length === 0 && BACKLOGS.includes(space))
+    const name = textAfter('+', key)
+    return name === undefined || name.startsWith('cache\0') || (deletes.length === 0 && NEW_WORK.test(name))
   }
   return operations.some((operation) => {
     if (operation.kind === 'delete' || operation.lease !== undefined) return false

@@ -77,3 +77,30 @@ test('full disks refuse nothing while a majority has room, whichever node leads'
     await expect(orders.put('a', 4)).rejects.toMatchObject(refused)
   })
 })
+
+test('nearly full disks let started sagas finish, and let workers change their limits', () => {
+  const cluster = new DrivenCluster(1, { nodeCount: 1 })
+  return cluster.play(async () => {
+    const dure = cluster.open()
+    const order = dure.saga('order', async (steps) => {
+      await steps.step('pay', () => 'paid')
+      return steps.step('ship', () => 'shipped')
+    })
+    const run = await order.start(null, { id: 'a' })
+    await dure.queue('mails').addMany([1, 2], { key: 'alice' })
+    await leaveFree(cluster, 100, 1)
+
+    await expect(order.start(null, { id: 'b' })).rejects.toMatchObject(refused)
+    await order.work()
+    expect(await run.result()).toBe('shipped')
+    await expect(order.start(null, { id: 'b' })).rejects.toMatchObject(refused)
+    const mails = dure.queue('mails', { perKey: { concurrency: 2 } })
+    await expect(mails.add(3, { key: 'alice' })).rejects.toMatchObject(refused)
+    await mails.pause()
+    await mails.resume()
+    await mails.work(() => {}, { perSecond: 10 })
+    await cluster.sleep(3_000)
+    expect(await mails.count()).toMatchObject({ waiting: 0, running: 0 })
+    await dure.close()
+  })
+})
