@@ -87,7 +87,7 @@ export class DiskGuard {
  * writes others. A queue's settings and the journal of a run are left out, because existing work needs them to finish.
  */
 const NEW_WORK =
-  /^(queue\0[^\0]+\0(job|run|group|new|next|debounce)\0|saga\0[^\0]+\0log\0[^\0]+\0$|(topic|stream|index)\0)/
+  /^(queue\0[^\0]+\0(job|run|group|next|debounce)\0|saga\0[^\0]+\0log\0[^\0]+\0$|(topic|stream|index)\0)/
 
 /**
  * Whether a commit adds data of the application. The rows that coordinate the cluster and its clients do not count,

@@ -87,7 +87,9 @@ test('nearly full disks let started sagas finish, and let workers change their l
       return steps.step('ship', () => 'shipped')
     })
     const run = await order.start(null, { id: 'a' })
-    await dure.queue('mails').addMany([1, 2], { key: 'alice' })
+    const before = dure.queue('mails', { perKey: { concurrency: 1 } })
+    await (await before.work(() => {})).close()
+    await before.addMany([1, 2], { key: 'alice' })
     await leaveFree(cluster, 100, 1)
 
     await expect(order.start(null, { id: 'b' })).rejects.toMatchObject(refused)
