@@ -150,7 +150,9 @@ export class EmbeddedNode {
       tables: () => [...this.#groups.all, ...this.primaries.groups.all].map(({ table }) => table),
       isPeerFull: (node) => {
         const report = this.#slowMembers.of(node)
-        return report && report.isDiskFull === true
+        if (report !== undefined) return report.isDiskFull === true
+        // A peer that is connected has just not been probed yet.
+        return runtime.network.isReachable(endpoint(node)) ? false : undefined
       },
     })
     for (const found of recovered.groups) this.#host(found)
