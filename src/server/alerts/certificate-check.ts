@@ -55,6 +55,7 @@ async function readExpiries({ node, directory, tls }: CertificateCheckOptions): 
   for (const folder of tls === undefined ? linked : ['', ...linked]) {
     for (const name of await list(join(directory, folder))) {
       if (!name.endsWith('.crt')) continue
+      // A file that cannot be read is not in use, and whatever needs it reports that.
       const content = await readFile(join(directory, folder, name)).catch(() => undefined)
       found.push(...expiryOf(folder + name, content))
     }
