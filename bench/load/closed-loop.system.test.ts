@@ -62,7 +62,7 @@ test('keys are 16 bytes and values 256', () => {
   expect(drawValues(2, 1).map((value) => value.length)).toEqual([256, 256])
 })
 
-test('a load ends by count, with never more calls under way than asked for', async () => {
+test('a load stops after its operation count, and never exceeds its limit of calls in flight', async () => {
   const client = new FakeClient()
   const result = await runClosedLoop(client, load({}), [])
   expect(result.operations).toBe(1_000)
@@ -78,7 +78,7 @@ function clientOnClock(stepMs: (call: number) => number): FakeClient {
   return new FakeClient(0, (call) => vi.advanceTimersByTime(stepMs(call)))
 }
 
-test('a load ends by time, and the warm-up is not counted', async () => {
+test('a load stops after its duration, and the warm-up is not counted', async () => {
   const client = clientOnClock(() => 1)
   const result = await runClosedLoop(client, load({ warmUpMs: 50, measureMs: 50, operationsMax: 1e9 }), [
     process.pid,
@@ -89,7 +89,7 @@ test('a load ends by time, and the warm-up is not counted', async () => {
 })
 
 test.for([50, 49, 1])(
-  'a process that stands still at call %i is measured for the whole time',
+  'a load is measured for its full duration even if the process stalls at call %i',
   async (call) => {
     const client = clientOnClock((number) => (number === call ? 200 : 1))
     const result = await runClosedLoop(client, load({ warmUpMs: 50, measureMs: 50, operationsMax: 1e9 }), [])
@@ -97,7 +97,7 @@ test.for([50, 49, 1])(
   },
 )
 
-test('filling writes every key, the refused ones again', async () => {
+test('a fill writes every key once, and retries refused writes', async () => {
   const client = new FakeClient(5)
   const result = await runClosedLoop(client, load({ operation: 'fill' }), [])
   expect(client.written.size).toBe(100)
@@ -107,7 +107,7 @@ test('filling writes every key, the refused ones again', async () => {
   expect(result.firstError).toBe('refused on purpose')
 })
 
-test('a store that refuses everything ends the load by time', async () => {
+test('a load stops after its duration even if the store refuses every call', async () => {
   const result = await runClosedLoop(new FakeClient(1), load({ measureMs: 50 }), [])
   expect(result.operations).toBe(0)
   expect(result.operationsPerSecond).toBe(0)

@@ -26,14 +26,14 @@ function clientThatStandsStill(): ContenderClient {
 
 const length = { warmUpMs: 20, measureMs: 50 }
 
-test('keep-alives are measured for the whole time after the process stood still', async () => {
+test('keep-alives are measured for the full duration after the process stalls', async () => {
   const client = clientThatStandsStill()
   const leases = await grantLeases(client, 2)
   const { count } = await keepAlive(client, leases, { ...length, leases: 2, inFlight: 1 }, [])
   expect(count).toBe(50)
 })
 
-test('watchers are measured for the whole time after the process stood still', async () => {
+test('watchers are measured for the full duration after the process stalls', async () => {
   const fanOut = await FanOut.start(clientThatStandsStill(), 1)
   const load = { ...length, watchers: 1, underWay: 1, putEveryMs: 0, seed: 1 }
   const { count } = await fanOut.run(load, [])

@@ -29,7 +29,7 @@ test('an engine is opened by its factory, and another client of it sees the same
   expect(dure.store.guarantees.engine).toBe('reference')
 })
 
-test('functions of transactions that ran again are counted, and time spent waiting for locks', async () => {
+test('counts() reports the reruns of transactions and the time spent waiting for locks', async () => {
   const model = new ReferenceModel()
   const [one, two] = [await open({ engine: reference(model) }), await open({ engine: reference(model) })]
   const notes = one.keyspace<number>('notes')
@@ -50,7 +50,7 @@ test('functions of transactions that ran again are counted, and time spent waiti
   expect(one.counts().lockWaitMs).toBeGreaterThan(0)
 })
 
-test('exactly one way to open is accepted', async () => {
+test('open accepts exactly one way to specify the store', async () => {
   const both = { engine: reference(), directory: './data' }
   await expect(open(both)).rejects.toMatchObject({ code: 'invalid' })
   await expect(open({} as { directory: string })).rejects.toMatchObject({ code: 'invalid' })
@@ -63,9 +63,9 @@ test.for<[string, unknown, string]>([
     'connect is "127.0.0.1:7001": pass a list',
   ],
   ['an address without a port', { connect: ['localhost'] }, 'give a host and a port'],
-  ['an address of HTTP', { connect: ['http://127.0.0.1:8080'] }, 'which is a URL'],
-  ['a near name', { directroy: './data' }, 'did you mean "directory"?'],
-  ['another name', { members: '127.0.0.1:7001' }, 'found: members'],
+  ['an HTTP address', { connect: ['http://127.0.0.1:8080'] }, 'which is a URL'],
+  ['a misspelled option', { directroy: './data' }, 'did you mean "directory"?'],
+  ['an unknown option', { members: '127.0.0.1:7001' }, 'found: members'],
   ['a directory that was never set', { directory: undefined }, 'found: directory: undefined'],
   ['an empty directory', { directory: '' }, 'directory is ""'],
   ['a factory that was not called', { engine: () => reference() }, 'engine is a function'],
@@ -78,7 +78,7 @@ test.for<[string, unknown, string]>([
   })
 })
 
-test('a store in a directory refuses what it would take for another request', async () => {
+test('an embedded store refuses a malformed write instead of treating it as a different one', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'dure-doors-'))
   try {
     await using dure = await open({ directory })
@@ -98,7 +98,7 @@ test('a store in a directory refuses what it would take for another request', as
   }
 })
 
-test('a watch of a keyspace sees typed changes of its prefix, from a cursor on', async () => {
+test('a keyspace watch delivers the typed changes under its prefix, starting from a cursor', async () => {
   await using dure = await open({ engine: reference() })
   const config = dure.keyspace<{ on: boolean }>('config')
   const other = dure.keyspace<string>('configuration')
@@ -124,7 +124,7 @@ test('a watch of a keyspace sees typed changes of its prefix, from a cursor on',
   expect(() => config.watch({ prefix: 'a', range: { from: 'a' } })).toThrow('choose one')
 })
 
-test('a watch of a keyspace ends with its block, and says when a value is not of its codec', async () => {
+test('a keyspace watch reports a value that its codec cannot decode, and ends when it is closed', async () => {
   await using dure = await open({ engine: reference() })
   const config = dure.keyspace('config')
   const cursor = await dure.cursor()
@@ -142,7 +142,7 @@ test('a watch of a keyspace ends with its block, and says when a value is not of
   expect(seen).toEqual([])
 })
 
-test('entries go with their lease or after their time, in a put and in a commit', async () => {
+test('entries of a put or a commit are removed when their lease ends or their TTL expires', async () => {
   const clock = new ManualClock()
   await using dure = await open({ engine: reference(new ReferenceModel(clock)) })
   const sessions = dure.keyspace<string>('sessions')
@@ -172,7 +172,7 @@ test('entries go with their lease or after their time, in a put and in a commit'
 test.for([
   [{ timeout: 5_000 }, 'did you mean "timeoutMs"?'],
   [{ timeoutMs: '5s' }, 'timeoutMs is "5s"'],
-])('%j does not close it', async ([options, message]) => {
+])('close(%j) is refused, and the client stays open', async ([options, message]) => {
   await using dure = await open({ engine: reference() })
   await expect(dure.close(options as object)).rejects.toThrow(message as string)
   await dure.keyspace<number>('config').put('a', 1)

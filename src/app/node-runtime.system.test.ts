@@ -15,7 +15,7 @@ afterAll(() => rm(directory, { recursive: true, force: true }))
 const untilKnown = async (ask: () => Promise<number | undefined>): Promise<number> =>
   (await ask()) ?? untilKnown(ask)
 
-test('the service of the simulation counts for real, and still knows its count after a restart', async () => {
+test("the simulator's counter service runs on the real runtime, and keeps its count across a restart", async () => {
   const listen = '127.0.0.1:0'
   const data = join(directory, 'counter')
   {
@@ -44,7 +44,7 @@ test('members reach one another by their ids', async () => {
   expect(await heard).toEqual([2, 7])
 })
 
-test('a directory that another runtime has, and a disk that is not there, are refused', async () => {
+test('a directory that another runtime has locked is refused, as is disk access without a directory', async () => {
   await using _holder = await nodeRuntime({ directory: join(directory, 'held') })
   await expect(nodeRuntime({ directory: join(directory, 'held') })).rejects.toMatchObject({
     reason: 'locked',
@@ -54,7 +54,7 @@ test('a directory that another runtime has, and a disk that is not there, are re
   expect(error).toMatchObject({ reason: 'missing', message: expect.stringContaining('with a directory') })
 })
 
-test('options that make no sense are refused', async () => {
+test('invalid options are refused', async () => {
   await expect(nodeRuntime({ nodeId: 2 })).rejects.toThrow('require `listen`')
   await expect(nodeRuntime({ port: 9000 } as object)).rejects.toThrow('did you mean "listen"')
 })

@@ -8,7 +8,7 @@ import { renderPrometheus } from './prometheus.ts'
 
 const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => Date.now() + 60_000 } }
 
-test('locks and elections are counted, and the longest wait', async () => {
+test('metrics report the holders and waiters of locks and elections, and the longest wait', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const [one, two] = [new Dure(new ReferenceStore(model)), new Dure(new ReferenceStore(model))]
   const figures = async () => {

@@ -58,7 +58,7 @@ function useWholeApi(tracer: Tracer): void {
   tracer.startSpan('not sampled', {}, caller('00')).end()
 }
 
-test('a span arrives as it does from the SDK of OpenTelemetry', async () => {
+test('a span is exported exactly as the OpenTelemetry SDK exports it', async () => {
   await using collector = await startCollector()
   const exporter = new OTLPTraceExporter({ url: collector.url })
   const sdk = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
@@ -74,7 +74,7 @@ test('a span arrives as it does from the SDK of OpenTelemetry', async () => {
   expect(spans).toEqual([spans[0], spans[0]])
 })
 
-test('spans of blocks stand below those of the program, and closing the store sends them', async () => {
+test("spans of blocks are children of the application's spans, and closing the store flushes them", async () => {
   await using collector = await startCollector()
   await using _sender = sendTraces({
     service: 'orders',

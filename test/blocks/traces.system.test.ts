@@ -61,7 +61,7 @@ function tree(): string[] {
 
 const found = (name: string): ReadableSpan => exporter.getFinishedSpans().find((span) => span.name === name)!
 
-test('a request, its events, jobs, sagas and calls are one trace, whoever does them', async () => {
+test('a request and its events, jobs, sagas and calls form one trace across processes', async () => {
   const app = new Hono()
   const sent: (string | null)[] = []
   const dure = opened({
@@ -119,7 +119,7 @@ test('a request, its events, jobs, sagas and calls are one trace, whoever does t
   expect(found('process orders').attributes).toMatchObject({ 'messaging.consumer.group.name': 'payment' })
 })
 
-test('without a trace there are no spans, and a worker does not drag on the trace in which it began', async () => {
+test('without a trace there are no spans, and a worker does not inherit the trace in which it was started', async () => {
   await using dure = opened()
   const mails = dure.queue<string>('mails')
   const traces: unknown[] = []
@@ -134,7 +134,7 @@ test('without a trace there are no spans, and a worker does not drag on the trac
   expect(tree()).toEqual(['request'])
 })
 
-test('each run of a schedule is a trace of its own', async () => {
+test('each run of a schedule starts a new trace', async () => {
   await using dure = opened({ tracing: true })
   await using _ = await inTrace(async () =>
     dure.schedule('report', { everyMs: 100 }, () => dure.transact(() => undefined)),
@@ -143,7 +143,7 @@ test('each run of a schedule is a trace of its own', async () => {
   expect(tree().slice(0, 3)).toEqual(['request', 'run report', '  transact'])
 })
 
-test('a leadership has a span that tells how it ended, and what the leader does has traces of its own', async () => {
+test("a leadership has a span that records how it ended, and the leader's calls start new traces", async () => {
   await using dure = opened({ tracing: true })
   const lead = async () => {
     await dure.transact(() => undefined)
@@ -155,7 +155,7 @@ test('a leadership has a span that tells how it ended, and what the leader does 
   expect(found('lead billing').status).toMatchObject({ code: 2, message: 'no printer' })
 })
 
-test('spans that wait are sent when the store is closed: a process may end right after it', async () => {
+test('closing the store flushes buffered spans, so that the process can exit right afterwards', async () => {
   const late = new InMemorySpanExporter()
   trace.disable()
   trace.setGlobalTracerProvider(
@@ -179,7 +179,7 @@ test('spans that wait are sent when the store is closed: a process may end right
   expect(late.getFinishedSpans().map(({ name }) => name)).toEqual(['transact'])
 })
 
-test('`tracing` begins traces, and an error is told where it was', async () => {
+test('the option `tracing` starts traces, and an error is recorded on the span in which it occurred', async () => {
   await using dure = opened({ tracing: true })
   const failing = dure.lock('bill', () =>
     dure.transact(() => {
@@ -194,7 +194,7 @@ test('`tracing` begins traces, and an error is told where it was', async () => {
   })
 })
 
-test('a decision is a part of the request, and so is what a projection makes of its events', async () => {
+test('the spans of a decision and of the projection of its events belong to the trace of the request', async () => {
   await using dure = opened()
   const carts = dure.eventStore('carts', { initial: 0, evolve: (sum, added: number) => sum + added })
   const totals = dure.projection<number, number>('totals', {

@@ -29,7 +29,7 @@ afterAll(() => {
   fake.close()
 })
 
-test('the server plays a protocol, and refuses a story that it does not have', async () => {
+test('the server returns the steps of a protocol story, and refuses an unknown story', async () => {
   const ask = (query: string) => fetch(`${url}/v1/dashboard/story?${query}`)
   const [known, unknown] = await Promise.all([
     ask('protocol=three-phase&fault=network-splits'),

@@ -8,7 +8,7 @@ import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 const root = join(import.meta.dirname, '../..')
 const example = (name: string): string => join(root, 'deploy', name)
 
-test('the configuration of the manual is that of the example, and a node takes it', () => {
+test('the configuration in the deployment guide matches the example, and a node accepts it', () => {
   const page = readFileSync(join(root, 'docs/operating/deploy.md'), 'utf8')
   const shown = /```json\n([\s\S]*?)```/.exec(page)![1]!
   const written = readFileSync(example('node.json'), 'utf8')
@@ -21,7 +21,7 @@ test('the configuration of the manual is that of the example, and a node takes i
 })
 
 const analyze = '/usr/bin/systemd-analyze'
-test.skipIf(!existsSync(analyze))('systemd takes the unit', () => {
+test.skipIf(!existsSync(analyze))('systemd-analyze accepts the unit file', () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-unit-'))
   try {
     // systemd-analyze requires the executable to exist.

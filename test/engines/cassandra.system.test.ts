@@ -114,7 +114,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     })
   })
 
-  test('what it cannot promise is refused by name', async () => {
+  test('operations that Cassandra cannot guarantee are refused, and the error names them', async () => {
     await using dure = await client()
     await using weak = await client(newest(1))
     const [rows, weakRows] = [dure.keyspace('refused'), weak.keyspace('refused', eventual)]
@@ -145,14 +145,14 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     [{ buckets: 8 }, 'was created as "dure 1: 4 buckets, strong"'],
     [{ copies: 2 }, 'pass copies: 3'],
     [{ dataCenter: 'seoul' }, 'datacenter1'],
-  ] as const)('%j does not fit what is there', async ([options, says]) => {
+  ] as const)('the options %j are refused because they do not match the cluster', async ([options, says]) => {
     await expect(readWith(options)).rejects.toMatchObject({
       code: 'invalid',
       message: expect.stringContaining(says),
     })
   })
 
-  test('a write whose answer is lost happens once, though a rival writes after it', async () => {
+  test('a write whose response is lost is applied once, even if another client writes after it', async () => {
     const { prototype } = (await import('cassandra-driver')).default.Client
     await using dure = await client()
     const rows = dure.keyspace<string>('lost')

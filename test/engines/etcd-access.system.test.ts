@@ -8,7 +8,7 @@ import { EtcdCluster, etcdPrograms, eventually, openStore, requireEtcd } from '.
 const one = utf8('1')
 const key = utf8('a')
 
-describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60_000 }, () => {
+describe.runIf(requireEtcd())('an etcd that requires credentials', { timeout: 60_000 }, () => {
   // Makes etcd commit every change to its backend immediately. Otherwise it would replay logins from its log on
   // restart, and whether it forgets a token would depend on the machine's speed.
   const cluster = new EtcdCluster({ program: etcdPrograms[0]!, args: ['--backend-batch-limit', '1'] })
@@ -22,7 +22,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
   }, 60_000)
   afterAll(() => cluster[Symbol.asyncDispose]())
 
-  test('refuses a client without, and with wrong ones, before anything happens', async () => {
+  test('refuses a client with missing or wrong credentials', async () => {
     for (const wrong of [{}, { username: 'app', password: 'wrong' }, { username: 'nobody', password: 'x' }]) {
       await using store = await openStore(cluster, { ...wrong, keyPrefix: 'app/' })
       const invalid = { code: 'invalid', outcome: 'failed', retryable: false }
@@ -32,7 +32,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     }
   })
 
-  test('serves a user whose role may use the prefix, in everything', async () => {
+  test('serves every kind of call for a user whose role has access to the prefix', async () => {
     await using store = await openStore(cluster, tenant)
     const watch = store.watch(prefixRange(key))
     await watch.ready
@@ -50,7 +50,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     expect(await store.delete(key)).toEqual({ existed: true })
   })
 
-  test('tells the quiet watch of a user without the root role how far it is', async ({ skip }) => {
+  test('advances the cursor of an idle watch for a user without the root role', async ({ skip }) => {
     skip(!cluster.tellsExactProgress, `${cluster.version} may tell of progress too early`)
     await using store = await openStore(cluster, tenant)
     await using watch = store.watch(prefixRange(utf8('quiet/')))
@@ -67,7 +67,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     await expect(store.watch(prefixRange(key)).ready).rejects.toMatchObject(denied)
   })
 
-  test('forgets who is logged in when a password is set: a watch, too, logs in anew and begins', async () => {
+  test('invalidates tokens when a password changes, and a watch then logs in again', async () => {
     await using store = await openStore(cluster, tenant)
     const from = await store.cursor()
     const { version } = await store.put(key, one)
@@ -81,7 +81,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     }
   })
 
-  test('forgets who is logged in when it starts again: clients log in anew', async () => {
+  test('invalidates tokens when it restarts, and clients then log in again', async () => {
     await using store = await openStore(cluster, tenant)
     await store.put(key, one)
     const watch = store.watch(prefixRange(key))
@@ -106,7 +106,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
 })
 
 describe.runIf(requireEtcd())(
-  'an etcd behind TLS that asks clients for a certificate',
+  'an etcd with TLS that requires client certificates',
   { timeout: 60_000 },
   () => {
     const certificates = new Certificates()
@@ -126,7 +126,7 @@ describe.runIf(requireEtcd())(
       certificates[Symbol.dispose]()
     })
 
-    test('serves a client that has one', async () => {
+    test('serves a client that has a certificate', async () => {
       await using store = await openStore(cluster, { tls: client })
       const watch = store.watch(prefixRange(key))
       await watch.ready
@@ -141,11 +141,15 @@ describe.runIf(requireEtcd())(
     test.each([
       ['without a certificate', { ca }, /certificate/i],
       [
-        'that does not know who signed for the server',
+        'that does not trust the authority of the server',
         { cert: client.cert, key: client.key },
         /certificate/i,
       ],
-      ['that looks for another name', { ...client, servername: 'other.example' }, /other\.example|altname/i],
+      [
+        'that expects another server name',
+        { ...client, servername: 'other.example' },
+        /other\.example|altname/i,
+      ],
     ])('is unavailable to a client %s, and says why', async (_, tls, reason) => {
       await using store = await openStore(cluster, { tls })
       const error = await store.get(key, { timeoutMs: 1_000 }).catch((cause: unknown) => cause)

@@ -8,12 +8,12 @@ interface User {
   readonly name: string
 }
 
-describe.runIf(requireEtcd())('what people import, on etcd', { timeout: 60_000 }, () => {
+describe.runIf(requireEtcd())('the public API on etcd', { timeout: 60_000 }, () => {
   const cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 3 })
   beforeAll(() => cluster.start(), 60_000)
   afterAll(() => cluster[Symbol.asyncDispose]())
 
-  test('keyspaces with values as JSON: compare-and-set, watches, leases and times to live', async () => {
+  test('keyspaces with JSON values support compare-and-set, watches, leases and TTLs', async () => {
     await using dure = await open({ engine: etcd({ endpoints: cluster.endpoints }) })
     const sessions = dure.keyspace<User>('sessions', { consistency: 'strong' })
     const cache = dure.keyspace<User>('cache')
@@ -36,7 +36,7 @@ describe.runIf(requireEtcd())('what people import, on etcd', { timeout: 60_000 }
     expect(kinds).toEqual(['put ann', 'delete ann'])
   })
 
-  test('locks, elections and transactions, and the command line sees them', async () => {
+  test('locks, elections and transactions work, and the CLI shows them', async () => {
     const engine = etcd({ endpoints: cluster.endpoints })
     await using one = await open({ engine })
     await using two = await open({ engine })
@@ -63,7 +63,7 @@ describe.runIf(requireEtcd())('what people import, on etcd', { timeout: 60_000 }
       .toContain('{"name":"billing","permits":1,"holds":[{')
   })
 
-  test('options that make no sense are refused before anything is connected', () => {
+  test('invalid options are refused before connecting', () => {
     const endpoints = ['127.0.0.1:2379']
     const refused: readonly [Parameters<typeof etcd>[0], string][] = [
       [{ endpoints: [] }, 'at least one'],

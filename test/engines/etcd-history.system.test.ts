@@ -14,7 +14,7 @@ const KEYS = 8
 const DISTURBED_MS = 12_000
 
 describe.runIf(requireEtcd())(
-  'what clients of etcd see while everything goes wrong',
+  'the history that etcd clients observe under faults',
   { timeout: 120_000 },
   () => {
     const cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 3 })
@@ -33,7 +33,7 @@ describe.runIf(requireEtcd())(
       await cluster[Symbol.asyncDispose]()
     })
 
-    test('lost answers, late requests, a leader that is killed, members that stand still: it could come from one copy', async () => {
+    test('is linearizable despite lost responses, delayed requests, a killed leader and paused members', async () => {
       const recorder = new Recorder()
       let isOver = false
       const clients = stores.map(async (store, client) => {

@@ -48,20 +48,20 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
   }
   const exists = (key: string) => async () => (await direct.get(utf8(key))).exists
 
-  test('a put whose answer was lost is answered by its retry', async () => {
+  test('a put whose response was lost gets its original result from the retry', async () => {
     const key = utf8('put')
     const { version } = await losingAnswer(exists('put'), () => store.put(key, one, { ifVersion: absent }))
     expect(await direct.get(key)).toEqual({ exists: true, value: one, version })
   })
 
-  test('a delete whose answer was lost says that there was a key', async () => {
+  test('a delete whose response was lost still reports that the key existed', async () => {
     const { version } = await direct.put(utf8('delete'), one)
     const isGone = async () => !(await exists('delete')())
     const deleted = await losingAnswer(isGone, () => store.delete(utf8('delete'), { ifVersion: version }))
     expect(deleted).toEqual({ existed: true })
   })
 
-  test('a commit whose answer was lost says which keys were there before', async () => {
+  test('a commit whose response was lost still reports which keys existed', async () => {
     await direct.put(utf8('commit/b'), one)
     const result = await losingAnswer(exists('commit/a'), () =>
       store.commit({
@@ -76,7 +76,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(result).toEqual({ committed: true, version, existed: [false, true, false] })
   })
 
-  test('another process that sends the same idempotency key has the first answer', async () => {
+  test('another process that sends the same idempotency key gets the original result', async () => {
     const request = { idempotencyKey: 'charge-1', ifVersion: absent }
     const first = await losingAnswer(exists('once'), () => store.put(utf8('once'), one, request))
     await using other = await openStore(cluster)
@@ -91,7 +91,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     await expect(other.put(utf8('once'), one, failing)).rejects.toMatchObject(refused)
   })
 
-  test('an attempt that arrives after its retry, and after later writes, is not made', async () => {
+  test('an attempt that arrives after its retry, and after later writes, is not applied', async () => {
     const key = utf8('late')
     const deliver = door.holdBack()
     const first = await store.put(key, one)
@@ -104,7 +104,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(await direct.get(key)).toEqual({ exists: true, value: two, version: second.version })
   })
 
-  test('an attempt that arrives after its retry was refused is not made, though its comparison holds by then', async () => {
+  test('an attempt that arrives after its retry was refused is not applied, even if its comparison now holds', async () => {
     const key = utf8('late-compare')
     const { version } = await direct.put(key, one)
     const deliver = door.holdBack()
@@ -116,7 +116,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect((await direct.get(key)).exists).toBe(false)
   })
 
-  test('a put that is refused is not taken for made when all answers about it are lost', async () => {
+  test('a refused put is not reported as applied when the responses about it are lost', async () => {
     const key = utf8('refused')
     const { version } = await direct.put(key, one)
     const deliver = door.holdBack()
@@ -133,7 +133,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     deliver()
   })
 
-  test('what makes more slots and arrives late does not open those that are in use', async () => {
+  test('a delayed request that creates slots does not reset slots that are in use', async () => {
     const keys = Array.from({ length: 24 }, (_, i) => utf8(`slots/${i}`))
     const putAll = (by: KeyValueStore, value: Uint8Array) =>
       Promise.all(keys.map((key) => by.put(key, value, { timeoutMs: 30_000 })))
@@ -155,14 +155,14 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(found).toEqual(latest.map(({ version }) => ({ exists: true, value: two, version })))
   })
 
-  test('a store whose session is gone opens another', async () => {
+  test('a store whose session has ended opens a new one', async () => {
     const revoked = await new EtcdAdmin(cluster.endpoints[0]!).revokeAllLeases()
     expect(revoked).toBeGreaterThan(1)
     await Promise.all(Array.from({ length: 100 }, (_, i) => store.put(utf8(`many/${i % 7}`), utf8(`${i}`))))
     expect(text((await direct.get(utf8('many/1'))).value!)).toMatch(/^\d+$/)
   })
 
-  test('more writes at a time than there are slots wait in line, and all happen', async () => {
+  test('concurrent writes that outnumber the slots are queued, and all are applied', async () => {
     const count = 3_000
     const versions = await Promise.all(
       Array.from(
@@ -173,7 +173,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(new Set(versions).size).toBe(count)
   })
 
-  test('a store that is closed leaves nothing of its session behind', async () => {
+  test('closing a store removes the keys of its session', async () => {
     const closing = await openStore(cluster, { keyPrefix: 'closing/' })
     await closing.put(utf8('a'), one)
     const lease = await closing.lease({ ttlMs: 60_000 })
@@ -186,7 +186,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(left).toEqual(['closing/\0dure/history', 'closing/a'])
   })
 
-  test('a commit too large to be told again is sent once: a lost answer is unknown', async () => {
+  test('a commit that is too large to deduplicate is sent once, and a lost response makes its outcome unknown', async () => {
     const keys = Array.from({ length: 128 }, (_, i) => utf8(`once-only/${i}`))
     const transaction = {
       comparisons: keys.map((key) => ({ key, version: absent })),
@@ -198,7 +198,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     expect(again.committed).toBe(false)
   })
 
-  test('what does not fit into one transaction of etcd is refused by name, and nothing of it happens', async () => {
+  test('a commit that does not fit into one etcd transaction is refused, and none of it is applied', async () => {
     const value = new Uint8Array(900_000)
     const large = ['large/a', 'large/b'].map((key) => ({ kind: 'put' as const, key: utf8(key), value }))
     const unsupported = { code: 'unsupported', outcome: 'failed' }

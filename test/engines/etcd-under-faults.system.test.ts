@@ -58,10 +58,10 @@ function expectNothingLeft(temporary: string): void {
 const short = ['--engine', 'etcd', '--nodes', '3', '--nemesis-interval', '1', '--seed', '1']
 
 describe.runIf(requireEtcd())(
-  'an etcd of our own under faults',
+  'an etcd cluster that the test starts, under faults,',
   { concurrent: true, timeout: 180_000 },
   () => {
-    test('is loaded, killed, paused and cut, judged, and gone', async () => {
+    test('runs a workload with kills, pauses and partitions, is checked, and is removed', async () => {
       const kinds = 'pause,kill,partition,packet'
       const args = [...short, '--workload', 'cas-register', '--time-limit', '8', '--nemesis', kinds, '--json']
       const { child, temporary } = begin('src/cli/main.ts', 'test', ...args)
@@ -95,7 +95,7 @@ describe.runIf(requireEtcd())(
       expectNothingLeft(temporary)
     })
 
-    test('is refused faults where it was there before, and members that come and go', async () => {
+    test('refuses faults on an existing cluster, and refuses membership faults', async () => {
       const there = begin(
         'src/cli/main.ts',
         'test',
@@ -116,7 +116,7 @@ describe.runIf(requireEtcd())(
     })
 
     // Its steps are timed, and would miss their deadlines more often if it ran concurrently with the others.
-    test('reads stale values by the schedule that is known to bring them about, before they were mended', {
+    test('reproduces the known stale read on etcd versions without the fix, and not on fixed ones', {
       concurrent: false,
       retry: 2,
     }, async () => {
@@ -136,7 +136,7 @@ describe.runIf(requireEtcd())(
       expectNothingLeft(temporary)
     })
 
-    test('gives a lock to a second process rightly, and only a fencing token stops the first one', async () => {
+    test('grants an expired lock to a second process, and only a fencing token stops the first holder', async () => {
       const script = 'examples/famous-failures/etcd-lock.ts'
       const without = begin(script, '--rounds', '1')
       const fenced = begin(script, '--rounds', '1', '--fence')

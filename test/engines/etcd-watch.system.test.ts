@@ -28,7 +28,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     await cluster[Symbol.asyncDispose]()
   })
 
-  test('what the engine keeps for itself shows in no watch and no range', async () => {
+  test("the engine's internal keys appear in no watch or range", async () => {
     await using watch = store.watch(everything)
     await watch.ready
     const lease = await store.lease({ ttlMs: 5_000 })
@@ -48,7 +48,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     expect(rows).toEqual(['\0before', '\0z'])
   })
 
-  test('a cursor from the middle of a commit goes on in every range that has its change, and in no other', async () => {
+  test('a cursor from the middle of a commit resumes only in ranges that contain its change', async () => {
     await using watch = store.watch(prefixRange(utf8('mid/')))
     await watch.ready
     const puts = ['mid/a1', 'mid/b1', 'mid/a2', 'mid/b2'].map((key) => ({
@@ -68,7 +68,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     await expect(after(second!, 'mid/a', 1)).rejects.toMatchObject({ code: 'unsupported' })
   })
 
-  test('a watch goes on where it was when its connection breaks again and again', async () => {
+  test('a watch resumes without gaps or duplicates when its connection breaks repeatedly', async () => {
     await using watch = behindDoor.watch(prefixRange(utf8('cut/')))
     await watch.ready
     const count = 300
@@ -92,7 +92,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     )
   })
 
-  test('a watch that nobody reads holds etcd back, and others on its connection go on', async () => {
+  test('an unread watch applies backpressure to etcd without blocking other watches on its connection', async () => {
     await using slow = store.watch(prefixRange(utf8('heavy/')))
     await slow.ready
     await using quick = store.watch(prefixRange(utf8('heavy/')))
@@ -107,7 +107,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     expect(new Set(versions).size).toBe(count)
   })
 
-  test('changes of megabytes that come in fragments are put together', async () => {
+  test('large changes that arrive in fragments are reassembled', async () => {
     const from = await store.cursor()
     const value = new Uint8Array(1_000_000)
     for (let i = 0; i < 8; i++) await store.put(utf8(`fragments/${i}`), value)
@@ -135,7 +135,9 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     }
   })
 
-  test('a quiet watch comes along with the cluster, so that compaction does not end it', async ({ skip }) => {
+  test('the cursor of an idle watch advances with the cluster, so that compaction does not end the watch', async ({
+    skip,
+  }) => {
     skip(!cluster.tellsExactProgress, `${cluster.version} may tell of progress too early`)
     await using watch = behindDoor.watch(prefixRange(utf8('quiet/')))
     const began = await watch.ready
@@ -150,7 +152,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     expect((await take(watch, 1)).map(({ key }) => text(key))).toEqual(['quiet/a'])
   })
 
-  test('a thousand watches where etcd allows 50 streams on a connection see changes, and leave room for calls', async () => {
+  test('a thousand watches see changes and leave room for calls, when etcd allows 50 streams per connection', async () => {
     const args = ['--max-concurrent-streams', '50']
     await using cluster = new EtcdCluster({ program: etcdPrograms[0]!, args })
     await cluster.start()

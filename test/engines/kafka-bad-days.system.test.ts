@@ -21,7 +21,7 @@ const call = { timeoutMs: 60_000 }
 const upTo = (count: number): number[] => [...Array(count).keys()]
 const sorted = (numbers: Iterable<number>): number[] => [...numbers].sort((left, right) => left - right)
 
-describe.runIf(found)('a Kafka that is killed and comes back at another port', { timeout: 240_000 }, () => {
+describe.runIf(found)('Kafka is killed and restarts on another port', { timeout: 240_000 }, () => {
   const cleanup = new AsyncDisposableStack()
   let directory: string
   let server: KafkaServer
@@ -58,7 +58,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
     return { child, lines, exited }
   }
 
-  test('publishers, groups and the outbox go on', async ({ expect }) => {
+  test('publishers, consumer groups and the outbox continue', async ({ expect }) => {
     await using dure = await client(ports.map((port) => `127.0.0.1:${port}`))
     const orders = await filled(dure, 'orders', 10)
     const handled = new Set<number>()
@@ -72,7 +72,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
     await expect.poll(() => sorted(handled).slice(-2), patiently).toEqual([11, 12])
   })
 
-  test.concurrent('no event is lost with a process that is killed inside its handler', async ({ expect }) => {
+  test.concurrent('no event is lost when a process is killed inside its handler', async ({ expect }) => {
     await using dure = await client()
     const topic = await filled(dure, 'killed', 100)
     await memberStruckBy('SIGKILL', topic.name)

@@ -9,7 +9,7 @@ const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 const address = 'mariadb://app@127.0.0.1/bank'
 
-test('databases of both kinds join, and what is none is refused', async () => {
+test('PostgreSQL and MariaDB databases can be combined, and invalid MariaDB options are refused', async () => {
   const both = dure.databases({ shop: postgres('postgres://app@127.0.0.1/shop'), bank: mariadb(address) })
   await both[Symbol.asyncDispose]()
   expect(() => mariadb('postgres://app@127.0.0.1/shop')).toThrow('not a MariaDB URL')

@@ -109,7 +109,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
   const isWaitedFor = async () =>
     (await servers.query('1', "show global status like 'Innodb_row_lock_current_waits'"))[0]!.Value !== '0'
 
-  test('rows lie on the shard of their id, for mysql2, kysely and drizzle, and a search finds all of them', async () => {
+  test('rows are stored on the shard of their id, with mysql2, kysely and drizzle, and a search finds them all', async () => {
     await using shop = open('ABC')
     await fill(shop, 60)
     for (const name of 'abc') expect((await idsOn(name)).length).toBeGreaterThan(5)
@@ -162,7 +162,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       .toEqual(new Set(['primary', 'replica']))
   })
 
-  test('what can not be merged for certain is refused with the reason', async () => {
+  test('a search whose results cannot be merged reliably is refused with the reason', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     await create(shop, [
@@ -234,7 +234,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     )
   })
 
-  test('any rows on three shards give the result that one database gives', async () => {
+  test('a search of random rows on three shards gives the same result as on one database', async () => {
     const pool = { supportBigNumbers: true, dateStrings: true }
     await using shop = open('abc', { pool })
     await servers.query('1', `create database shardwhole${round}`)
@@ -294,7 +294,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await fc.assert(property, { numRuns: 15 })
   })
 
-  test('a process with an old map finds the rows, in every way of writing and reading', async () => {
+  test('a process with an outdated shard map finds the rows, with every kind of write and read', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     await create(shop, [
@@ -327,7 +327,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await idsOn('a')).toEqual([])
   })
 
-  test('a search that finds rows is one statement, and reads no more rows than it would by itself', async () => {
+  test('a search that finds rows sends one statement, and reads no more rows than the plain query', async () => {
     const sent: string[] = []
     const mysql2 = watched((text) => sent.push(text))
     await using shop = open('a', { mysql2, pool: { connectionLimit: 1 } })
@@ -365,7 +365,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await expect(search(shop, wrong)).rejects.toMatchObject({ code: 'ER_PARSE_ERROR', sql: wrong })
   })
 
-  test('every kind of search by an old map finds each row once', async () => {
+  test('every kind of search with an outdated shard map finds each row once', async () => {
     await using shop = open('abc')
     await fill(shop, 30)
     const n = { combine: { n: 'sum' } } as const
@@ -417,7 +417,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await idsOf(old)).toEqual(upTo(20))
   })
 
-  test('a read misses no row when its slot comes back between the read and the check', async () => {
+  test('a read misses no row when its slot moves back between the read and the ownership check', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     const [id] = await idsOn('a')
@@ -508,7 +508,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     for (const each of both) each.release()
   })
 
-  test('a move waits for an open transaction, and takes what it has written', async () => {
+  test('a move waits for an open transaction, and includes its writes', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     const [id] = await idsOn('a')
@@ -524,7 +524,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await idsOn('a')).toEqual([])
   })
 
-  test('a transaction that waits for a move goes on, also where MariaDB refuses locks on rows newer than its snapshot', async () => {
+  test('a transaction that waits for a move continues, even if MariaDB refuses locks on rows newer than its snapshot', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     const [id] = await idsOn('a')
@@ -543,7 +543,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await rowsOf(shop.on(id!).pool, 'select * from bought where customer = ?', [id])).toHaveLength(2)
   })
 
-  test('rows move by each type of id', async () => {
+  test('rows can be moved with every type of id', async () => {
     await using shop = open('ab', { pool: { supportBigNumbers: true } })
     const idsByType: Record<string, (i: number) => string> = {
       uuid: (i) => `123e4567-e89b-12d3-a456-4266141740${10 + i}`,
@@ -564,7 +564,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     }
   })
 
-  test('slots move to and fro while people read and write, and no row is lost, doubled or missed', async () => {
+  test('slots move back and forth during reads and writes, and no row is lost, duplicated or missed', async () => {
     await using mover = open('ABC')
     await fill(mover, 100)
     await using shop = open('ABC')
@@ -610,7 +610,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     ])
   })
 
-  test('a mover that dies before any of its statements loses no row, and the next one goes on', async () => {
+  test('a move that crashes before any one of its statements loses no row, and the next move completes it', async () => {
     await using shop = open('ab')
     await fill(shop, 30)
     let left = Number.POSITIVE_INFINITY
@@ -649,7 +649,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     )
   }, 600_000)
 
-  test('values of every type arrive as they left, and ids that differ by case go their own ways', async () => {
+  test('a move preserves values of every type, and ids that differ only in case are routed separately', async () => {
     await using shop = open('ab', { pool: { supportBigNumbers: true, dateStrings: true } })
     await create(shop, [
       `create table kept (id varchar(9), n int auto_increment, big bigint unsigned, exact decimal(65, 30), f float, d double, bits bit(64), kind enum('2', '1'), some_of set('x', 'y'),
@@ -679,7 +679,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     }
   })
 
-  test('a move that can not be done is refused, and the rows stay within reach', async () => {
+  test('an impossible move is refused, and the rows stay readable', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
     const empty = (more: object = {}) => shop.rebalance({ ...tables, ...more }, { without: ['a'] })
@@ -765,7 +765,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     },
   )
 
-  test('a session keeps a place for each shard, also where their databases have one name', async () => {
+  test('a session keeps a position for each shard, even if their databases have the same name', async () => {
     await using apart = await testMariadb()
     await using shop = dure.databases({ kind: 'mariadb', shards: { a: servers.urls[0]!, b: apart.urls[0]! } })
     const session = new SqlSession()

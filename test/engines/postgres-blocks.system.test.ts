@@ -8,12 +8,12 @@ import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
-describe.runIf(requirePostgres())('what people import, on PostgreSQL', { timeout: 60_000 }, () => {
+describe.runIf(requirePostgres())('the public API on PostgreSQL', { timeout: 60_000 }, () => {
   const server = new PostgresServer()
   beforeAll(() => server.start(), 60_000)
   afterAll(() => server[Symbol.asyncDispose]())
 
-  test('locks, transactions, jobs and events, and the command line sees them', async () => {
+  test('locks, transactions, jobs and events work, and the CLI shows them', async () => {
     const engine = postgres({ url: server.url })
     await using one = await open({ engine })
     await using two = await open({ engine })
@@ -49,7 +49,7 @@ describe.runIf(requirePostgres())('what people import, on PostgreSQL', { timeout
     expect(JSON.parse((await run('topic', 'list')).stdout)).toMatchObject({ name: 'sales', events: 2 })
   })
 
-  test('sagas, event stores and projections go on over a restart of the server', async () => {
+  test('sagas, event stores and projections continue after a restart of the server', async () => {
     const engine = postgres({ url: server.url })
     await using dure = await open({ engine })
     const carts = dure.eventStore('carts', {
@@ -77,7 +77,7 @@ describe.runIf(requirePostgres())('what people import, on PostgreSQL', { timeout
       .toBe(3)
   })
 
-  test('an event, a job and an order in a table of their own happen together or not at all', async () => {
+  test('an event, a job and a row in an application table commit atomically', async () => {
     await using dure = await open({ engine: postgres({ url: server.url }) })
     const client = new pg.Client(server.url)
     await client.connect()

@@ -13,7 +13,7 @@ const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 
 test.runIf(requirePostgres())(
-  'a visitor sees their writes in each of three databases that were cloned from one',
+  'a session reads its own writes in each of three databases that were cloned from one',
   { timeout: 120_000 },
   async () => {
     await using servers = await testPostgres({ replicas: 3 })

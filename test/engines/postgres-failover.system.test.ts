@@ -64,7 +64,7 @@ class Visitors {
   }
 }
 
-describe.runIf(requirePostgres())('databases with replicas in trouble', { timeout: 120_000 }, () => {
+describe.runIf(requirePostgres())('databases with failing replicas', { timeout: 120_000 }, () => {
   let servers: TestPostgres
   beforeEach(async () => {
     servers = await testPostgres({ replicas: 2 })
@@ -78,7 +78,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
   }
   const nothingWrong = { stale: 0, readErrors: [], repeated: 0, givenUp: 0 }
 
-  test('a replica that is killed, comes back, or hangs costs no read', async () => {
+  test('no read fails when a replica is killed, restarts or hangs', async () => {
     await using db = open()
     const visitors = new Visitors(db.pool)
     await expect.poll(() => visitors.reads).toBeGreaterThan(50)
@@ -96,7 +96,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     expect(visitors).toMatchObject(nothingWrong)
   })
 
-  test('a replica that stands still is left out when it is too far behind, and not while nobody writes', async () => {
+  test('a stalled replica is excluded when it lags too far, but not while there are no writes', async () => {
     await using db = open({ replicas: [servers.urls[1]!], lagMs: 1_500 })
     const written = async () =>
       (await ask(servers.urls[0]!, 'select pg_current_wal_insert_lsn()::text as at'))[0]!.at
@@ -119,7 +119,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     expect(visitors).toMatchObject(nothingWrong)
   })
 
-  test('when roles are swapped in order, nobody misses what they wrote, and all go on', async () => {
+  test('after a planned switchover, every session reads its own writes and continues', async () => {
     await using db = open()
     const visitors = new Visitors(db.pool)
     await expect.poll(() => visitors.reads).toBeGreaterThan(50)
@@ -135,7 +135,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     expect(visitors).toMatchObject({ stale: 0, readErrors: [], givenUp: 0 })
   })
 
-  test('a write that a failover lost is never shown as there, also by a replica that has it', async () => {
+  test('a write that was lost in a failover is never read, even from a replica that has it', async () => {
     await using db = open()
     await db.pool.query('insert into noted values (1)')
     // Replication stops for the replica that will be promoted, and continues for the other one.
@@ -155,7 +155,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     await expect.poll(async () => (await db.status())[2]!.leftOut).toBe('another-epoch')
   })
 
-  test('a replica that is cut off is left out, and a restart under idle connections ends nothing', async () => {
+  test('a partitioned replica is excluded, and the pool survives a restart of the primary while it is idle', async () => {
     await using db = open({ lagMs: 500 })
     await expect.poll(async () => (await db.status())[1]!.leftOut).toBe(undefined)
     await servers.cutOff(['2'])
@@ -170,7 +170,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     await expect.poll(async () => (await db.status())[1]!.leftOut).toBe(undefined)
   })
 
-  test('while there is no primary, those who have written nothing new read on', async () => {
+  test('while there is no primary, sessions whose writes have been replicated can still read', async () => {
     await using db = open({ pool: { connectionTimeoutMillis: 500 } })
     await db.pool.query('insert into noted values (1)')
     await expect.poll(() => ask(servers.urls[1]!, 'select id from noted')).toEqual([{ id: 1 }])

@@ -367,7 +367,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     expect(await count('(select distinct commit from dure.change) as commits')).toBe(3)
   })
 
-  test('a schema of df238f8 is upgraded under a publication of all tables, and its watches go on', async () => {
+  test('a schema of df238f8 is upgraded under a publication of all tables, and its watches continue', async () => {
     const engine = (await openRelease('df238f8').loadPostgres()).postgres({ url: server.url, schema })
     const released = cleanup.use((await engine.open()) as KeyValueStore)
     const seenByReleased = await follow(released, prefixRange(utf8('a')))

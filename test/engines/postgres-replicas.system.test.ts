@@ -145,7 +145,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
   }
 
   test.for(Object.entries(libraries))(
-    '500 of 500 reads after a write are fresh through %s, and replicas answer them',
+    '500 of 500 reads after a write are fresh through %s, and replicas serve them',
     async ([, library]) => {
       await ask(servers.urls[0]!, 'truncate noted')
       await using db = open(dure, 10_000)
@@ -212,7 +212,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
   })
 
   test.for(Object.entries(frameworks))(
-    'a visitor of %s sees on one process what they wrote on another one',
+    'with %s, a session reads on one process what it wrote on another',
     async ([, listen]) => {
       await ask(servers.urls[0]!, 'truncate noted')
       await using writing = await listen(new Dure(dure.store), open)
@@ -233,7 +233,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     },
   )
 
-  test('a read that is sent with its question is fresh, also where a transaction keeps its snapshot', async () => {
+  test('a read that is pipelined with its position check is fresh, even under repeatable read', async () => {
     await using prompt = await testPostgres({ replicas: 1 })
     const [primary, ...replicas] = prompt.urls as [string, string]
     const options = '-c default_transaction_isolation=repeatable\\ read'
@@ -251,7 +251,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     await expect(db.primary.query(text, values)).rejects.toThrow('recovery is not in progress')
   })
 
-  test('after a write without an answer the next read shows whether it happened', async () => {
+  test('after a write whose response was lost, the next read shows whether it committed', async () => {
     await ask(servers.urls[0]!, 'truncate noted')
     await using door = await TcpDoor.before(new URL(servers.urls[0]!).host)
     const primary = `postgres://app@${door.endpoint}/postgres`
@@ -267,7 +267,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     })
   })
 
-  test('of 40 statements, replicas answer those that only read, and the next read sees each write', async () => {
+  test('of 40 statements, replicas serve those that only read, and the next read sees each write', async () => {
     await ask(
       servers.urls[0]!,
       `create function note(int) returns int language sql as 'insert into noted values ($1, $1) returning id'`,
@@ -294,7 +294,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     }
   })
 
-  test('a read in a transaction of kysely, drizzle or Prisma sees what that has written', async () => {
+  test('a read in a transaction of kysely, drizzle or Prisma sees the writes of that transaction', async () => {
     await using db = open()
     await db.pool.query('truncate noted')
     const kysely = new Kysely<{ noted: { id: number; value: number } }>({
@@ -319,7 +319,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     await tx.commit()
   })
 
-  test('a process that finds no primary shows no old rows to a visitor who has written', async () => {
+  test('a process that finds no primary returns no stale rows to a session that has written', async () => {
     await ask(servers.urls[0]!, 'truncate noted')
     const [, primary, ...replicas] = servers.urls as [string, string, string]
     await using writing = await frameworks.hono!(dure, open)
@@ -333,7 +333,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     })
   })
 
-  test('a wrong user is told in the words of the server', async () => {
+  test("an unknown user gets the server's own error", async () => {
     await using db = dure.databases({ primary: servers.urls[0]!.replace('app@', 'stranger@') })
     await expect(db.pool.query('select 1')).rejects.toMatchObject({ code: '28000' })
   })
@@ -383,7 +383,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     expect(await read()).toEqual({ replica: false, path: 'elsewhere' })
   })
 
-  test('callbacks, cursors and mistakes are as with pg', async () => {
+  test('callbacks and errors behave as in pg, and `primary` and `replica` select the server', async () => {
     await using db = open()
     const rows = await new Promise((resolve, reject) => {
       db.pool.query('select 7 as seven', (error, result) => (error ? reject(error) : resolve(result.rows)))
@@ -399,7 +399,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     ])
   })
 
-  test('a commit that does not wait for the disk is seen as well', async () => {
+  test('a read also sees a commit that was made with synchronous_commit off', async () => {
     await using db = open()
     await db.pool.query('truncate noted')
     let fresh = 0
@@ -415,7 +415,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     expect(fresh).toBe(20)
   })
 
-  test('dure database status tells how the servers are, also to those who may see little', async () => {
+  test('dure database status shows the state of the servers, even to an unprivileged role', async () => {
     await ask(servers.urls[0]!, 'create role web login')
     const { stdout, code } = await runInProcess([
       'database',
@@ -428,7 +428,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     expect(stdout.match(new RegExp(`replica +${place} +\\d+ ms +0\n`, 'g'))).toHaveLength(2)
   })
 
-  test('dure database status tells what all processes see, and no names of users', async () => {
+  test('dure database status shows what all processes report, without user names', async () => {
     const processes = [1, 2].map(() => new Dure(new ReferenceStore(model)))
     const databases = processes.map((each) => open(each))
     for (const db of databases) for (let i = 0; i < 5; i++) await db.pool.query('select 1')

@@ -58,7 +58,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
   }
   const ids = (pool: Pool) => pool.query<{ id: number }>('select id from customer order by id')
 
-  test('rows lie on the shard of their id, and a search finds all of them in order', async () => {
+  test('rows are stored on the shard of their id, and a search finds them all in order', async () => {
     await using shop = open('abc')
     await create(shop)
     await fill(shop, 300)
@@ -90,7 +90,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     })
   })
 
-  test('what can not be merged for certain is refused with the reason', async () => {
+  test('a search whose results cannot be merged reliably is refused with the reason', async () => {
     await using shop = open('ab')
     await create(shop)
     await fill(shop, 20)
@@ -193,7 +193,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     expect(await search('select distinct name from customer', { combine: {} })).toHaveLength(10)
   })
 
-  test('a read in any form of pg finds rows that another process has moved, and its mistakes are told', async () => {
+  test('every form of pg query finds rows that another process has moved, and SQL errors are reported', async () => {
     await using shop = open('ab')
     await create(shop)
     await fill(shop, 20)
@@ -235,7 +235,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await expect(few(4)).rejects.toThrow('the statement has limit 4')
   })
 
-  test('a read misses no row when its slot comes back between the read and the check', async () => {
+  test('a read misses no row when its slot moves back between the read and the ownership check', async () => {
     const shards = Object.fromEntries(
       [...'ab'].map((name) => [name, servers.urls[0]!.replace('/postgres', `/${name}${round}`)]),
     )
@@ -271,7 +271,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     expect(sessions.map((session) => session.position(system)?.at)).toEqual([3n, 3n])
   })
 
-  test('a shard that does not know yet since when it has its slots learns it', async () => {
+  test('a shard whose slot table lacks the column `since` still serves reads', async () => {
     await using shop = open('ab')
     await create(shop)
     await fill(shop, 5)
@@ -280,7 +280,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     expect((await later.on(1).pool.query('select from customer where id = 1')).rowCount).toBe(1)
   })
 
-  test('reads go on when a connection forgets its prepared statements, as behind a pooler', async () => {
+  test('reads continue when a connection loses its prepared statements, as behind a pooler', async () => {
     await using shop = dure.databases({
       shards: { a: servers.urls[0]!.replace('/postgres', `/a${round}`) },
       pool: { max: 1 },
@@ -298,7 +298,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     expect(prepared).toEqual([1, 0, 0])
   })
 
-  test('any rows on three shards give the result that one database gives', async () => {
+  test('a search of random rows on three shards gives the same result as on one database', async () => {
     await using shop = open('abc')
     await using whole = dure.databases({ primary: servers.urls[0]! })
     const table = 'create table line (id int, amount numeric, ratio float8, word text, day date)'
@@ -350,7 +350,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await fc.assert(property, { numRuns: 25 })
   })
 
-  test('a new shard takes its share while people read and write, and no row is lost, doubled or missed', async () => {
+  test('rows move to a new shard during reads and writes, and none is lost, duplicated or missed', async () => {
     await using before = open('ab')
     await create(before)
     await fill(before, 400)
@@ -416,7 +416,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     )
   })
 
-  test('a visitor who wrote after a move sees it on a process with the old map, whose replica lacks the move', async () => {
+  test('a session reads its write after a move, even on a process with the old map and a lagging replica', async () => {
     await using apart = await testPostgres()
     const [primary, replica] = servers.urls.map((url) => url.replace('/postgres', `/a${round}`))
     const shards = { a: { primary: primary!, replicas: [replica!] }, b: apart.urls[0]! }
@@ -447,7 +447,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     }
   })
 
-  test('a move that is interrupted anywhere goes on, and each row is there once', async () => {
+  test('a move that is interrupted at any point can be resumed, and each row exists exactly once', async () => {
     await using shop = open('abc')
     await create(shop)
     await fill(shop, 200)

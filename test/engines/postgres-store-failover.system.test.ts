@@ -65,7 +65,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL with a replica', { 
     expect(await Promise.all(codes)).toEqual(codes.map(() => 'timeout'))
   })
 
-  test('a session sees its order and what transact wrote with it, on another process and beside a stale replica', async () => {
+  test('a session reads its SQL and transact writes on another process, despite a stale replica', async () => {
     await using servers = await testPostgres({ replicas: 1 })
     await using cleanup = new AsyncDisposableStack()
     await servers.query('1', 'create table orders (id int)')
@@ -103,7 +103,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL with a replica', { 
     expect(await get('/', headers.get('set-cookie')!)).toEqual([[{ id: 7 }], 1])
   })
 
-  test('never reads from it, and gives no version, token or cursor twice after a failover that lost commits', async () => {
+  test('never reads from the replica, and reuses no version, token or cursor after a failover that lost commits', async () => {
     await using servers = await testPostgres({ replicas: 1 })
     await using store = await open(servers)
     await store.put(key, utf8('kept'), patient)

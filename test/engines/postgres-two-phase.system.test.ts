@@ -9,7 +9,7 @@ import { postgres } from '../../src/entries/postgres.ts'
 import type { SqlDatabase } from '../../src/ports/sql/sql-database.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
-describe.runIf(requirePostgres())('a transaction over two databases', { timeout: 60_000 }, () => {
+describe.runIf(requirePostgres())('a transaction across two databases', { timeout: 60_000 }, () => {
   const server = new PostgresServer()
   let urls: readonly [string, string]
   let shop: pg.Client
@@ -41,7 +41,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     return [orders.rowCount, payments.rowCount]
   }
 
-  test('all commit, or none does: whatever the function or a database refuses', async () => {
+  test('commits on both or on neither, even if the function catches a failed statement', async () => {
     await using dure = await open({ engine: engine() })
     await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     const run = (id: string) => both.transact(pay(id) as never)
@@ -190,7 +190,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     expect(refusal).toContain('after its transaction had ended')
   })
 
-  test('statements in any form of pg belong to the transaction, also those that do not wait for the first', async () => {
+  test('every form of pg query joins the transaction, even if it does not wait for the first statement', async () => {
     await using dure = await open({ engine: engine() })
     await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     const text = 'insert into orders values ($1)'
@@ -218,7 +218,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     expect(limit.rows).toEqual([{ current_setting: '10s' }])
   })
 
-  test('a transaction of the store can be the first thing that a branch does', async () => {
+  test('dure.transact can be the first call in a branch, and rolls back with it', async () => {
     await using dure = await open({ engine: engine() })
     await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     const notes = dure.keyspace<number>('notes')
@@ -230,7 +230,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     expect((await notes.get('a')).exists).toBe(false)
   })
 
-  test('a connection that ends before the first statement is an error that may be retried', async () => {
+  test('losing a connection before the first statement gives a retryable error', async () => {
     await using dure = await open({ engine: engine() })
     const victim = database(`${urls[1]}?application_name=early`)
     await using both = dure.databases({ shop: database(urls[0]), bank: victim })
@@ -257,7 +257,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     await expect.poll(async () => (await shop.query(left)).rowCount).toBe(0)
   })
 
-  test('finishing leaves alone what other stores and other programs have prepared', async () => {
+  test('--finish ignores the prepared transactions of other stores and programs', async () => {
     await using dure = await open({ engine: engine() })
     await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     await both.transact(pay('own') as never)
@@ -276,7 +276,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     for (const id of foreign) await shop.query(`rollback prepared '${id}'`)
   })
 
-  test('what a dead process left prepared is finished by another one', async () => {
+  test('another process resolves the transactions that a dead process left prepared', async () => {
     const second = await open({ engine: engine() })
     await using others = second.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     await others.transact(pay('first') as never)
@@ -324,7 +324,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     await second.close()
   })
 
-  test('a server that prepares no transactions, as by default, is refused with advice', async () => {
+  test('a server with prepared transactions disabled, as by default, is refused with advice', async () => {
     await shop.query('alter system set max_prepared_transactions = 0')
     // With the lower limit, the server would not start if it had to replay a prepared transaction.
     await shop.query('checkpoint')

@@ -8,7 +8,7 @@ import { requirePostgres } from './postgres-server.ts'
 const main = join(import.meta.dirname, '../../examples/sql/main.ts')
 
 test.runIf(requirePostgres())(
-  'in the example nobody asks for their order, but for those who read as usual',
+  'in the SQL example, customers miss their own orders only with plain replica reads',
   async () => {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [main])
     expect(stdout).toMatch(/\n {3}([1-9]\d*) of them ask: "Where is my order\?"\n/)

@@ -31,7 +31,7 @@ async function balancesOn(
 }
 
 test.for(ways)(
-  'with %s the money stays together while nodes are killed and cut off',
+  'with %s the balances stay correct while nodes are killed and partitioned',
   async (way, { onTestFailed }) => {
     await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
     const banks = await Promise.all([0, 1, 2].map(async () => new Bank(await cluster.open(), way)))

@@ -52,7 +52,7 @@ test('puts, gets, lists and deletes a key', async () => {
   expect((await client.getKey(parameters)).status).toBe(404)
 })
 
-test('takes a lease, writes with it, keeps it alive and gives it up', async () => {
+test('takes a lease, writes with it, keeps it alive and releases it', async () => {
   const { data: lease, status } = await client.takeLease(null, { ttl_ms: 30_000 })
   expect(status).toBe(201)
   expect((await client.putKey({ key: 'held', lease: lease.id }, 'x')).status).toBe(200)
@@ -61,7 +61,7 @@ test('takes a lease, writes with it, keeps it alive and gives it up', async () =
   expect((await client.getKey('held')).status).toBe(404)
 })
 
-test('asks a node about itself', async () => {
+test('reads the status, the members and the readiness of a node', async () => {
   expect((await client.getStatus()).data).toMatchObject({ node_id: 1, state: 'leader', cluster_size: 1 })
   expect((await client.getCluster()).data.members).toHaveLength(1)
   expect((await client.getReadiness()).data).toEqual({ ready: true })

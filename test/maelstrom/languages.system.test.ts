@@ -122,7 +122,7 @@ async function runUntilConvicted(workload: MaelstromWorkload, program: Program):
 const cases = languages.flatMap(({ language, programOf }) =>
   maelstromWorkloads.flatMap((workload) =>
     [false, true].map((isWrong) => ({
-      told: `${isWrong ? 'convicts' : 'acquits'} ${workload.name} in ${language}`,
+      told: `${isWrong ? 'rejects an incorrect' : 'accepts a correct'} ${workload.name} in ${language}`,
       isWrong,
       begin: () =>
         isWrong

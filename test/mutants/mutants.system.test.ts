@@ -14,7 +14,7 @@ const WITHIN_MS = 20_000
 describe('known bugs, kept as patches', () => {
   const mutants = readMutants()
 
-  test('every pitfall has one', () => {
+  test('every pitfall has a patch', () => {
     const numbers = Array.from({ length: PITFALLS }, (_, i) => String(i + 1).padStart(2, '0'))
     // Higher numbers are bugs of watches, leases and time.
     const found = new Set(mutants.map(({ number }) => number).filter((number) => Number(number) <= PITFALLS))
@@ -22,7 +22,7 @@ describe('known bugs, kept as patches', () => {
   })
 
   test.for(mutants.map((mutant) => [`${mutant.number} ${mutant.name}`, mutant] as const))(
-    '%s applies to the source of today, and what comes out is TypeScript',
+    '%s applies to the current source, and the result is valid TypeScript',
     ([, { patch }]) => {
       for (const [path, text] of applyPatch(patch, readSource)) {
         expect(text).not.toBe(readSource(path))
@@ -31,7 +31,7 @@ describe('known bugs, kept as patches', () => {
     },
   )
 
-  test('one is found, by a seed that finds nothing in the source as it is', async () => {
+  test('a seed that detects a bug finds nothing in the unpatched source', async () => {
     const { patch, scenario } = mutants.find(({ name }) => name === CHEAP)!
     const copy = makeCopy(patch)
     try {
@@ -51,18 +51,18 @@ describe('known bugs, kept as patches', () => {
 describe('a patch', () => {
   const patch = '--- a/x.ts\n+++ b/x.ts\n@@ -1,3 +1,3 @@\n one\n-two\n+deux\n three\n'
 
-  test('goes to its lines, wherever they are by now', () => {
+  test('applies even if its lines have moved', () => {
     const changed = applyPatch(patch, () => 'zero\none\ntwo\nthree\n')
     expect([...changed]).toEqual([['x.ts', 'zero\none\ndeux\nthree\n']])
   })
 
-  test('says when they are gone, or there twice', () => {
+  test('is refused if its lines are missing or occur twice', () => {
     expect(() => applyPatch(patch, () => 'one\n2\nthree\n')).toThrow('x.ts holds these lines no more')
     expect(() => applyPatch(patch, () => 'one\ntwo\nthree\n'.repeat(2))).toThrow('twice')
     expect(() => applyPatch('', () => '')).toThrow('changes nothing')
   })
 
-  test('names faults and scenarios that there are', () => {
+  test('is refused if it names an unknown fault, or has an invalid file name', () => {
     const head = 'title: a\nbug: b\n  and more\nseen in: c\nscenario: standing\nfaults: crash\nbreaks: d\n\n'
     expect(readMutant('01-a.patch', head + patch)).toMatchObject({ bug: 'b and more', faults: ['crash'] })
     expect(() => readMutant('01-a.patch', head.replace('crash', 'flood'))).toThrow('flood')

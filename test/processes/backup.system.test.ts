@@ -81,7 +81,7 @@ const numberAt = async (store: KeyValueStore, key: string): Promise<number> => {
   return value === undefined ? 0 : Number(text(value))
 }
 
-test('under load it is the state of one moment, with all that was acknowledged before', async () => {
+test('a backup under load is a consistent snapshot that has every write acknowledged before it', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   const writers = Array.from({ length: 20 }, (_, i) => new Counting(store, `w${i}`))
@@ -113,7 +113,7 @@ test('under load it is the state of one moment, with all that was acknowledged b
   await Promise.all(writers.map(({ ended }) => ended))
 })
 
-test('dure restore makes a cluster that dure up starts, and that refuses what belongs to the old one', async () => {
+test('dure restore creates a cluster that dure up starts, and that refuses cursors of the old cluster', async () => {
   const old = await TestCluster.create()
   const restored = await TestCluster.create()
   try {
@@ -161,7 +161,7 @@ test('dure restore makes a cluster that dure up starts, and that refuses what be
   }
 })
 
-test('a reader that takes its time holds nobody up, and one that goes away leaves nothing open', async () => {
+test('a slow backup download blocks no other client, and an abandoned one releases its resources', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   await using store = await cluster.connect()
   const value = new Uint8Array(500_000).fill(7)
@@ -186,7 +186,7 @@ test('a reader that takes its time holds nobody up, and one that goes away leave
   expect((await take(nodesOf(cluster))).trailer.rowBytes).toBeGreaterThan(40 * 500_000)
 })
 
-test('a node that is killed in the middle is no whole backup; another one gives it', async () => {
+test('if a node is killed during a backup, the partial download is rejected and another node is used', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   const value = new Uint8Array(500_000).fill(7)
@@ -222,7 +222,7 @@ test('a node that is killed in the middle is no whole backup; another one gives 
   }
 })
 
-test('without a majority there is no read point, and no file', async () => {
+test('without a majority, a backup fails and writes no file', async () => {
   await using cluster = await ProcessCluster.start()
   const leader = await cluster.leader()
   for (const node of cluster.nodes) if (node !== leader) await cluster.kill(node)

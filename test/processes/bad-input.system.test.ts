@@ -75,9 +75,9 @@ const getKey = (key: Uint8Array): Envelope => request({ kind: 'get', key, consis
 describe('over TCP', () => {
   test.for([
     ['a request over HTTP, without a greeting', utf8('GET / HTTP/1.1\r\n\r\n'), 'HTTP has its own port'],
-    ['a text without a greeting', utf8('HELO example.org\r\n'), 'is the other side a Dure'],
+    ['plain text without a greeting', utf8('HELO example.org\r\n'), 'is the other side a Dure'],
     ['a frame of an unknown greeting', frame(utf8('HELLO')), 'did not begin with a Dure greeting'],
-    ['a greeting larger than any', frame(new Uint8Array(2_000)), 'at most 1024 are allowed'],
+    ['an oversized greeting', frame(new Uint8Array(2_000)), 'at most 1024 are allowed'],
     ['a damaged frame', damaged(frame(utf8('x'))), 'does not match its checksum'],
     ['a frame over its limit', lengthOf(PAYLOAD_BYTES_MAX + 1), `at most ${PAYLOAD_BYTES_MAX} are allowed`],
   ] as const)('%s ends the connection, and the log says why', async ([name, bytes, reason]) => {
@@ -98,7 +98,7 @@ describe('over TCP', () => {
     expect(payloads).toEqual([])
   })
 
-  test('another cluster is refused, naming both', async () => {
+  test('a client of another cluster is refused, and the error names both clusters', async () => {
     const { greeting } = await sendRaw(address, hello('zoo'))
     expect(greeting).toMatchObject({ kind: 'refusal', reason: 'wrong-cluster' })
     for (const part of [`belongs to cluster "${CLUSTER_ID}"`, 'asked for "zoo"', 'check the address'])
@@ -113,7 +113,7 @@ describe('over TCP', () => {
     })
   })
 
-  test('a key over its limit is refused with a sentence, past the checks of our own client', async () => {
+  test("the node refuses an oversized key that bypasses the client's validation", async () => {
     const key = new Uint8Array(limits.keyBytesMax + 1).fill(97)
     const command = encodeCommand({
       kind: 'commit',
@@ -139,7 +139,7 @@ describe('over TCP', () => {
     ])
   })
 
-  test('a client that speaks as if it were a member is not heard', async () => {
+  test('Raft messages from a client are ignored', async () => {
     const { term: before } = await cluster.status(1)
     const forged: Envelope = {
       type: 'raft',
@@ -161,7 +161,7 @@ describe('over TCP', () => {
     expect((await cluster.status(1)).term).toBe(before)
   })
 
-  test('what a real client said, changed at random, harms nobody', async () => {
+  test('randomly mutated client traffic does not crash the node', async () => {
     await using proxy = await Eavesdropper.listen(address)
     {
       await using store = await connectRemote({ addresses: [proxy.address], pinned: true })
@@ -217,7 +217,7 @@ describe('over HTTP', () => {
     })
   })
 
-  test('a value that never ends is not waited for by others', async () => {
+  test('an incomplete request body blocks no other request, and is not stored', async () => {
     const socket = connect(Number(cluster.httpAddresses[0]!.split(':')[1]), '127.0.0.1')
     socket.on('error', () => {})
     socket.write('PUT /v1/keys/half HTTP/1.1\r\nhost: x\r\ncontent-length: 1000\r\n\r\nhalf')
@@ -228,7 +228,7 @@ describe('over HTTP', () => {
   })
 })
 
-test('what got into the log by all of this is applied again by the next start', async () => {
+test('after all this input, a restarted node replays its log', async () => {
   const { applied_index } = await cluster.status(1)
   await cluster.kill(1)
   await cluster.start(1)

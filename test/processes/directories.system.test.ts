@@ -102,7 +102,7 @@ describe('a node that has run and stopped', () => {
     })
   })
 
-  test('is refused when what was synced is damaged', () => {
+  test('is refused when synced data is damaged', () => {
     const change = (bytes: Buffer) => {
       bytes[4_000]! ^= 1
       return bytes
@@ -185,7 +185,7 @@ test('a blob that would fill the disk is refused, and resumes when there is spac
   expect((await blobs.put('a', large)).resumedBytes).toBeGreaterThan(0)
 }, 120_000)
 
-test('a node whose disk is full stops, the others go on, and with more space it is back with all it had', async ({
+test('a node whose disk is full stops while the others continue, and recovers all its data once it has space', async ({
   skip,
 }) => {
   // There is room for two log segments and the tables, but not for a third segment.

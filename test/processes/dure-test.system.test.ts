@@ -68,7 +68,7 @@ const nodesOf = (directory: string): number[] =>
     .map((line) => Number.parseInt(line, 10))
 
 describe.concurrent('dure test on real processes', () => {
-  test('acquits them under kills and partitions, and leaves all that it saw', async () => {
+  test('passes under kills and partitions, and saves the history, the logs and the results', async () => {
     const enough = new AbortController()
     const seen = new Map<string, number>()
     const { record, directory } = await recordTest(
@@ -111,7 +111,7 @@ describe.concurrent('dure test on real processes', () => {
     expect(again.record.results).toEqual(record.results)
   })
 
-  test('is a command: exit code 0, and a line of JSON', async () => {
+  test('exits with code 0, and prints the result as JSON', async () => {
     const args = [
       '--workload',
       'unique-ids',
@@ -129,7 +129,7 @@ describe.concurrent('dure test on real processes', () => {
     expect(code).toBe(0)
   })
 
-  test('Ctrl-C ends the load, judges what was seen and leaves no process', async () => {
+  test('Ctrl-C stops the load, checks the recorded history and leaves no process running', async () => {
     const { child, temporary } = begin(
       '--workload',
       'register',
@@ -158,7 +158,7 @@ describe.concurrent('dure test on real processes', () => {
     expect(readdirSync(temporary)).toEqual([])
   })
 
-  test('convicts a store that loses writes that it acknowledged', async () => {
+  test('detects a store that loses acknowledged writes', async () => {
     const runtime = await createNodeRuntime({
       directory: '.',
       network: { framing: tcpFraming, clusterId: '' },

@@ -67,7 +67,7 @@ test('an exit during a flush keeps what was written', slow, async () => {
   expect((await dure.keyspace('rows').get('key')).value).toBe('kept')
 })
 
-test('the storage thread goes on after an exit that a listener has cancelled', slow, async () => {
+test('the storage thread continues after an exit that a listener has cancelled', slow, async () => {
   const { stdout, stderr } = await run({ moment: 'loading', ending: 'cancelled exit' })
   expect(stdout, stderr).toBe('closed\n')
 })

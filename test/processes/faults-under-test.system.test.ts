@@ -7,8 +7,8 @@ import { SeededRandom } from '../../src/runtime/seeded-random.ts'
 
 const WAIT_MS_MAX = 20_000
 
-describe('faults of processes of ours', () => {
-  test('a leader that is not heard loses its place; one-way cuts end, and nodes that were away know it', async () => {
+describe("fault injection in Dure's own processes", () => {
+  test('a one-way partition deposes the leader, and healing it also reaches nodes that were paused or down', async () => {
     await using processes = await ProcessCluster.start({ nodeCount: 3 })
     const cluster = new ProcessesUnderTest(processes, new SeededRandom(1))
     const leader = (await cluster.leader())!
@@ -32,7 +32,7 @@ describe('faults of processes of ours', () => {
     await store.put(utf8('a'), utf8('1'), { timeoutMs: WAIT_MS_MAX })
   })
 
-  test('bad links are survived: lost, doubled and reordered messages between nodes', async () => {
+  test('the cluster survives lost, duplicated and reordered messages between nodes', async () => {
     await using processes = await ProcessCluster.start({ nodeCount: 3 })
     const cluster = new ProcessesUnderTest(processes, new SeededRandom(1))
     await using store = await processes.connect()
@@ -54,7 +54,7 @@ describe('faults of processes of ours', () => {
     await processes.agreed()
   })
 
-  test('a member leaves and another one joins, and what is done to one that left does nothing', async () => {
+  test('a member leaves and another joins, and faults on the removed member have no effect', async () => {
     await using processes = await ProcessCluster.start({ nodeCount: 3 })
     const cluster = new ProcessesUnderTest(processes, new SeededRandom(1))
     const removed = await cluster.removeMember()

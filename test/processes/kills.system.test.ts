@@ -13,9 +13,9 @@ const WRITES = 100
  */
 describe.concurrent.for([
   ['the plain disk', []],
-  ['a disk that forgets what was not synced', ['--fault-disk', 'unsynced']],
+  ['a disk that loses unsynced writes', ['--fault-disk', 'unsynced']],
 ] as const)('kill -9 under load on %s', ([, args]) => {
-  test(`of any one node and of all, ${ROUNDS} times over, loses nothing acknowledged`, {
+  test(`of one node and then of all nodes, ${ROUNDS} times, loses no acknowledged write`, {
     timeout: 180_000,
   }, async () => {
     await using cluster = await ProcessCluster.start({ args })

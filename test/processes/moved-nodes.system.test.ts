@@ -3,7 +3,7 @@ import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 
-test('nodes that come back at another address are found again, and vote', async () => {
+test('nodes that restart at another address are found again, and can vote', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   await store.put(utf8('k'), utf8('before'))

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 
 const program = join(import.meta.dirname, '../../src/cli/main.ts')
 
-test('dure node ends when it is told to while it starts', async () => {
+test('dure node exits cleanly on SIGTERM during startup', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-signals-'))
   const node = ['node', '--node-id', '1', '--cluster-id', 'demo', '--initialize', '--directory', directory]
   const addresses = ['--members', '1=127.0.0.1:0', '--http', '127.0.0.1:0']

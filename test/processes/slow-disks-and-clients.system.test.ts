@@ -32,7 +32,7 @@ test.concurrent('a disk that takes half a second for each sync, of the leader or
   expect(await load.verdict()).toBeUndefined()
 })
 
-test.concurrent('stalls hold writes up for as long as they last and no longer', async () => {
+test.concurrent('a disk stall delays writes only while it lasts', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   await using store = await cluster.connect()
   const key = new Uint8Array([1])
@@ -47,7 +47,7 @@ test.concurrent('stalls hold writes up for as long as they last and no longer', 
   await store.put(key, key)
 })
 
-test.concurrent('clients that send slowly hold nobody up, and are told to go', async () => {
+test.concurrent('slow HTTP clients block no other client, and get a 408 response', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   const slow = Array.from({ length: SLOW_CLIENTS }, () => {
     const socket = connect(Number(cluster.httpAddresses[0]!.split(':')[1]), '127.0.0.1')
@@ -70,7 +70,7 @@ test.concurrent('clients that send slowly hold nobody up, and are told to go', a
   }
 })
 
-test.concurrent('connections that do not say who they are, or not to the end, are hung up on', async () => {
+test.concurrent('connections that do not complete their handshake are closed', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   const whole = hello(CLUSTER_ID)
   const silent = Array.from({ length: SLOW_CLIENTS }, (_, i) =>

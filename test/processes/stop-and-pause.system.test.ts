@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { RecordedLoad } from './recorded-load.ts'
 
-test.concurrent('SIGTERM hands leadership over first: no request of a client that writes fails', async () => {
+test.concurrent('on SIGTERM the leader transfers leadership first, so that no client request fails', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   const load = new RecordedLoad(store)
@@ -22,7 +22,7 @@ test.concurrent('SIGTERM hands leadership over first: no request of a client tha
   expect(await load.verdict()).toBeUndefined()
 })
 
-test.concurrent('a paused leader is replaced, and answers nothing from the past when it goes on', async () => {
+test.concurrent('a paused leader is replaced, and serves no stale reads when it resumes', async () => {
   await using cluster = await ProcessCluster.start()
   await using store = await cluster.connect()
   const load = new RecordedLoad(store)

@@ -41,7 +41,7 @@ async function watchedNode(cluster: ProcessCluster): Promise<number> {
 const until = (what: string, condition: () => boolean): Promise<true> =>
   waitFor(what, WAIT_MS_MAX, async () => condition() || undefined)
 
-test('kill -9 of the node that a watch is connected to loses nothing and repeats nothing', {
+test('a watch loses and repeats no change when its node is killed with kill -9', {
   timeout: 120_000,
 }, async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 3 })
@@ -69,7 +69,7 @@ test('kill -9 of the node that a watch is connected to loses nothing and repeats
   expect(seen).toEqual(Array.from({ length: ROUNDS * WRITES }, (_, i) => 11 + i))
 })
 
-test('a cursor is good on any node, however often all of them were stopped or killed', {
+test('a cursor stays valid on any node after all nodes were repeatedly stopped or killed', {
   timeout: 120_000,
 }, async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 3 })

@@ -45,7 +45,7 @@ async function earlierRelease(): Promise<string> {
   return String(said).trim()
 }
 
-test('a process of an earlier release and one of today never work on one directory', async () => {
+test('an earlier release and the current one never have the same directory open at once', async () => {
   expect(await earlierRelease()).toBe('held')
   await expect(open({ directory })).rejects.toThrow(inUse)
   await killAll()

@@ -8,7 +8,7 @@ import { rollingDeploy } from './rolling-deploy.ts'
 test.concurrent.for(
   releasesWithBlocks.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)),
 )(
-  'clients of %s and of today share a queue, a consumer group and a saga, on a node of %s',
+  'clients of %s and of the current release share a queue, a consumer group and a saga, on a node of %s',
   async ([commit, node]) => {
     const release = openRelease(commit)
     const program = node === 'today' ? undefined : release.program

@@ -10,7 +10,7 @@ test.concurrent.for([
   ['today', undefined],
   ['df238f8', release.program],
 ] as const)(
-  'clients of df238f8 and of today take turns with one lock, on a node of %s',
+  'clients of df238f8 and of the current release take turns with one lock, on a node of %s',
   async ([, program]) => {
     await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
     await using cleanup = new AsyncDisposableStack()

@@ -54,7 +54,7 @@ test('three nodes of release 8c670ad are updated one by one, and a client of tha
   await expect(cluster.start(first!)).rejects.toThrow(/written by a newer version of Dure/)
 })
 
-test('a program may be updated before its cluster: it works on nodes of release 8c670ad, and is told what they lack', async () => {
+test('a current client works on nodes of release 8c670ad, and gets an error for features that they lack', async () => {
   const { program } = openRelease('8c670ad')
   await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
   await using dure = await open({ connect: cluster.addresses })

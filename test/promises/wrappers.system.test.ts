@@ -9,7 +9,7 @@ import { openRelease } from './release/release.ts'
 test.for([
   ['release 8c670ad', () => openRelease('8c670ad').load()],
   ['today', async () => today],
-] as const)('%s: an option that is undefined is as good as left out', async ([, load]) => {
+] as const)('%s: an undefined option is treated as omitted', async ([, load]) => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-wrappers-'))
   try {
     const { open } = await load()
@@ -28,7 +28,7 @@ test.for([
   }
 })
 
-test('but not where a write would then happen whatever is there', async () => {
+test('an undefined condition is refused, because it would make the write unconditional', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-wrappers-'))
   try {
     await using dure = await today.open({ directory })

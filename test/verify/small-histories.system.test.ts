@@ -46,11 +46,11 @@ test.each([
   // Each of two transactions missed what the other wrote.
   ['sessions-plume.txt', 'invalid', {}],
   ['sessions-plume.txt', 'valid', { consistency: 'snapshot-isolation' }],
-])('%s is read, and %s by %j', (file, verdict, options) => {
+])('%s is parsed, and is %s with the options %j', (file, verdict, options) => {
   expect(check(file, options).verdict).toBe(verdict)
 })
 
-test('a history whose clients stand one after the other is told that its times say another order', async () => {
+test('a history that is grouped by client is reported because its timestamps contradict its order', async () => {
   const path = pathOf('clients-one-after-the-other.jsonl')
   const { stdout } = await runInProcess(['check', path, '--model', 'register'])
   expect(stdout.replace(/\s+/g, ' ')).toContain(

@@ -26,7 +26,7 @@ test.for([
   ['the guide', page],
   ['examples.md', examples],
 ] as const)(
-  '%s shows what the checkers say of its histories; -u writes it again',
+  "%s shows the checkers' actual output for its histories (-u updates it)",
   {
     timeout: 60_000,
   },

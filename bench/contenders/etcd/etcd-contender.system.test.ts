@@ -10,7 +10,7 @@ import { connectEtcdLocks } from './etcd-locks.ts'
 const program = findEtcd()
 
 test.skipIf(program === undefined)(
-  'etcd writes and reads at its leader, and goes on without a leader that was killed',
+  'the etcd contender writes and reads at the leader, and continues after the leader is killed',
   async () => {
     await using cleanup = new AsyncDisposableStack()
     const directory = mkdtempSync(join(tmpdir(), 'dure-bench-test-'))

@@ -2,7 +2,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { RedisConnection } from './redis-connection.ts'
 
-test('each command gets its own reply, however the replies are cut', async () => {
+test('each command gets its own reply, however the replies are split into chunks', async () => {
   const sockets: Socket[] = []
   const server = createServer((socket) => {
     sockets.push(socket)

@@ -68,7 +68,7 @@ test.each(rateLimits)('workers whose clocks differ together run at %s', (_, queu
   }),
 )
 
-test('a key runs its jobs in the order of their adds, whatever the clocks say, and reads each row a few times', () =>
+test('jobs of a key run in the order they were added despite clock skew, with few reads per row', () =>
   inVirtualTime(async (processes) => {
     const { runtime, start, sleep, eventually } = processes
     const producers = [3_600_000, 0, -3_000].map((aheadMs) =>
@@ -93,7 +93,7 @@ test('a key runs its jobs in the order of their adds, whatever the clocks say, a
     expect(rowsRead / 400).toBeLessThan(40)
   }))
 
-test('dead letters of a key are replayed in the order of their adds', () =>
+test('dead letters of a key are replayed in the order they were added', () =>
   inVirtualTime(async (processes) => {
     const queue = processes.start().dure.queue<number>('updates', ordered)
     const applied: number[] = []

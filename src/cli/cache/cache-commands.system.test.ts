@@ -5,7 +5,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-test('cached values are deleted and cleared', async () => {
+test('cache commands delete and clear cached values', async () => {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const run = (...args: readonly string[]) =>

@@ -55,7 +55,7 @@ const shownAt = (address: string): Promise<string> =>
   })
 
 describe('connections with certificates', () => {
-  test('members and clients talk, and a renewed certificate is shown to who comes next', async () => {
+  test('members and clients exchange messages, and new connections get a renewed certificate', async () => {
     let current = identity('node-1')
     const one = await open({ nodeId: 1, listen, tls: { current: () => current } })
     one.onMessage((from, message) => void one.send(from, utf8(`${text(message)}!`)))
@@ -76,7 +76,7 @@ describe('connections with certificates', () => {
     }
   })
 
-  test('who has no certificate, or one of another authority, is not let in', async () => {
+  test('a client with no certificate, or with one from another authority, is refused', async () => {
     const one = await open({ nodeId: 1, listen, tls: source('node-1') })
     const heard: string[] = []
     one.onMessage((_, message) => void heard.push(text(message)))
@@ -102,7 +102,7 @@ describe('connections with certificates', () => {
     await expect.poll(() => client.problems[0]?.message).toContain('pass `tls` or --certificates')
   })
 
-  test('a client is no member, and a member no other one, whatever they say', async () => {
+  test('a certificate of a client or of another member cannot be used to impersonate a member', async () => {
     const one = await open({ nodeId: 1, listen, tls: source('node-1') })
     one.onMessage(() => {})
     for (const name of ['client', 'node-3']) {
@@ -114,7 +114,7 @@ describe('connections with certificates', () => {
     }
   })
 
-  test('while files are replaced the old certificate stays in use, and the new one follows', () => {
+  test('the old certificate stays in use until both its key file and its certificate file are replaced', () => {
     const directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
     const create = (to: string) =>
       createCertificates({ directory: join(directory, to), nodes: 1, hosts: [], days: 1 })

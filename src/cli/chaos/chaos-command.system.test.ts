@@ -25,7 +25,7 @@ const run = (args: readonly string[], interrupted = new AbortController().signal
 const isAnswering = (ask: () => Promise<string>): Promise<boolean> =>
   Promise.race([ask().then(() => true), new Promise<false>((resolve) => setTimeout(resolve, 100, false))])
 
-test('a service that is killed is started again, and the report says how long that took', async () => {
+test('a killed service is restarted, and the report says how long that took', async () => {
   const refused = await run(['chaos', '--target-services', 'stock'])
   expect([refused.code, refused.stderr]).toEqual([
     64,

@@ -62,7 +62,7 @@ async function victim() {
   }
 }
 
-test('a fault holds up a connection that was open before, and a stopped program does not count as healthy', async () => {
+test('a fault also delays connections that were already open, and a stopped program is not healthy', async () => {
   skipWithout('posix')
   const { url, agent, strike, stops, echo } = await victim()
   expect(await isResponding(url, new AbortController().signal)).toBe(true)

@@ -66,7 +66,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     [['r.txt', '--format', 'isolation', '--consistency', 'causal'], 0, 'valid  '],
     [['r.txt', '--consistency', 'snapshot-isolation'], 1, 'invalid  '],
     [['r.txt'], 1, 'It is causally'],
-  ] as const)('%j ends with %d', async ([args, code, words]) => {
+  ] as const)('%j exits with code %d', async ([args, code, words]) => {
     const ran = await check(...args)
     expect(ran).toMatchObject({ code, stderr: '' })
     expect(ran.stdout).toContain(words)
@@ -108,7 +108,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     expect(ran.stdout).toContain('standard input: 6 events, read as dure, checked as register')
   })
 
-  test('--json has the verdict, why, and what was spent; errors too', async () => {
+  test('--json prints the verdict, the anomalies and the resources used, and prints errors as JSON', async () => {
     const ran = await check('stale.jsonl', '--model', 'register', '--json')
     expect(ran.code).toBe(1)
     expect(JSON.parse(ran.stdout)).toMatchObject({
@@ -122,40 +122,40 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     expect(JSON.parse(refused.stderr)).toMatchObject({ error: { code: 'invalid' } })
   })
 
-  test('what a history holds cannot steer the terminal', async () => {
+  test('escape sequences in a history do not reach the terminal', async () => {
     const ran = await check('evil.jsonl', '--model', 'register')
     expect(ran.code).toBe(1)
     expect(ran.stdout).not.toContain('\u001b')
   })
 
-  test('colours where they are wanted', async () => {
+  test('FORCE_COLOR turns on coloured output', async () => {
     const args = ['check', at('fine.jsonl'), '--model', 'register']
     expect((await runInProcess(args, { env: { FORCE_COLOR: '1' } })).stdout).toContain(
       '\u001b[32mvalid\u001b[39m',
     )
   })
 
-  test('one thread or several: the same answer', async () => {
+  test('the output is the same with one thread and with several', async () => {
     const [one, many] = await Promise.all(
       ['1', '3'].map((jobs) => check('stale.jsonl', '--model', 'register', '--jobs', jobs)),
     )
     expect(many).toEqual(one)
   })
 
-  test('Ctrl-C ends it', async () => {
+  test('Ctrl-C exits with code 130', async () => {
     const interrupted = AbortSignal.abort()
     const ran = await runInProcess(['check', at('fine.jsonl'), '--model', 'register'], { interrupted })
     expect(ran).toMatchObject({ code: 130, stdout: '' })
   })
 
-  test('help begins with what to type, and lists models, formats and levels', async () => {
+  test('help begins with an example command, and lists the models, formats and levels', async () => {
     const { code, stdout } = await check('--help')
     expect(code).toBe(0)
     expect(stdout).toMatch(/^ {2}dure check history\.edn --model cas-register/)
     for (const word of ['cas-register', 'jepsen-log', 'strict-serializable']) expect(stdout).toContain(word)
   })
 
-  test('other commands take only the levels of reads', async () => {
+  test('other commands accept only read consistency levels for --consistency', async () => {
     const ran = await runInProcess(['get', 'a', '--consistency', 'serializable'])
     expect(ran.code).toBe(64)
     expect(ran.stderr).toContain('Allowed choices are strong, causal, eventual.')
@@ -182,7 +182,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     ['elle/list-append-gh-30.edn', ['--model', 'list-append'], 1],
     ['isolation/causal/lost-update.txt', ['--consistency', 'causal'], 0],
     ['isolation/none/hb-cycle.txt', ['--format', 'isolation', '--consistency', 'read-committed'], 1],
-  ] as const)('%s %j ends with %d', async ([name, args, code]) => {
+  ] as const)('%s %j exits with code %d', async ([name, args, code]) => {
     const { path } = recorded!.find((each) => each.name === name)!
     const ran = await runInProcess(['check', path, ...args])
     expect({ code: ran.code, stderr: ran.stderr }, ran.stdout).toEqual({ code, stderr: '' })

@@ -29,20 +29,23 @@ function registers(wrongKey?: number): RecordedHistory {
 const check = nameCheck({ model: 'register' }, { origin: 'dure' })
 const limits = () => ({ memoryBytes: 64 << 20, deadlineMs: Date.now() + 30_000 })
 
-describe.for([1_000, 0])('parts, %i ms alone and then on two threads', (aloneMs) => {
-  const options = { threads: 2, aloneMs }
+describe.for([1_000, 0])(
+  'a multi-key history, checked for %i ms on one thread and then on two',
+  (aloneMs) => {
+    const options = { threads: 2, aloneMs }
 
-  test('all of them valid', async () => {
-    expect(await checkLinearizableOnThreads(registers(), check, limits(), options)).toMatchObject({
-      verdict: 'valid',
-      anomalies: [],
+    test('is valid if every key is valid', async () => {
+      expect(await checkLinearizableOnThreads(registers(), check, limits(), options)).toMatchObject({
+        verdict: 'valid',
+        anomalies: [],
+      })
     })
-  })
 
-  test('one of them not', async () => {
-    expect(await checkLinearizableOnThreads(registers(17), check, limits(), options)).toMatchObject({
-      verdict: 'invalid',
-      key: '17',
+    test('is invalid if one key is invalid, and the result names that key', async () => {
+      expect(await checkLinearizableOnThreads(registers(17), check, limits(), options)).toMatchObject({
+        verdict: 'invalid',
+        key: '17',
+      })
     })
-  })
-})
+  },
+)

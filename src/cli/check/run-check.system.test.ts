@@ -29,7 +29,7 @@ function hard(adds: number): string {
   return JSON.stringify(events)
 }
 
-test('a thread that outgrows its memory is an answer, and no crash', { timeout: 60_000 }, async () => {
+test('running out of memory gives the verdict unknown', { timeout: 60_000 }, async () => {
   const many = Array.from(
     { length: 200_000 },
     (_, i) => `{"process":${i},"type":"invoke","f":"add","value":1}`,
@@ -44,7 +44,7 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
   expect(history).toBeUndefined()
 })
 
-test('what fits no check is refused with its file and line', async () => {
+test('a history that does not fit the model is refused with its source and line', async () => {
   const text = [
     '{"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}',
     '{"process":0,"type":"ok","f":"txn","value":[["append","x",1]]}',
@@ -64,7 +64,7 @@ test('what fits no check is refused with its file and line', async () => {
   }
 })
 
-test('time that is over is an answer', { timeout: 60_000 }, async () => {
+test('reaching the time limit gives the verdict unknown', { timeout: 60_000 }, async () => {
   const { result } = await runCheck(job(hard(60), 256 * MIB, 1), never)
   expect(result).toMatchObject({
     verdict: 'unknown',
@@ -72,7 +72,7 @@ test('time that is over is an answer', { timeout: 60_000 }, async () => {
   })
 })
 
-test('a check that does not look at the time is ended after it', { timeout: 60_000 }, async () => {
+test('a check that ignores the time limit is terminated', { timeout: 60_000 }, async () => {
   const text = Array.from({ length: 200_000 }, (_, i) => `{"process":${i},"type":"invoke","f":"generate"}`)
   const late = { ...job(text.join('\n'), 256 * MIB, 0), request: { model: 'unique-ids' } }
   expect((await runCheck(late, never, { graceMs: 0 })).result).toMatchObject({

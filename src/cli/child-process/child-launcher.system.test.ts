@@ -28,27 +28,24 @@ const runner = (directory: string): string => `
   })
 `
 
-test.runIf(canExitWithParent())(
-  'a node that is paused ends with its runner, even when that is killed',
-  async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-launcher-'))
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-    const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', runner(directory)], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    onTestFinished(() => void child.kill('SIGKILL'))
-    let said = ''
-    child.stdout.on('data', (bytes: Buffer) => (said += bytes.toString()))
-    const pid = await waitFor('a paused node', 10_000, async () => {
-      const node = Number(said.trim())
-      return node > 0 && stateOf(node) === 'T' ? node : undefined
-    })
-    child.kill('SIGKILL')
-    await waitFor('its end', 10_000, async () => stateOf(pid) === undefined || undefined)
-  },
-)
+test.runIf(canExitWithParent())('a paused node exits when its parent process is killed', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-launcher-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', runner(directory)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  let said = ''
+  child.stdout.on('data', (bytes: Buffer) => (said += bytes.toString()))
+  const pid = await waitFor('a paused node', 10_000, async () => {
+    const node = Number(said.trim())
+    return node > 0 && stateOf(node) === 'T' ? node : undefined
+  })
+  child.kill('SIGKILL')
+  await waitFor('its end', 10_000, async () => stateOf(pid) === undefined || undefined)
+})
 
-test('a command is looked for where commands are, and only programs count', () => {
+test('requireProgram searches PATH, and refuses a directory', () => {
   skipWithout('posix')
   const directory = mkdtempSync(join(tmpdir(), 'dure-commands-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))

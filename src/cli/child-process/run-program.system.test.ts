@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { skipWithout } from '../../../test/suites/system-features.ts'
 import { runProgram } from './run-program.ts'
 
-test('a program that is paused hears that it is to end', async () => {
+test('a paused program still receives the signal to terminate', async () => {
   skipWithout('posix')
   const ending = new AbortController()
   let program: ChildProcess | undefined

@@ -12,7 +12,7 @@ import { decodePlacement, encodePlacement, placementKey } from '../../ports/clus
 import { runInProcess } from '../testing/run-in-process.ts'
 import { inspectNode, recoverNode } from './stopped-node.ts'
 
-test('says why a directory cannot be locked, and speaks of a running cluster only when there is one', async () => {
+test('reports why a directory cannot be locked, without wrongly blaming a running cluster', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
   const ports = { basePort: 8080, peerBasePort: 7001 }
   writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 1, ...ports, initialized: [1] })
@@ -28,7 +28,7 @@ async function stopNode(directory: string): Promise<void> {
   await store.close()
 }
 
-test('releases that do not know the protocol version of a recovered directory refuse it before its first start, too', async () => {
+test('a recovered directory has the newest identity format before its first start, so older releases refuse it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
   await stopNode(directory)
   await recoverNode(directory, 'recovered')
@@ -38,7 +38,7 @@ test('releases that do not know the protocol version of a recovered directory re
   expect(identity).toContain(`format ${IDENTITY_FORMAT_MAX}\n`)
 })
 
-test('a node whose rows differed is left out, and the others can be recovered from', async () => {
+test('--inspect skips a node whose rows have diverged, and lists the other nodes', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
   const ports = { basePort: 8080, peerBasePort: 7001 }
   writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 2, ...ports, initialized: [1, 2] })

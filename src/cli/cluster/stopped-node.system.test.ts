@@ -30,7 +30,7 @@ async function expectAll(): Promise<void> {
   await store.put(utf8('after'), utf8('all'))
 }
 
-test('a directory that is looked into stays as it is', async () => {
+test('inspecting a directory does not change it', async () => {
   const report = await inspectNode(directory)
   expect(report).toMatchObject({
     clusterId: expect.stringMatching(/^embedded-\w+$/),
@@ -42,7 +42,7 @@ test('a directory that is looked into stays as it is', async () => {
   await expectAll()
 })
 
-test('what is recovered belongs to the new cluster only, holds everything, and begins far beyond', async () => {
+test('a recovered directory belongs only to the new cluster, keeps all data, and has a far higher log index', async () => {
   const before = await inspectNode(directory)
   expect(await recoverNode(directory, 'other')).toEqual({ ...before, lostPartitions: [] })
   await expect(openDirectory(directory)).rejects.toMatchObject({ code: 'wrong-cluster' })
@@ -55,7 +55,7 @@ test('what is recovered belongs to the new cluster only, holds everything, and b
   await expectAll()
 })
 
-test('a recovery that was interrupted after it had written the name is completed by asking again', async () => {
+test('a recovery that was interrupted after it wrote the cluster id completes when it is run again', async () => {
   const { clusterId } = await inspectNode(directory)
   const renamed = { clusterId: 'half', nodeId: nodeId(1), formerClusterIds: [clusterId] }
   writeFileSync(join(directory, 'identity'), encodeIdentity(renamed))
@@ -67,7 +67,7 @@ test('a recovery that was interrupted after it had written the name is completed
   await expectAll()
 })
 
-test('a recovery that was interrupted before it had written the log starts as it is, and by asking again', async () => {
+test('a recovery that was interrupted before it wrote the log can be run again, and the node still starts', async () => {
   const log = join(directory, 'log')
   const before = mkdtempSync(join(tmpdir(), 'dure-log-'))
   try {
@@ -84,7 +84,7 @@ test('a recovery that was interrupted before it had written the log starts as it
   }
 })
 
-test('a directory that belongs to no node is refused, and named', async () => {
+test('a directory that belongs to no node is refused with its path', async () => {
   const empty = mkdtempSync(join(tmpdir(), 'dure-empty-'))
   try {
     await expect(inspectNode(empty)).rejects.toMatchObject({

@@ -45,13 +45,13 @@ async function offered(...words: readonly string[]): Promise<string[]> {
   return lines.map((line) => line.split('\t')[0]!)
 }
 
-describe.concurrent('Tab', () => {
+describe.concurrent('tab completion', () => {
   test('offers commands', async () => {
     expect(await offered('st')).toEqual(['status', 'start'])
     expect(await offered('')).toEqual(expect.arrayContaining(['up', 'put', 'get', 'simulate', 'partition']))
   })
 
-  test('offers options of a command, and those of the program behind its name', async () => {
+  test('offers the options of a command, including global options, and their values', async () => {
     expect(await offered('simulate', '--see')).toEqual(['--seeds', '--seed'])
     expect(await offered('get', 'key', '--cons')).toEqual(['--consistency'])
     expect(await offered('get', 'key', '--consistency', '')).toEqual(['strong', 'causal', 'eventual'])
@@ -70,7 +70,7 @@ describe.concurrent('Tab', () => {
     expect(await offered('--directory', './three', 'kill', '')).toEqual(['1', '2', '3'])
   })
 
-  test('offers files where one is asked for', async () => {
+  test('offers files where a file is expected', async () => {
     expect(await offered('import', 'pl')).toEqual(['places.json'])
     expect(await offered('up', '--directory', 'th')).toEqual(['three/'])
     expect(await offered('up', '--directory', 'three/')).toEqual(['three/cluster.json'])
@@ -83,7 +83,7 @@ describe.concurrent('Tab', () => {
     expect(stdout).toMatch(/dure\b.*complete/s)
   })
 
-  test('another shell is a mistake in usage, and says which there are', async () => {
+  test('an unsupported shell is a usage error that lists the supported shells', async () => {
     const { code, stderr } = await run('tcsh')
     expect(code).toBe(64)
     expect(stderr).toContain('zsh, bash, fish, powershell')

@@ -56,7 +56,7 @@ class ForgetsIfVersion extends ReferenceStore {
   }
 }
 
-test('what passes is listed below the guarantee that it shows, and nothing is left behind', async () => {
+test('passing cases are listed under their guarantee, and leave no data behind', async () => {
   const { code, out, messages } = await run('--only', 'ifVersion')
   expect(out).toContain(
     'put, delete: ifVersion\n  ok       a put with ifVersion applies only at that version\n',
@@ -68,7 +68,7 @@ test('what passes is listed below the guarantee that it shows, and nothing is le
   expect(left).toEqual([])
 })
 
-test('an engine that breaks a promise is exit code 1, with what was found', async () => {
+test('an engine that violates a guarantee gives exit code 1, and the failure is printed', async () => {
   connect = () => new ForgetsIfVersion(model)
   const { code, out, messages } = await run('--only', 'a put with ifVersion applies')
   expect(out).toMatch(

@@ -55,14 +55,14 @@ test('an export that is imported with --key restores its values, and other recor
   ])
 })
 
-test('a record over several lines is stored on one', async () => {
+test('a record that spans several lines is stored as one line', async () => {
   await importText(
     '[\r\n  {\r\n    "id": 1.10,\r\n    "b": "x  y",\r\n    "10": [\r\n      1e400\r\n    ]\r\n  }\r\n]',
   )
   expect(await stored()).toEqual(['1.10\t{"id":1.10,"b":"x  y","10":[1e400]}'])
 })
 
-test('blanks make no record too large', async () => {
+test('whitespace does not count towards the size limit of a record', async () => {
   const numbers = Array.from({ length: 400_000 }, () => 1)
   expect(await importText(`{"id":"a","v":[${numbers.join(', ')}]}`)).toMatchObject({ code: exitCodes.fine })
   expect((await run(['get', 'a'])).stdout).toBe(`{"id":"a","v":[${numbers}]}`)
@@ -95,7 +95,7 @@ test.for(['', '\n\n', '[]'])('%j has no records, and that is a warning', async (
   expect(stderr).toMatch(/^warning {3}stdin has no records: nothing was imported\n$/)
 })
 
-test('a bad record: those before it are written, and the corrected file completes them', async () => {
+test('the records before an invalid one are written, and importing the corrected file adds the rest', async () => {
   const lines = Array.from({ length: 110 }, (_, i) => `{"id":"r${i + 1}"}`)
   const bad = lines.with(100, '{"id":"r101",}')
   const { code, stderr } = await importText(bad.join('\n'))

@@ -52,7 +52,7 @@ function run(...args: readonly string[]) {
 
 const put = (key: string, value: string) => store.put(encodeKey('default', key), utf8(value))
 
-test('one line for each change, and the end after so many', async () => {
+test('prints one line for each change, and exits after the requested number of changes', async () => {
   const watching = run('watch', 'flags/', '--limit', '2')
   await watching.begun()
   await put('flags/a', 'on')
@@ -93,7 +93,7 @@ test('JSON output has the cursor, and --from resumes after it', async () => {
   expect(rest.out()).toBe('put\tb\ttext\n')
 })
 
-test('Ctrl-C ends it with 130, and prints where to resume', async () => {
+test('Ctrl-C exits with code 130, and prints where to resume', async () => {
   const watching = run('watch')
   await watching.begun()
   interrupt.abort(new DureError('aborted', 'interrupted'))

@@ -46,7 +46,7 @@ const isRunning = (pid: number): boolean => {
 }
 
 describe.runIf(systemHas('posix')).concurrent('dure maelstrom test', () => {
-  it('keeps what happened, so that it can be checked again', async () => {
+  it('records the run, so that it can be checked again', async () => {
     const [options, words] = noted('lin-kv')
     const { code, stdout, stderr, store } = await maelstrom(
       [
@@ -116,11 +116,11 @@ describe.runIf(systemHas('posix')).concurrent('dure maelstrom test', () => {
       /^invalid {2}n1 ended with exit code 3: it should run until.*the end of its stderr, from .*n1\.log:.*\| no module named json/ms,
     ],
     [
-      'writes what is no message',
+      'writes a line that is not a message',
       'echo "Listening on port 8080"; cat > /dev/null',
       /^invalid {2}n1 wrote an invalid message to stdout: it is not JSON.*it wrote +Listening on port 8080.*expected +\{"src": "n1"/ms,
     ],
-  ])('says what a program did that %s', async ([, script, told]) => {
+  ])('reports a program that %s', async ([, script, told]) => {
     const { code, stdout } = await maelstrom(
       ['--bin', 'sh', '--node-count', '1', '-w', 'echo'],
       ['-c', script],
@@ -129,7 +129,7 @@ describe.runIf(systemHas('posix')).concurrent('dure maelstrom test', () => {
     expect(stdout).toMatch(told)
   })
 
-  it('says what is wrong with the way it is called', async () => {
+  it('explains invalid arguments', async () => {
     const file = join(directory, 'plain.py')
     writeFileSync(file, '')
     const asked: readonly (readonly [readonly string[], RegExp])[] = [

@@ -10,7 +10,7 @@ const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
 const run = (...args: readonly string[]) =>
   runInProcess(['--connect', '127.0.0.1:7001', ...args], { store: () => new ReferenceStore(model) })
 
-test('queues are listed and paused, dead letters are shown, tried again and removed', async () => {
+test('queues are listed and paused, and dead letters are shown, retried and removed', async () => {
   expect((await run('queue', 'list')).stderr).toContain('no queue has jobs')
   const dure = new Dure(new ReferenceStore(model))
   const mails = dure.queue<string>('mails')

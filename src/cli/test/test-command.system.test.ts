@@ -42,20 +42,20 @@ describe('dure test', () => {
     expect(ran.stderr).toContain(words)
   })
 
-  test('leaves nothing behind of a run that did not begin', async () => {
+  test('leaves no files behind if the run fails to start', async () => {
     const own = join(store, 'own')
     await runInProcess(['test', '--workload', 'bank', '--endpoints', 'x', '--store', own])
     expect(existsSync(own)).toBe(false)
   })
 
-  test('help begins with what to type, and names workloads and exit codes', async () => {
+  test('help begins with an example command, and lists the workloads and exit codes', async () => {
     const { code, stdout } = await runInProcess(['test', '--help'])
     expect(code).toBe(0)
     expect(stdout).toMatch(/^ {2}dure test --workload bank --nodes 5 --time-limit 300/)
     for (const word of ['list-append', 'packet', '130  interrupted']) expect(stdout).toContain(word)
   })
 
-  test('--check judges a recorded run, for a person and for a program', async () => {
+  test('--check checks a recorded run, and prints the verdict as text or JSON', async () => {
     const { record } = finishedTest({ total: 90 })
     const directory = RunDirectory.create(store, 'bank', new Date())
     directory.writeSetup(record.setup)

@@ -45,7 +45,7 @@ const send = (body: unknown, type = 'application/json') =>
     body: JSON.stringify(body),
   })
 
-test('what programs send is listed, shown with what matters above it, and counted', async () => {
+test('received traces are listed, shown with a summary of their failure, and counted in the service graph', async () => {
   expect((await run('trace', 'list')).stderr).toContain('OTEL_EXPORTER_OTLP_ENDPOINT')
   const stock = exported('stock', '2', '1', {
     // User-supplied text must not control the terminal.
@@ -69,7 +69,7 @@ test('what programs send is listed, shown with what matters above it, and counte
   )
 })
 
-test('failures that differ only in what they are about have one line, and each status has its own', async () => {
+test('errors that differ only in an id are grouped on one line, but different statuses are not', async () => {
   const failed = (digit: string, rest: object) => {
     const { resource, scopeSpans } = exported('bills', digit, '', { name: 'POST /bills', ...rest })
     const [span] = scopeSpans[0]!.spans
@@ -83,7 +83,7 @@ test('failures that differ only in what they are about have one line, and each s
   expect(lines.map((line) => line.split(/ +/)[1]).toSorted()).toEqual(['1', '1', '2'])
 })
 
-test('each outage has a line with its first error, also behind more than a thousand later failures', async () => {
+test('each outage has a line with its first error, even after more than a thousand later failures', async () => {
   const call = (afterMs: number, message: string) =>
     exported('shop', '1', '', {
       name: 'GET /',
@@ -103,7 +103,7 @@ test('each outage has a line with its first error, also behind more than a thous
   ])
 })
 
-test('what cannot be read, or is not there, is refused with what to do', async () => {
+test('unknown traces, invalid trace ids and malformed exports are refused with advice', async () => {
   expect(await run('trace', 'show', 'ffff')).toMatchObject({
     code: 64,
     stderr: expect.stringContaining('dure trace list'),

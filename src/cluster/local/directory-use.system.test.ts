@@ -37,7 +37,7 @@ async function startNode(): Promise<unknown> {
   })
 }
 
-test('dure up and dure node refuse the directory of a single process, and say how to take its data along', async () => {
+test('dure up and dure node refuse the directory of a single process, and say how to migrate its data', async () => {
   await useInOneProcess()
   const before = readdirSync(directory)
   const { stderr } = await runInProcess(['up', '--directory', directory])

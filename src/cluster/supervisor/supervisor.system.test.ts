@@ -49,7 +49,7 @@ const isAlive = (pid: number) => {
   }
 }
 
-test('kill, start, pause and resume are asked over the socket', async () => {
+test('kill, start, pause and resume work over the control socket', async () => {
   skipWithout('posix')
   await supervisor.start()
   expect(states()).toEqual(['running', 'running', 'running'])
@@ -73,7 +73,7 @@ test('kill, start, pause and resume are asked over the socket', async () => {
   ])
 })
 
-test('what makes no sense is refused, with what to do', async () => {
+test('invalid commands are refused with advice', async () => {
   await supervisor.start()
   await expect(askSupervisor(directory, { command: 'start', node: 1 })).rejects.toThrow(
     'asked to start node 1, but it is running: nothing was done',
@@ -94,7 +94,7 @@ test('a node that dies is reported, and not restarted', async () => {
   expect(states()).toEqual(['running', 'dead', 'running'])
 })
 
-test('a node that says why it cannot continue is quoted', async () => {
+test('the reason that a node gives for exiting is reported', async () => {
   flags[2] = ['--full']
   await supervisor.start()
   const reason = 'no space is left'
@@ -109,7 +109,7 @@ test('a node that says why it cannot continue is quoted', async () => {
   )
 })
 
-test('when one cannot start, its own words are passed on and none is left', async () => {
+test('if a node cannot start, its error is reported and all nodes are stopped', async () => {
   flags[3] = ['--fail']
   await expect(supervisor.start()).rejects.toThrow(
     /^node 3: the data directory belongs to node 9 \(log: .*node-3\.log\)$/,
@@ -117,7 +117,7 @@ test('when one cannot start, its own words are passed on and none is left', asyn
   expect(states()).toEqual(['dead', 'dead', 'dead'])
 })
 
-test('stopping is graceful, also of a paused node, and leaves no socket', async () => {
+test('stop shuts down all nodes gracefully, including a paused one, and removes the socket', async () => {
   skipWithout('posix')
   await supervisor.start()
   await askSupervisor(directory, { command: 'pause', node: 1 })
@@ -129,7 +129,7 @@ test('stopping is graceful, also of a paused node, and leaves no socket', async 
   )
 })
 
-test('what a node says goes to the end of its log', async () => {
+test('the output of a node is appended to its log file', async () => {
   await supervisor.start()
   await askSupervisor(directory, { command: 'kill', node: 1 })
   await askSupervisor(directory, { command: 'start', node: 1 })
@@ -155,7 +155,7 @@ test('nodes end when their supervisor is killed', async () => {
   await expect.poll(() => pids.map(isAlive)).toEqual([false, false])
 })
 
-test('a socket left by a supervisor that died is no obstacle', async () => {
+test('a stale socket of a dead supervisor does not prevent a start', async () => {
   skipWithout('posix')
   await supervisor.start()
   const address = findControlAddress(directory)!
@@ -166,7 +166,7 @@ test('a socket left by a supervisor that died is no obstacle', async () => {
   expect(await askSupervisor(directory, { command: 'nodes' })).toHaveLength(3)
 })
 
-test('a directory too deep for a socket gets one elsewhere, which the command line finds', async () => {
+test('if the path is too long for a socket, the socket is created elsewhere and the CLI finds it', async () => {
   skipWithout('posix')
   const deep = join(directory, 'd'.repeat(60), 'e'.repeat(60))
   mkdirSync(deep, { recursive: true })
@@ -179,7 +179,7 @@ test('a directory too deep for a socket gets one elsewhere, which the command li
   expect(chooseControlAddress(deep, 'win32')).toMatch(/^\\\\\.\\pipe\\dure-[0-9a-f]{16}$/)
 })
 
-test('strangers on the socket do no harm', async () => {
+test('invalid input on the control socket is refused, and the nodes keep running', async () => {
   skipWithout('posix')
   await supervisor.start()
   for (const bytes of ['nonsense\n', '{"command":"explode"}\n', 'x'.repeat(5_000)]) {

@@ -28,11 +28,11 @@ beforeAll(async () => {
   }
 })
 
-test('every sync is asked for, and each place asks once', () => {
+test('the scenario reaches every sync site, and no two sites share a name', () => {
   expect([...seen].sort()).toEqual(sites.toSorted())
 })
 
-test.for(sites)('without the sync at %s something breaks', async (site) => {
+test.for(sites)('removing the sync at %s causes a detected failure', async (site) => {
   const others = Array.from({ length: SEEDS_MAX }, (_, i) => i + 1)
   let found: string | undefined
   for (const seed of [...CONVICTING, ...others]) {

@@ -101,7 +101,7 @@ test('a file that was not read in time is named, without what is not known of it
   expect(renderVerdict(unread, plain)).toContain('\n         bank.edn\n')
 })
 
-test('what a history holds cannot steer the terminal', () => {
+test('escape sequences in a history do not reach the terminal', () => {
   const evil = { ...anomaly, explanation: 'read \u001b[2J', drawing: '\u001b[31mred' }
   const text = renderVerdict(checked({ verdict: 'invalid', anomalies: [evil] }), plain)
   expect(text).not.toContain('\u001b')

@@ -43,7 +43,7 @@ function register(name: string, isWrong: boolean): ServiceTest {
 }
 
 describe('a test of a service', () => {
-  test('acquits one that is right, and keeps what it saw', async () => {
+  test('passes a correct service, and saves the history and the results', async () => {
     const run = await testService({ ...register('right', false), atLeast: { read: 5, write: 5 } })
     expect(run.verdict, run.text).toBe('valid')
     expect(run.text).toContain('right on a service of your own, in ')
@@ -55,19 +55,19 @@ describe('a test of a service', () => {
     expect(results).toMatchObject({ verdict: 'valid', calls: { read: expect.anything() } })
   })
 
-  test('convicts one that is wrong', async () => {
+  test('detects an incorrect service', async () => {
     const run = await testService(register('wrong', true))
     expect(run.verdict).toBe('invalid')
     expect(run.text).toMatch(/^invalid {2}/)
   })
 
-  test('is no pass when too little was done', async () => {
+  test('has the verdict unknown if too few calls were acknowledged', async () => {
     const run = await testService({ ...register('idle', false), atLeast: { read: 1_000_000 } })
     expect(run.verdict).toBe('unknown')
     expect(run.summary).toContain('Too few calls were acknowledged')
   })
 
-  test('prepares until the service is there', async () => {
+  test('retries prepare until the service is reachable', async () => {
     let attempts = 0
     const prepare = async () => {
       if (++attempts < 3) throw new Error('connect ECONNREFUSED')
@@ -77,7 +77,7 @@ describe('a test of a service', () => {
   })
 })
 
-describe('programs of your own', () => {
+describe('child processes', () => {
   const serving = (port: number): ChildCommand => ({
     name: 'web',
     command: [
@@ -88,7 +88,7 @@ describe('programs of your own', () => {
     ready: () => fetch(`http://127.0.0.1:${port}`),
   })
 
-  test('are killed, started again, paused and resumed, and end with the scope', async () => {
+  test('can be killed, restarted, paused and resumed, and are stopped on disposal', async () => {
     skipWithout('posix')
     const [port] = await freePorts(1)
     const asks = () => fetch(`http://127.0.0.1:${port}`, { signal: AbortSignal.timeout(500) })
@@ -108,7 +108,7 @@ describe('programs of your own', () => {
     await expect(asks()).rejects.toThrow()
   })
 
-  test('that end before they are ready, or are none, are an error that says so', async () => {
+  test('report an error if they exit before they are ready, or cannot be started', async () => {
     const command = (...words: [string, ...string[]]): ChildCommand[] => [
       { name: 'web', command: words, ready: () => Promise.reject(new Error('not yet')) },
     ]
@@ -124,7 +124,7 @@ describe('programs of your own', () => {
   })
 })
 
-test('a load whose limit would be ignored is not started', async () => {
+test('a misspelled time limit is refused before the load starts', async () => {
   const test = { ...register('limited', false), timeLimitMs: undefined, time_limit_ms: 500 }
   await expect(testService(test as unknown as ServiceTest)).rejects.toThrow('did you mean "timeLimitMs"?')
 })

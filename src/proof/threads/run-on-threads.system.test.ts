@@ -12,7 +12,7 @@ const program = new URL(
   `)}`,
 )
 
-test('every job is answered, whatever the number of threads', async () => {
+test('every job returns a result, whatever the number of threads', async () => {
   for (const threads of [1, 3]) {
     const waiting = Array.from({ length: 20 }, (_, i) => i)
     const answers: number[] = []
@@ -28,7 +28,7 @@ test('every job is answered, whatever the number of threads', async () => {
   }
 })
 
-test('an answer may bring new jobs, also for threads that had nothing to do', async () => {
+test('a result may add new jobs, even if threads were idle', async () => {
   const waiting = [2]
   const answers: number[] = []
   await runOnThreads<number, number>(program, {
@@ -43,7 +43,7 @@ test('an answer may bring new jobs, also for threads that had nothing to do', as
   expect(answers.sort((left, right) => left - right)).toEqual([4, 9, 25, 49])
 })
 
-test('ends at once when stopped, by a response or from outside', async () => {
+test('ends at once when onAnswer returns false or the signal aborts', async () => {
   let answers = 0
   const endless = { threads: 2, next: () => 1 }
   await runOnThreads(program, { ...endless, onAnswer: () => ++answers < 3 })
@@ -60,12 +60,12 @@ test('ends at once when stopped, by a response or from outside', async () => {
   await runOnThreads(program, { ...endless, onAnswer: () => true, signal: stop.signal })
 })
 
-test('a thread that fails is no silence', async () => {
+test('an error in a thread rejects the run', async () => {
   await expect(runOnThreads(program, { threads: 2, next: () => -1, onAnswer: () => true })).rejects.toThrow(
     'negative',
   )
 })
 
-test('nothing to do is done', async () => {
+test('resolves if there are no jobs', async () => {
   await runOnThreads(program, { threads: 2, next: () => undefined, onAnswer: () => true })
 })

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { nodeTime } from './node-time.ts'
 
-test('a timer that is overdue fires, and Node gets no negative delay to warn of', async () => {
+test('an overdue timer fires without passing a negative delay to setTimeout', async () => {
   using set = vi.spyOn(globalThis, 'setTimeout')
   const fired = new Promise<void>((resolve) => void nodeTime.timer(-5, resolve))
   expect(set.mock.lastCall?.[1]).toBe(0)

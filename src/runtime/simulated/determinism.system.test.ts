@@ -25,7 +25,7 @@ function hashesOf(environment: Record<string, string>, directory: string): strin
 }
 
 describe('a seed', () => {
-  test('tells the same story in every process, time zone, locale and directory', () => {
+  test('gives the same trace in every process, time zone, locale and directory', () => {
     const here = SEEDS.map((seed) => {
       const world = busyWorld(seed)
       world.run({ untilMs: 25_000 })
@@ -38,7 +38,7 @@ describe('a seed', () => {
     ).toEqual(here)
   })
 
-  test('gives the same run in one go or in steps', () => {
+  test('gives the same trace whether it runs at once or in steps', () => {
     const whole = busyWorld(3)
     whole.run({ untilMs: 5_000 })
     const stepped = busyWorld(3)

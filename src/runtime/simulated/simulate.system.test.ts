@@ -66,12 +66,12 @@ describe('during a simulation', () => {
     expect(failure.virtualTimeMs).toBeCloseTo(5, 2)
   })
 
-  test('the scenario itself is held to the same', async () => {
+  test('the scenario itself is subject to the same restrictions', async () => {
     const failure = await failureOf(simulate(calm, async () => void Date.now()))
     expect(failure.message).toContain('runtime.clock.wallMs()')
   })
 
-  test('what depends on nothing outside keeps working', async () => {
+  test('deterministic built-ins keep working', async () => {
     await simulate(calm, async (world) => {
       expect(new Date(5).toISOString()).toBe('1970-01-01T00:00:00.005Z')
       expect(new Date(5)).toBeInstanceOf(Date)
@@ -87,7 +87,7 @@ describe('during a simulation', () => {
   })
 })
 
-describe('after a simulation everything is as it was', () => {
+describe('after a simulation, the globals are restored', () => {
   const real = (): unknown[] => [
     Date,
     Math.random,
@@ -102,7 +102,7 @@ describe('after a simulation everything is as it was', () => {
     Object.getOwnPropertyNames(performance),
   ]
 
-  test('when it went well, and when it failed', async () => {
+  test('whether it succeeded or failed', async () => {
     const before = real()
     await simulate(calm, (world) => world.sleep(5))
     expect(real()).toEqual(before)
@@ -144,7 +144,7 @@ describe('a run fails', () => {
       /Error: callback/,
     ],
     [
-      'when a promise of a service is rejected and nobody listens',
+      'when a promise of a service has an unhandled rejection',
       async (world) => {
         world.spawn('service', async (runtime) => {
           await new Promise<void>((resolve) => runtime.timer(1, resolve))
@@ -156,7 +156,7 @@ describe('a run fails', () => {
     ],
     ['when the scenario never ends', () => new Promise(() => {}), /did not end within 70000 ms/],
     [
-      'when a condition does not come true',
+      'when an awaited condition never holds',
       (world) => world.until(() => false, { withinMs: 30 }),
       /did not hold within 30 ms/,
     ],
@@ -194,7 +194,7 @@ describe('a run fails', () => {
 })
 
 describe('a world', () => {
-  test('settles promises between events, at the time of the event they waited for', async () => {
+  test('settles promises between events, without advancing the virtual time', async () => {
     const times: number[] = []
     await simulate(calm, async (world) => {
       const wait = (runtime: Runtime, ms: number): Promise<void> =>
@@ -263,7 +263,7 @@ describe('a world', () => {
     })
   })
 
-  test('is the same for the same seed, and another one for each seed', async () => {
+  test('gives the same trace for the same seed, and different traces for different seeds', async () => {
     const scenario = async (world: SimulatedWorld): Promise<void> => {
       world.spawn('a', (runtime) => runtime.network.onMessage((from, m) => runtime.network.send(from, m)), {
         nodeId: 1,

@@ -9,7 +9,7 @@ const server = require('http').createServer(async (request, response) => {
   response.end()
 }).listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port))`
 
-test('a node says why it stops without another turn of its event loop, with the password of the URL', async () => {
+test('a fatal alert is sent without another event-loop iteration, and uses the credentials in the URL', async () => {
   await using hook = new Worker(HOOK, { eval: true })
   const [port] = await once(hook, 'message')
   const error = 'it stops: its rows differ'

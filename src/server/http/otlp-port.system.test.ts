@@ -5,7 +5,7 @@ import { createLog } from '../log/log.ts'
 import { TraceIntake } from '../traces/trace-intake.ts'
 import { OtlpPort } from './otlp-port.ts'
 
-test('the port for spans has so many connections and no more, and says so', async () => {
+test('the OTLP port refuses connections over its limit with 503, and logs that', async () => {
   const [port] = (await freePorts(1)) as [number]
   const status = () => ({ node_id: 1, members: [], unreachable: [] })
   const logged: string[] = []

@@ -78,7 +78,7 @@ test('a node that is watched reports each change once, and is not polled again',
   expect([await terms(), requests]).toEqual([[1, 2, 3], 3])
 })
 
-test('a node whose stream stays open and says nothing is shown as silent', async () => {
+test('a node whose stream stays open but sends nothing is shown as silent', async () => {
   const { look } = await watch()
   server.removeAllListeners('request').on('request', (request) => request.socket.destroy())
   await expect
@@ -89,7 +89,7 @@ test('a node whose stream stays open and says nothing is shown as silent', async
     .toBe('silent')
 })
 
-test('when the last page has left, rounds without a waiting page do not keep the stream open', async () => {
+test('after the last dashboard page has closed, background polls do not keep the stream open', async () => {
   let isStreaming = false
   server.on('request', ({ headers }, response) => {
     if (headers.accept !== 'text/event-stream') return

@@ -64,7 +64,7 @@ test('a client over the connection limit gets an error and may retry; the node s
   expect(logged.filter((line) => line.includes('connections-refused'))).toHaveLength(1)
 })
 
-test('beyond the connections that get an error, Node hangs up; a closed connection makes room', async () => {
+test('connections beyond the overflow allowance are dropped, and closing a connection makes room', async () => {
   const waiting = await connected()
   await expect(get('/readyz')).rejects.toThrow(/ECONNRESET|socket hang up/)
   held.destroy()

@@ -19,7 +19,7 @@ test('a read does not wait for a silent replica', async () => {
   expect(await new SpeculativeReads(silent()).validate(never, 7n, 11)).toBe('too-old')
 })
 
-test('a replica that is always late wastes few reads, and gets early ones again when it has caught up', async () => {
+test('a replica that always lags gets few speculative reads, and gets more again once it has caught up', async () => {
   const early = new SpeculativeReads(silent())
   const sentEarly = async (at: bigint) => {
     let count = 0

@@ -68,7 +68,7 @@ const refusal = async (options: Partial<RestoreOptions> = {}): Promise<DureError
   return error as DureError
 }
 
-test('a directory for one process holds the values, without the sessions and the changes of the old cluster', async () => {
+test('an embedded directory gets the values, but not the sessions or the change feed of the old cluster', async () => {
   await restore()
   await using store = await openDirectory(into)
   expect(await store.get(utf8('k'))).toEqual({ exists: true, value: new Uint8Array(utf8('v')), version: 40 })
@@ -76,7 +76,7 @@ test('a directory for one process holds the values, without the sessions and the
   expect(readdirSync(into)).not.toContain(UNFINISHED_RESTORE)
 })
 
-test('a cluster of any size gets an id of its own, and every node the same rows', async () => {
+test('a restored cluster gets a new id, and every node gets the same rows', async () => {
   mkdirSync(into)
   const { clusterId } = await restore({ shape: { nodes: 3, basePort: 9_000 } })
   expect(clusterId).not.toBe('old')
@@ -91,8 +91,8 @@ test('a cluster of any size gets an id of its own, and every node the same rows'
   }
 })
 
-describe('nothing is left of a restore that is refused', () => {
-  test('because any byte of the backup is wrong: that is known before anything is written', async () => {
+describe('a restore leaves nothing behind if it fails', () => {
+  test('because a byte of the backup is corrupt, which is detected before anything is written', async () => {
     for (let at = 0; at < backup.length; at += 7) {
       const bytes = Buffer.from(backup)
       bytes[at]! ^= 0x40
@@ -102,7 +102,7 @@ describe('nothing is left of a restore that is refused', () => {
     }
   })
 
-  test('because it was cut off, with the byte where it ends', async () => {
+  test('because the backup is truncated, and the error gives the offset', async () => {
     writeFileSync(file, backup.subarray(0, 100))
     expect((await refusal()).message).toBe(
       `${file}, byte 100: it ends unexpectedly. The backup was truncated, damaged or edited: use another copy, or take a new backup`,
@@ -110,7 +110,7 @@ describe('nothing is left of a restore that is refused', () => {
     expect(existsSync(into)).toBe(false)
   })
 
-  test('because it was interrupted: an empty directory is empty again', async () => {
+  test('because it was interrupted, and the empty target directory stays empty', async () => {
     mkdirSync(into)
     const interrupted = new AbortController()
     const error = await restore({
@@ -121,14 +121,14 @@ describe('nothing is left of a restore that is refused', () => {
     expect(readdirSync(into)).toEqual([])
   })
 
-  test('because the directory is not empty: what is in it stays', async () => {
+  test('because the directory is not empty, and the existing files stay', async () => {
     mkdirSync(into)
     writeFileSync(join(into, 'precious'), '1')
     expect((await refusal()).message).toContain('is not empty (precious)')
     expect(readdirSync(into)).toEqual(['precious'])
   })
 
-  test('because there is no such backup, or no such directory can be', async () => {
+  test('because the backup file does not exist, or the target is not a directory', async () => {
     expect((await refusal({ file: join(directory, 'missing') })).message).toContain('there is no file')
     expect((await refusal({ file: directory })).message).toContain('is a directory')
     expect((await refusal({ into: file })).message).toContain('is a file: name a directory')

@@ -28,7 +28,7 @@ async function contents(store: KeyValueStore) {
   return found
 }
 
-test('every record arrives under its key', async () => {
+test('every record is stored under its key', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   expect(await importRecords(store, numbered(1_000), options)).toMatchObject({ records: 1_000, keys: 1_000 })
   const found = await contents(store)
@@ -36,7 +36,7 @@ test('every record arrives under its key', async () => {
   expect(found['id-00777']).toEqual({ id: 'id-00777', i: 777 })
 })
 
-test('of several records with one key the last stays, though batches may overtake each other', async () => {
+test('the last of several records with one key wins, even if batches commit out of order', async () => {
   const inner = new ReferenceStore(new ReferenceModel())
   const commits: Promise<unknown>[] = []
   const store = replaceCalls(inner, {
@@ -56,7 +56,7 @@ test('of several records with one key the last stays, though batches may overtak
   expect(found['149']).toEqual({ id: 149, i: 1_949 })
 })
 
-test('records with the same key share a write and hold up no others', async () => {
+test('records with the same key share a write, and do not delay other records', async () => {
   const inner = new ReferenceStore(new ReferenceModel())
   let commits = 0
   const store = replaceCalls(inner, {
@@ -72,7 +72,7 @@ test('records with the same key share a write and hold up no others', async () =
   expect((await contents(inner))['user-7']).toEqual({ id: 'user-7', i: 15 })
 })
 
-test('a store that asks to slow down is given time, and nothing is lost', async () => {
+test('transient errors are retried, and no record is lost', async () => {
   const inner = new ReferenceStore(new ReferenceModel())
   let calls = 0
   const refusals = [
@@ -90,7 +90,7 @@ test('a store that asks to slow down is given time, and nothing is lost', async 
   expect(Object.keys(await contents(inner))).toHaveLength(500)
 })
 
-test('patience ends when nothing gets through', async () => {
+test('an import fails if no write is accepted within patienceMs', async () => {
   const store = replaceCalls(new ReferenceStore(new ReferenceModel()), {
     commit: () =>
       Promise.reject(new DureError('unavailable', 'no majority', { retryable: true, retryAfterMs: 5 })),
@@ -102,7 +102,7 @@ test('patience ends when nothing gets through', async () => {
   })
 })
 
-test('what stops half way says how much is written, and again completes it', async () => {
+test('an import that fails halfway reports how much was written, and a second run completes it', async () => {
   const inner = new ReferenceStore(new ReferenceModel())
   let commits = 0
   const store = replaceCalls(inner, {
@@ -125,7 +125,7 @@ test('what stops half way says how much is written, and again completes it', asy
   expect(Object.keys(await contents(inner))).toHaveLength(300)
 })
 
-test('no more are on their way than allowed', async () => {
+test('the number of records in flight never exceeds the concurrency', async () => {
   const inner = new ReferenceStore(new ReferenceModel())
   let open = 0
   let most = 0
@@ -141,7 +141,7 @@ test('no more are on their way than allowed', async () => {
   expect(most).toBe(3)
 })
 
-test('a record that makes no key is named, and all those before it are written', async () => {
+test('a record without a key is reported by its number, and all records before it are written', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const records = numbered(200, (i) => (i === 150 ? null : `id-${i}`))
   await expect(importRecords(store, records, options)).rejects.toThrow(
@@ -150,7 +150,7 @@ test('a record that makes no key is named, and all those before it are written',
   expect(Object.keys(await contents(store))).toHaveLength(150)
 })
 
-test('a signal ends it', async () => {
+test('an abort signal stops the import', async () => {
   const controller = new AbortController()
   const work = importRecords(new ReferenceStore(new ReferenceModel()), numbered(1_000_000), {
     ...options,

@@ -35,7 +35,7 @@ describe('known bugs of protocols, two-phase commit and sagas, kept as patches',
 
   // Two of them need PostgreSQL and MariaDB.
   test.runIf(process.env.DURE_MUTANTS !== undefined).for(mutants)(
-    'convicted: %s',
+    'the tests detect: %s',
     ([, { by, words, says, patch }]) => {
       const copy = makeCopy(patch)
       try {

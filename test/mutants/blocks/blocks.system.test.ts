@@ -45,14 +45,14 @@ describe('known bugs of blocks, kept as patches', () => {
   })
 
   test.for((isThorough ? mutants : mutants.slice(0, 1)).map((mutant) => [mutant.title, mutant] as const))(
-    'convicted: %s',
+    'the tests detect: %s',
     async ([, { workload, patch, firstSeed, seeds }]) => {
       expect(await verdictOf({ patch, workload, firstSeed, seeds })).toBe('invalid')
     },
   )
 
   test.runIf(isThorough).for([...new Set(mutants.map(({ workload }) => workload))])(
-    '%s acquits the source as it is',
+    '%s passes on the unpatched source',
     async (workload) => {
       expect(await verdictOf({ workload, seeds: 1 })).toBe('valid')
     },

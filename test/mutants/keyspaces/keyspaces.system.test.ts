@@ -28,7 +28,7 @@ const mutants = readdirSync(folder)
     return { title, workload, tests, name, patch: text.slice(text.indexOf('\n\n') + 2) }
   })
 
-describe('known bugs of keyspaces that are kept in another way, as patches', () => {
+describe('known bugs of keyspaces with other kinds of replication, kept as patches', () => {
   test.for(mutants.map(({ title, patch }) => [title, patch] as const))('%s applies', ([, patch]) => {
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
@@ -38,7 +38,7 @@ describe('known bugs of keyspaces that are kept in another way, as patches', () 
   test
     .runIf(process.env.DURE_MUTANTS !== undefined)
     .for(tried.map((mutant) => [mutant.title, mutant] as const))(
-    'convicted: %s',
+    'the tests detect: %s',
     async ([, { workload, tests, name, patch }]) => {
       if (workload !== undefined) {
         expect(await verdictOf({ patch, workload, seeds: SEEDS })).toMatch(/^invalid/)

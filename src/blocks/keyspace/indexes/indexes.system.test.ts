@@ -392,7 +392,7 @@ test('a dropped index can be created again', async () => {
   expect((await again.index('n').list()).entries).toMatchObject([{ key: 'a' }])
 })
 
-test('mistakes are explained', async () => {
+test('misuse of an index fails with an error that explains it', async () => {
   const { dure, items } = await setUp()
   await expect(items.put('a', { n: 1, code: 'x'.repeat(1_000) })).rejects.toThrow(
     /index code .* bytes too long/,

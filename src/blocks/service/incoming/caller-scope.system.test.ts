@@ -122,7 +122,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect([await send('bob', '{}'), keys.length]).toEqual([422, 3])
   })
 
-  test('an authorization header does not pass for a result of callerOf', async () => {
+  test('an authorization header is not mistaken for an identical result of callerOf', async () => {
     const { send } = await shop()
     expect([await send('alice'), await send({ authorization: 'alice' })]).toEqual(['charge 1', 422])
   })

@@ -11,7 +11,7 @@ import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
 import { openNode } from '../host/node.ts'
 import { openDirectory } from '../host/open-directory.ts'
 
-test('a directory whose rows are of a newer protocol version is refused, and given back', async () => {
+test('a directory with rows of a newer protocol version is refused, and its lock is released', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-newer-'))
   const store = await openDirectory(directory)
   await store.put(Buffer.from('a'), Buffer.from('1'))

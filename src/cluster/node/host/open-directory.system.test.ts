@@ -12,7 +12,7 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(directory, { recursive: true }))
 
-test('whoever closes a store, first or second, has it closed: the directory can be opened again', async () => {
+test('a second call of close() also waits until the directory can be opened again', async () => {
   const store = await openDirectory(directory)
   await store.put(utf8('a'), utf8('1'))
   void store.close()
@@ -24,7 +24,7 @@ test('whoever closes a store, first or second, has it closed: the directory can 
   await again.close()
 })
 
-test('a cursor is good for the directory that it is of, and for no other in its place', async () => {
+test('a cursor is valid after its directory is reopened, but not in a new directory at the same path', async () => {
   const first = await openDirectory(directory)
   for (let i = 0; i < 20; i++) await first.put(utf8('a'), utf8('1'))
   const cursor = await first.cursor()
@@ -41,7 +41,7 @@ test('a cursor is good for the directory that it is of, and for no other in its 
   await other.close()
 })
 
-test('a store that has just committed over partitions closes, and has it all when it comes back', async () => {
+test('a store that closes right after a cross-partition commit has all its writes when it is reopened', async () => {
   const first = new Dure(await openDirectory(directory))
   await first.createKeyspace('visits', { split: 'range', at: ['m'] })
   const both = ['a', 'z'].map((key) => ({ kind: 'put', key, value: 1 }) as const)

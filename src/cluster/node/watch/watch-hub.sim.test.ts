@@ -122,7 +122,7 @@ function open(
   return { receiver, watcher }
 }
 
-test('a watch is taken at once, and sees what is applied from then on', () => {
+test('a new watch is acknowledged at once, and sees all changes that are applied afterwards', () => {
   feed.put('a')
   const { receiver } = open(prefix(''))
   turn()
@@ -135,7 +135,7 @@ test('a watch is taken at once, and sees what is applied from then on', () => {
   expect(receiver.upTo).toBe('4.0')
 })
 
-test('each range gets its own: keys, prefixes of every length, anything else', () => {
+test('each watch gets only the changes in its range: a key, a prefix of any length, or any other range', () => {
   const key = open(range('b', 'b\0'))
   const short = open(prefix('b'))
   const long = open(prefix('b/c/'))
@@ -171,7 +171,7 @@ test('a watch resumes from a position in the middle of an entry', () => {
   expect(receiver.seen).toEqual(['c@1', 'd@2'])
 })
 
-test('a place that this node has not come to waits for it and sees nothing twice', () => {
+test('a watch from a position that this node has not reached waits for it, and sees no change twice', () => {
   const ahead = open(prefix(''), { after: [3, 1] })
   turn()
   expect(ahead.receiver.upTo).toBe('3.1')
@@ -185,7 +185,7 @@ test('a place that this node has not come to waits for it and sees nothing twice
   expect(ahead.receiver.seen).toEqual(['d@3', 'e@4'])
 })
 
-test('a place that the cluster has not come to either is of a past that was lost, and the watch ends', () => {
+test('a watch from a position that the cluster has not reached either fails as compacted', () => {
   feed.put('a')
   const lost = open(prefix(''), { after: [9, 0] })
   const merely = open(prefix(''), { after: [4, 1] })
@@ -214,7 +214,7 @@ test('a place that the cluster has not come to either is of a past that was lost
   expect(merely.receiver.seen).toEqual(['e@5'])
 })
 
-test('a leader that could not say how far it is is asked again', () => {
+test('the leader is asked again if it could not report its position', () => {
   const { receiver } = open(prefix(''), { after: [9, 0] })
   turn()
   passMs(2_600)
@@ -231,7 +231,7 @@ test('a leader that could not say how far it is is asked again', () => {
   expect(receiver.reason).toMatchObject({ code: 'compacted' })
 })
 
-test('a closed window holds back only its own watch, which resumes where it stopped when the window opens', () => {
+test('a full flow-control window blocks only its own watch, which resumes when the window opens', () => {
   // Each change takes 18 or 19 bytes, so a flow-control window of 40 bytes holds two changes.
   const slow = open(prefix('k'), { window: 40 })
   const fast = open(prefix('k'))
@@ -258,7 +258,7 @@ test('a closed window holds back only its own watch, which resumes where it stop
   expect(hub.statistics).toMatchObject({ watchers: 2, lagging: 0 })
 })
 
-test('a change larger than the window goes alone once half of it is open', () => {
+test('a change that is larger than the window is sent alone once half of the window is free', () => {
   const { receiver, watcher } = open(prefix('k'), { window: 40 })
   turn()
   feed.put('k')
@@ -316,7 +316,7 @@ test('a watch that needs compacted changes gets an error, both when it opens and
   expect(hub.statistics).toMatchObject({ watchers: 1, compacted: 2 })
 })
 
-test('a snapshot that takes the node beyond what its feed has ends the watches that lack something', () => {
+test('installing a snapshot ends the watches whose next changes are no longer in the feed', () => {
   const { receiver } = open(prefix('k'))
   turn()
   for (let i = 0; i < 9; i++) feed.put('k')
@@ -335,7 +335,7 @@ test('a cursor of another cluster is refused as compacted', () => {
   })
 })
 
-test('a bound that no key can have, and a window of nothing, are invalid', () => {
+test('a range bound that is longer than any key, and a window of zero bytes, are invalid', () => {
   expect(open({ from: new Uint8Array(1_026), to: undefined }).receiver.reason).toMatchObject({
     code: 'invalid',
   })
@@ -392,7 +392,7 @@ test('a watch that is far behind reads a part in each iteration, and the others 
   expect(late.receiver.seen).toHaveLength(100_000 + scheduler)
 })
 
-test('what many lack is read once for all of them, whatever they watch and wherever they begin', () => {
+test('lagging watches share their reads of the feed, whatever their ranges and start positions', () => {
   const entries = 20_000
   const name = (i: number): string => `k${String(i % 200).padStart(3, '0')}`
   for (let i = 0; i < entries; i++) feed.put(name(i))
@@ -413,7 +413,7 @@ test('what many lack is read once for all of them, whatever they watch and where
   }
 })
 
-test('those that come one after the other, while others read, find what was read', () => {
+test('watches that open one after another reuse the chunks that earlier watches have read', () => {
   const entries = 20_000
   for (let i = 0; i < entries; i++) feed.put(`k${i % 100}`)
   const watches = []
@@ -427,7 +427,7 @@ test('those that come one after the other, while others read, find what was read
   expect(feed.readEntries).toBeLessThan(8 * entries)
 })
 
-test('windows that open one after the other, turn by turn, cost no new reading', () => {
+test('windows that open one after another cause no repeated reads of the feed', () => {
   const entries = 1_000
   for (let i = 0; i < entries; i++) feed.put('k')
   const watches = Array.from({ length: 20 }, () => open(prefix('k'), { after: [1, 0], window: 400 }))
@@ -442,7 +442,7 @@ test('windows that open one after the other, turn by turn, cost no new reading',
   expect(feed.readEntries).toBeLessThan(2 * entries)
 })
 
-test('more watchers than one turn serves read a chunk once all the same', () => {
+test('a chunk is read once even if serving its watchers takes several iterations', () => {
   const entries = 2_000
   for (let i = 0; i < entries; i++) feed.put('k')
   const watches = Array.from({ length: 5_000 }, () => open(prefix('k'), { after: [1, 0] }))
@@ -451,7 +451,7 @@ test('more watchers than one turn serves read a chunk once all the same', () => 
   expect(feed.readEntries).toBeLessThan(1.5 * entries)
 })
 
-test('who watches the same and lacks the same shares the batches', () => {
+test('lagging watches with the same range and position share their batches', () => {
   for (let i = 0; i < 3_000; i++) feed.put('k')
   const watches = [1, 2, 3].map(() => open(prefix('k'), { after: [1, 0] }))
   turn()

@@ -74,7 +74,7 @@ const show = (state: State): string => {
 /** For a longer run, set `DURE_LOG_SEEDS=1000`. */
 const SEEDS = Number(process.env.DURE_LOG_SEEDS ?? 50)
 
-test('whatever happens, recovery finds all that was acknowledged, and nothing but what was appended', async () => {
+test('after any crash, recovery finds everything that was acknowledged, and only what was appended', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed)
     const disk = new MemoryDisk()

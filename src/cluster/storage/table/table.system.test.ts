@@ -178,7 +178,7 @@ describe.each([
     expect(all(again)).toEqual(['a=1'])
   })
 
-  test('a position alone is flushed too', async () => {
+  test('a commit that changes only the position is flushed too', async () => {
     const host = machine()
     const table = (await host.start()).open(group, membership)
     table.commit([], at(7))
@@ -187,7 +187,7 @@ describe.each([
     expect((await host.start()).open(group, membership).position).toEqual(at(7))
   })
 
-  test('flushes that are asked for while one runs share the next', async () => {
+  test('flushes that are requested during a flush share the next one', async () => {
     const table = (await machine().start()).open(group, membership)
     table.commit([put('a', '1')], at(1))
     const first = flush(table)
@@ -198,7 +198,7 @@ describe.each([
     expect((await first).index).toBeGreaterThanOrEqual(1)
   })
 
-  test('what is prepared for a flush is of the very position that the flush takes', async () => {
+  test('the prepare callback of a flush sees exactly the position that the flush makes durable', async () => {
     const host = machine()
     const table = (await host.start()).open(group, membership)
     const seen: number[] = []
@@ -283,7 +283,7 @@ describe.each([
     expect(all(again.open(groupId(2), membership))).toEqual(['a=2', 'b=2'])
   })
 
-  test('a snapshot travels in chunks, any of them twice, and replaces what was there in one durable step', async () => {
+  test('a snapshot is sent in chunks, tolerates duplicate chunks, and replaces the table atomically and durably', async () => {
     const source = (await machine().start()).open(group, membership)
     const rows = Array.from({ length: 40 }, (_, i) => put(`key ${String(i).padStart(3, '0')}`, 'x'.repeat(i)))
     source.commit(rows, at(40))
@@ -332,7 +332,7 @@ describe.each([
     expect(all(target)).toEqual([])
   })
 
-  test('a snapshot that never comes to an end leaves the table as it was', async () => {
+  test('an incomplete snapshot leaves the table unchanged', async () => {
     const host = machine()
     const source = (await machine().start()).open(group, membership)
     source.commit(
@@ -357,7 +357,7 @@ describe.each([
     expect(all(again).length).toBe(40)
   })
 
-  test('what was installed stays durable when the next snapshot begins to arrive', async () => {
+  test('an installed snapshot stays durable while the next snapshot is being received', async () => {
     const source = (await machine().start()).open(group, membership)
     source.commit([put('a', '1'), put('b', '2')], at(40))
     await flush(source)
@@ -389,7 +389,7 @@ describe.each([
     expect(all((await host.start()).open(group, membership))).toEqual([])
   })
 
-  test('received rows can be changed until they are installed, and an observer hears of commits and of that', async () => {
+  test('received rows can be changed until they are installed, and observers are notified of commits and installs', async () => {
     const host = machine()
     const table = (await host.start()).open(group, membership)
     const heard: unknown[] = []
@@ -410,7 +410,7 @@ describe.each([
     expect([again.position, all(again)]).toEqual([at(9), ['b=2']])
   })
 
-  test('a damaged chunk and one out of turn are refused', async () => {
+  test('damaged and out-of-order chunks are refused', async () => {
     const source = (await machine().start()).open(group, membership)
     source.commit([put('a', '1')], at(1))
     await flush(source)

@@ -31,7 +31,7 @@ const commit = (changes: Partial<CommitCommand>): CommitCommand => ({
 })
 
 describe('a command', () => {
-  it('comes back from its bytes', () => {
+  it('survives encoding and decoding', () => {
     fc.assert(
       fc.property(anyCommand, (command) => {
         expect(decodeCommand(encodeCommand(command))).toEqual(command)
@@ -40,12 +40,12 @@ describe('a command', () => {
     )
   })
 
-  it('has nothing of one before it that could not be encoded', () => {
+  it('is not affected by an earlier command that failed to encode', () => {
     expect(() => encodeCommand(commit({ sequence: -1 }))).toThrow('a number on the wire is whole')
     expect(hex(encodeCommand({ kind: 'open-session', logTimeMs: 7 }))).toBe('0101070000000000')
   })
 
-  it('has these bytes', () => {
+  it('has the expected encoding', () => {
     expect(hex(encodeCommand({ kind: 'open-session', logTimeMs: 0x0102_0304_0506 }))).toBe('0101060504030201')
     const command = commit({
       logTimeMs: 1,
@@ -62,7 +62,7 @@ describe('a command', () => {
     expect(hex(encodeCommand(command))).toBe('0102010000000000ac0207050169010161000201016102787902' + '0162')
   })
 
-  it('about leases and time has these bytes', () => {
+  it('with leases, TTLs or ranges has the expected encoding', () => {
     const logTimeMs = 1
     const session = sessionId(300)
     const examples: readonly [Command, string][] = [
@@ -91,7 +91,7 @@ describe('a command', () => {
     )
   })
 
-  it('is stamped in place with the time of the log', () => {
+  it('is stamped in place with the log time', () => {
     const command = commit({ operations: [{ kind: 'put', key: utf8('k'), value: utf8('v') }] })
     const encoded = encodeCommand(command)
     for (const [stamped, read] of [
@@ -105,7 +105,7 @@ describe('a command', () => {
     }
   })
 
-  it('made wrong ends in a protocol error or in the one command with these bytes', () => {
+  it('with mutated bytes causes a protocol error, or decodes to a command that encodes to those bytes', () => {
     fc.assert(
       fc.property(
         anyCommand.chain((command) => anyMutation(encodeCommand(command))),
@@ -122,7 +122,7 @@ describe('a command', () => {
     )
   })
 
-  it('of an unknown format, kind or operation is refused by name, and told apart from malformed bytes', () => {
+  it("with an unknown format, kind or operation is refused with an error that differs from a malformed one's", () => {
     const operation = encodeCommand(commit({ operations: [{ kind: 'delete', key: utf8('k') }] }))
     operation[operation.length - 3] = 77
     const written: [string, Uint8Array][] = [
@@ -221,18 +221,18 @@ describe('the limits of a command', () => {
     ],
   ]
 
-  it.each(accepted)('let pass %s', (_, command) => {
+  it.each(accepted)('allow %s', (_, command) => {
     validateCommand(command)
     checkCommand(encodeCommand(command), PROTOCOL_VERSION_MAX)
   })
 
-  it.each(refused)('refuse %s, saying the limit', (_, command, message) => {
+  it.each(refused)('refuse %s, and state the limit', (_, command, message) => {
     expect(errorOf(() => validateCommand(command))).toMatchObject({ code: 'invalid', outcome: 'failed' })
     expect(() => validateCommand(command)).toThrow(message)
     expect(() => checkCommand(encodeCommand(command), PROTOCOL_VERSION_MAX)).toThrow(message)
   })
 
-  it('refuse what a member of an older version would not know', () => {
+  it('refuse what an older protocol version does not support', () => {
     const end = encodeCommand({ kind: 'end-session', logTimeMs: 0, session: sessionId(7) })
     expect(errorOf(() => checkCommand(end, 2))).toMatchObject({
       code: 'unsupported',
@@ -250,7 +250,7 @@ describe('the limits of a command', () => {
     checkCommand(append, 4)
   })
 
-  it('are the same for a command and for its bytes', () => {
+  it('are the same for a command and for its encoding', () => {
     fc.assert(
       fc.property(anyCommand, (command) => {
         const messageOf = (check: () => void) => errorOf(check)?.message
@@ -262,7 +262,7 @@ describe('the limits of a command', () => {
     )
   })
 
-  it('are never passed by bytes that do not decode', () => {
+  it('never accept bytes that cannot be decoded', () => {
     fc.assert(
       fc.property(
         anyCommand.chain((command) => anyMutation(encodeCommand(command))),
@@ -297,11 +297,11 @@ describe('a result', () => {
     [{ kind: 'committed', version: 9 as Version, existed: [true, false], numbers: [0, 5] }, '01100902010005'],
   ]
 
-  it.each(examples)('%o has the bytes %s', (result, bytes) => {
+  it.each(examples)('%o is encoded as %s', (result, bytes) => {
     expect(hex(encodeCommandResult(result))).toBe(bytes)
   })
 
-  it('comes back from its bytes', () => {
+  it('survives encoding and decoding', () => {
     fc.assert(
       fc.property(anyCommandResult, (result) => {
         expect(decodeCommandResult(encodeCommandResult(result))).toEqual(result)
@@ -310,7 +310,7 @@ describe('a result', () => {
     )
   })
 
-  it('made wrong ends in a protocol error or in the one result with these bytes', () => {
+  it('with mutated bytes causes a protocol error, or decodes to a result that encodes to those bytes', () => {
     fc.assert(
       fc.property(
         anyCommandResult.chain((result) => anyMutation(encodeCommandResult(result))),

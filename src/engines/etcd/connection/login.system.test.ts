@@ -14,7 +14,7 @@ async function readMany(store: Awaited<ReturnType<typeof openStore>>): Promise<v
   for (const { value } of await Promise.all(reads)) expect(text(value!)).toBe('found')
 }
 
-test('a token that was forgotten while the connection was lost is not sent with the next login', async () => {
+test('a token that etcd invalidated while the connection was down is not sent with the next login', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   await readMany(store)
@@ -24,7 +24,7 @@ test('a token that was forgotten while the connection was lost is not sent with 
   expect(fake.logins).toBe(2)
 })
 
-test('a token that was forgotten while the connection lasts is replaced by one login for all', async () => {
+test('a token that etcd invalidates on an open connection is replaced by one login that all calls share', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   await readMany(store)
@@ -45,7 +45,7 @@ test('a login that outlasts the first attempt is given more time, and is started
   expect(fake.logins).toBeLessThanOrEqual(4)
 }, 30_000)
 
-test('a login that a member could not carry out is repeated; the credentials are not blamed', async () => {
+test('a login that fails with a transient error is retried, and not reported as wrong credentials', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   await readMany(store)

@@ -19,7 +19,7 @@ async function lookUntil(isSo: () => boolean): Promise<void> {
   }
 }
 
-describe('a watch begins with a token that was forgotten', () => {
+describe('a watch starts with a token that etcd has invalidated', () => {
   async function watchOnce(store: KeyValueStore, from: Cursor): Promise<void> {
     for await (const change of store.watch(everything, { from })) {
       expect(change).toMatchObject({ kind: 'put', key })
@@ -55,7 +55,7 @@ describe('a watch begins with a token that was forgotten', () => {
     expect(fake.logins).toBe(2)
   })
 
-  test('and ends where that is not why it was refused', async () => {
+  test('and fails if it is still denied after a new login', async () => {
     await using fake = await FakeEtcd.start()
     await using prepared = await prepare(fake, denied)
     fake.refusesWatches = true
@@ -66,7 +66,7 @@ describe('a watch begins with a token that was forgotten', () => {
     expect(fake.logins).toBe(2)
   })
 
-  test('and ends where new ones are forgotten as fast, or no login is to be had', async () => {
+  test('and fails if new tokens are invalidated too, or if the login is refused', async () => {
     await using fake = await FakeEtcd.start()
     await using prepared = await prepare(fake, forgotten)
     fake.refusesWatches = true
@@ -115,7 +115,7 @@ describe('a quiet watch', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }))
   afterEach(() => void vi.useRealTimers())
 
-  test('moves its cursor for a user who may not ask for the version', async () => {
+  test('advances its cursor even if the user may not query the etcd version', async () => {
     await using fake = await FakeEtcd.start()
     Object.assign(fake, { changes: [], isStatusForRoot: true, reportsProgress: true })
     await using store = await etcd(fake.options).open()
@@ -130,7 +130,7 @@ describe('a watch for which etcd reports no progress, as 3.6 does while nothing 
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }))
   afterEach(() => void vi.useRealTimers())
 
-  test('stays at a member that serves', async () => {
+  test('stays on a member that serves reads', async () => {
     await using fake = await FakeEtcd.start()
     fake.changes = []
     await using store = await etcd(fake.options).open()
@@ -143,7 +143,7 @@ describe('a watch for which etcd reports no progress, as 3.6 does while nothing 
     expect(fake.reads).toBeGreaterThan(reads)
   })
 
-  test('continues elsewhere when the member does not serve', async () => {
+  test('reconnects when its member stops serving reads', async () => {
     await using fake = await FakeEtcd.start()
     fake.changes = []
     await using store = await etcd(fake.options).open()
@@ -155,7 +155,7 @@ describe('a watch for which etcd reports no progress, as 3.6 does while nothing 
   })
 })
 
-describe('many watches where etcd allows few streams on a connection', () => {
+describe('many watches, when etcd allows few streams per connection,', () => {
   test('all begin, and leave room for reads', async () => {
     await using fake = await FakeEtcd.start({ maxConcurrentStreams: 6 })
     await using store = await etcd(fake.options).open()

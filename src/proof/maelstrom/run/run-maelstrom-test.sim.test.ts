@@ -21,7 +21,7 @@ describe.for(maelstromWorkloads.map((workload) => ({ name: workload.name, worklo
   ({ name, workload }) => {
     const program = programs[name]!
 
-    test('acquits a program that is right, under partitions', async () => {
+    test('passes a correct program under network partitions', async () => {
       const { verdict, summary, result, calls, faults } = await stagedTest(programOf(program), {
         workload,
         faults: partitions,
@@ -32,7 +32,7 @@ describe.for(maelstromWorkloads.map((workload) => ({ name: workload.name, worklo
       expect(faults.get('partition')).toBeGreaterThan(0)
     })
 
-    test('convicts one that is wrong', async () => {
+    test('detects an incorrect program', async () => {
       const { verdict, problems } = await stagedTest(programOf(program, true), {
         workload,
         faults: partitions,
@@ -44,7 +44,7 @@ describe.for(maelstromWorkloads.map((workload) => ({ name: workload.name, worklo
 )
 
 describe('a program', () => {
-  it('may ask services and other nodes before it answers init', async () => {
+  it('may call services and other nodes before it responds to init', async () => {
     const program = programOf((node, isWrong) => {
       programs.echo!(node, isWrong)
       node.on('hello', () => ({ type: 'hello_ok' }))
@@ -59,7 +59,7 @@ describe('a program', () => {
     expect([verdict, problems]).toEqual(['valid', []])
   })
 
-  it('is asked nothing by clients before it has answered init, when it is started again, too', async () => {
+  it('gets no client requests before it has responded to init, even after a restart', async () => {
     let [starts, early] = [0, 0]
     const program = programOf((node) => {
       let isReady = false
@@ -82,9 +82,9 @@ describe('a program', () => {
   })
 
   it.for([
-    ['convicted', 'the same value', 'invalid', () => 0],
-    ['acquitted', 'a new value', 'valid', (count: number) => count],
-  ] as const)('is %s that takes seq-kv for up to date after a write of %s', async ([, , told, value]) => {
+    ['rejected', 'the same value', 'invalid', () => 0],
+    ['accepted', 'a new value', 'valid', (count: number) => count],
+  ] as const)('is %s if it assumes that seq-kv is fresh after a write of %s', async ([, , told, value]) => {
     const program = programOf((node) => {
       let count = 0
       for (const type of ['read', 'write', 'cas']) {
@@ -99,7 +99,7 @@ describe('a program', () => {
     expect([verdict, problems]).toEqual([told, []])
   })
 
-  it('may pass on a request with the source that it came with, and another node answers', async () => {
+  it('may forward a request with its original source, so that another node responds', async () => {
     let passedOn = 0
     const program: ThreadProgram = (runtime, write, name) => {
       const node = programOf(programs.echo!)(runtime, write)
@@ -135,11 +135,11 @@ const answer = (body: object) => (write: (line: string) => void) =>
 describe('a program that breaks the protocol', () => {
   it.for<[what: string, misbehave: (write: (line: string) => void) => void, told: RegExp]>([
     [
-      'writes what is no JSON',
+      'writes invalid JSON',
       (write) => write('listening on 8080'),
       /n1 wrote .* it is not JSON.*listening on 8080.*"src": "n1"/s,
     ],
-    ['writes no message', (write) => write('[1]'), /it is not an object/],
+    ['writes JSON that is not a message', (write) => write('[1]'), /it is not an object/],
     ['leaves out the destination', (write) => write('{"src":"n1","body":{}}'), /"dest" is not a string/],
     [
       'names a source that does not exist',
@@ -152,7 +152,7 @@ describe('a program that breaks the protocol', () => {
       /"src" is "c1", a client, and clients send no responses/,
     ],
     [
-      'speaks to nobody',
+      'sends to an unknown destination',
       (write) => write('{"src":"n1","dest":"n9","body":{}}'),
       /to "n9", and no node or service has that name/,
     ],
@@ -161,7 +161,7 @@ describe('a program that breaks the protocol', () => {
       answer({ type: 'read_ok' }),
       /n1 sent an invalid response: .*"type".*asked.*"echo".*expected +\{"type": "echo_ok"/s,
     ],
-    ['leaves out what was asked for', answer({ type: 'echo_ok' }), /"echo": it is missing/],
+    ['leaves out a required field', answer({ type: 'echo_ok' }), /"echo": it is missing/],
   ])('%s, is reported, and the test ends', async ([, misbehave, told]) => {
     const program = misbehaving(misbehave)
     const { verdict, problems, calls } = await stagedTest(program, {
@@ -183,7 +183,7 @@ describe('a program that breaks the protocol', () => {
       (txn) => txn.map((step) => (step as [string, number, unknown]).with(1, 99)),
       /each step/,
     ],
-  ])('%s of a transaction, and is not acquitted for it', async ([, change, told]) => {
+  ])('%s in a transaction, and gets the verdict invalid', async ([, change, told]) => {
     const program: ThreadProgram = (runtime, write) =>
       programOf(programs['txn-list-append']!)(runtime, (line) => {
         const message = JSON.parse(line)
@@ -199,7 +199,7 @@ describe('a program that breaks the protocol', () => {
     expect(problems[0]!.message).toMatch(told)
   })
 
-  it('never says that it is ready', async () => {
+  it('never responds to init, and gets the verdict invalid', async () => {
     const { verdict, summary } = await stagedTest(() => ({ receive() {} }), { workload: echo })
     expect(verdict).toBe('invalid')
     expect(summary).toMatch(/n1 was not ready after its start: n1 did not answer within 20000 ms/)
@@ -246,7 +246,7 @@ describe('a test', () => {
     expect(read!.latencyMs!.median).toBeGreaterThan(5)
   })
 
-  it('asks for availability', async () => {
+  it('checks the required availability', async () => {
     const asked = {
       workload: echo,
       timeoutMs: 200,
@@ -260,7 +260,7 @@ describe('a test', () => {
     expect(half.verdict).toBe('valid')
   })
 
-  it('is the same for the same seed', async () => {
+  it('produces the same history for the same seed', async () => {
     const run = (seed: number) =>
       stagedTest(proxy, { workload: linKv, seed, faults: partitions, timeLimitMs: 5_000 })
     const [first, again, other] = [await run(7), await run(7), await run(8)]
@@ -268,7 +268,7 @@ describe('a test', () => {
     expect(first.history).not.toEqual(other.history)
   })
 
-  it('does not decide what was not shown', async () => {
+  it('has the verdict unknown if a requested fault was never injected', async () => {
     const { verdict, summary } = await stagedTest(proxy, {
       workload: linKv,
       faults: { ...partitions, everyMs: 60_000 },
@@ -279,7 +279,7 @@ describe('a test', () => {
     ])
   })
 
-  it('that is interrupted judges what was seen, and not what had no time to spread', async () => {
+  it('that is interrupted has the verdict unknown if messages had no time to spread', async () => {
     const interrupted = new AbortController()
     let calls = 0
     const { verdict, calls: made } = await stagedTest(
@@ -296,7 +296,7 @@ describe('a test', () => {
     expect(verdict).toBe('unknown')
   })
 
-  it('convicts no log because it is slow', async () => {
+  it('does not report an anomaly in a log that is merely slow', async () => {
     const slow = polling((_key, messages) => messages.slice(0, 1))
     const run = (latencyMs: number) =>
       stagedTest(slow, { workload: kafka, latencyMs, timeoutMs: 3_000, crashClients: false })
@@ -311,7 +311,7 @@ describe('a test', () => {
     expect((tooSlow.result as LogResult).statistics.unseen).toBeGreaterThan(0)
   })
 
-  it('convicts a log that shows its last messages to nobody', async () => {
+  it('detects a log that never delivers its last messages', async () => {
     const hiding = polling((key, messages) =>
       key === '0' ? messages.filter(([offset]) => offset < 9) : messages,
     )
@@ -319,7 +319,7 @@ describe('a test', () => {
     expect([verdict, result.anomalies[0]?.name]).toEqual(['invalid', 'unseen-message'])
   })
 
-  it('asks every node in the end', async () => {
+  it('has the verdict unknown unless the final read succeeds on every node', async () => {
     const silent =
       (isSilent: (node: string) => boolean): ThreadProgram =>
       (runtime, write) => {

@@ -23,7 +23,7 @@ afterEach(() => rmSync(store, { recursive: true, force: true }))
 const at = new Date('2026-11-20T16:55:00.123Z')
 
 describe('the directory of a run', () => {
-  test('has its own name, and latest is the newest', () => {
+  test('has a unique name, and `latest` points to the newest', () => {
     skipWithout('posix')
     const { setup } = finishedTest().record
     const first = RunDirectory.create(store, 'bank', at)
@@ -37,7 +37,7 @@ describe('the directory of a run', () => {
     expect(readdirSync(store).sort()).toEqual(['bank', 'latest'])
   })
 
-  test('keeps what was to be done and what came of it', () => {
+  test('stores the setup and the results', () => {
     const directory = RunDirectory.create(store, 'bank', at)
     const { setup, results } = finishedTest().record
     directory.writeSetup(setup)
@@ -48,7 +48,7 @@ describe('the directory of a run', () => {
     expect(found.readResults()).toEqual(results)
   })
 
-  test('goes when nothing came of it, and stays when something did', () => {
+  test('is discarded only if it is empty', () => {
     const first = RunDirectory.create(store, 'bank', at)
     writeFileSync(first.at('node-1.log'), 'no')
     RunDirectory.create(store, 'bank', at).discardEmpty()
@@ -57,7 +57,7 @@ describe('the directory of a run', () => {
     expect(readdirSync(join(store, 'bank', '2026-11-20T16-55-00Z'))).toEqual(['node-1.log'])
   })
 
-  test('comes to be while others that did not begin take empty ones away', async () => {
+  test('is created even while other runs remove empty parent directories', async () => {
     const parent = join(store, 'bank')
     const program = `
       const { rmdirSync } = require('node:fs')
@@ -68,7 +68,7 @@ describe('the directory of a run', () => {
     await others.terminate()
   })
 
-  test('is refused where there is none, or where none can be', () => {
+  test('reports an error if it is missing or cannot be created', () => {
     expect(() => new RunDirectory(store).readSetup()).toThrow(
       'it has no test.json; name the directory of a run',
     )
@@ -80,7 +80,7 @@ describe('the directory of a run', () => {
 })
 
 describe('the history of a run', () => {
-  test('is written as it goes, in two forms that say the same', async () => {
+  test('is written incrementally, in two formats with the same events', async () => {
     const { history } = finishedTest().record
     const files = new HistoryFiles(store)
     for (const event of history.events) files.add(event)
@@ -93,12 +93,12 @@ describe('the history of a run', () => {
       expect(readHistory(join(store, name)).events, name).toEqual(history.events)
   })
 
-  test('that cannot be written is an error that says so', async () => {
+  test('reports an error if it cannot be written', async () => {
     const files = new HistoryFiles(join(store, 'nowhere'))
     await expect(files.close()).rejects.toThrow('the history could not be written: ')
   })
 
-  test('of a service of one’s own is not judged by a workload that is called the same', async () => {
+  test('of a custom service is not checked by a built-in workload of the same name', async () => {
     const { checkCommand: _, ...setup } = finishedTest().record.setup
     const directory = RunDirectory.create(store, 'bank', at)
     directory.writeSetup(setup)
@@ -114,7 +114,7 @@ describe('the history of a run', () => {
     [100, 'died', 'unknown', 'The run did not finish.'],
     [90, 'died', 'invalid', 'wrong total'],
   ] as const)(
-    'with a last total of %d, of a run that %s, is judged again: %s',
+    'with a final total of %d, of a run that %s, is rechecked as %s',
     async ([total, ending, verdict, words]) => {
       const { record } = finishedTest({ total })
       const directory = RunDirectory.create(store, 'bank', at)

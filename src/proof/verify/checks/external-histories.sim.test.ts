@@ -65,9 +65,9 @@ const verdicts: readonly (readonly [
   ],
 ]
 
-describe('sessions that others recorded', () => {
+describe('externally recorded sessions', () => {
   const histories = externalHistories('isolation')
-  it.skipIf(histories === undefined)('keep all four guarantees where they are causal', () => {
+  it.skipIf(histories === undefined)('satisfy all four session guarantees if they are causal', () => {
     const causal = histories!.filter(({ name }) => name.startsWith('isolation/causal/'))
     expect(causal.length).toBeGreaterThan(0)
     for (const { name, bytes } of causal) {
@@ -77,11 +77,11 @@ describe('sessions that others recorded', () => {
   })
 })
 
-describe('histories that others recorded', () => {
+describe('externally recorded histories', () => {
   const histories = externalHistories('elle')
-  it.skipIf(histories === undefined)('are here', () => expect(histories).toBeDefined())
+  it.skipIf(histories === undefined)('are available', () => expect(histories).toBeDefined())
   for (const [file, check, expected] of histories === undefined ? [] : verdicts)
-    it(`${file} gets the verdict that it is known to have`, () => {
+    it(`${file} gets its known verdict`, () => {
       const external = histories!.find(({ name }) => name === `elle/${file}`)!
       const history = parseHistory(external.bytes, { fileName: external.name })
       expect(isIndependent(history)).toBe(false)

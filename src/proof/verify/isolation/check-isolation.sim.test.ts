@@ -27,12 +27,12 @@ const fromStore = (store: StoreKind, seed: number, operations: number): Isolatio
   return builder.build()
 }
 
-describe('isolation of histories of others', () => {
+describe('isolation of externally recorded histories', () => {
   const shared = externalHistories('isolation')?.filter(({ name }) => name.endsWith('.txt'))
   if (shared === undefined) it.skip('the histories are not there: set DURE_EXTERNAL_DATA to their folder')
   for (const { name, bytes } of shared ?? []) {
     const strongest = name.split('/')[1]!
-    it(`${name} is ${strongest} and nothing above, up to causal consistency`, () => {
+    it(`${name} satisfies ${strongest} and no stronger level, up to causal consistency`, () => {
       const history = readIsolationHistory([bytes])
       const weak = ['read-committed', 'read-atomic', 'causal'] as const
       const held = weak.filter((consistency) => checkIsolation(history, { consistency }).verdict === 'valid')
@@ -45,7 +45,7 @@ describe('isolation of histories of others', () => {
 const HISTORIES = Number(process.env.DURE_ISOLATION_HISTORIES ?? 2_000)
 
 describe('isolation of tiny histories', () => {
-  it('is what the axioms say of every order of commits, and the orders given are such orders', () => {
+  it('agrees with a brute-force search of all commit orders, and the reported orders satisfy the axioms', () => {
     const seen: Record<string, number> = {}
     for (let seed = 0; seed < HISTORIES; seed++) {
       const history = randomSketch(seed)
@@ -68,7 +68,7 @@ describe('isolation of tiny histories', () => {
     }
   })
 
-  it('does not depend on the order of sessions, nor on what keys and values are called', () => {
+  it('does not depend on the order of sessions or on the names of keys and values', () => {
     for (let seed = 50_000; seed < 50_400; seed++) {
       const history = randomSketch(seed)
       const { strongest } = strongestIsolation(historyOf(history))
@@ -82,7 +82,7 @@ describe('isolation of tiny histories', () => {
     }
   })
 
-  it('stays valid when transactions that nobody read from are cut off the ends of sessions', () => {
+  it('stays valid when the last transaction of a session is removed, if no other one read from it', () => {
     for (let seed = 60_000; seed < 60_400; seed++) {
       const history = randomSketch(seed)
       const { strongest } = strongestIsolation(historyOf(history))
@@ -131,28 +131,23 @@ describe('isolation of broken stores', () => {
     ],
     ['forgot what a session had written', 'w x 1 | r x -', 'read-committed', 'fractured-read-process'],
     [
-      'showed an answer before the question',
+      'showed an effect without its cause',
       'w x 1 | w x 2 / r x 2, w y 1 / r y 1, r x 1',
       'read-atomic',
       'causality-violation-process',
     ],
     ['showed two writes in two orders', 'w x 1 / w y 1 / r x 1, r y - / r y 1, r x -', 'causal', 'long-fork'],
     ['lost an update', 'w x 0 / r x 0, w x 1 / r x 0, w x 2', 'prefix', 'lost-update'],
+    ['allowed write skew', 'r x -, r y -, w x 1 / r x -, r y -, w y 1', 'snapshot-isolation', 'write-skew'],
     [
-      'let two writes pass each other',
-      'r x -, r y -, w x 1 / r x -, r y -, w y 1',
-      'snapshot-isolation',
-      'write-skew',
-    ],
-    [
-      'let a read-only transaction see what cannot have been',
+      'showed an impossible state to a read-only transaction',
       'r x -, r y -, w x 1 / r y -, w y 1 | r x -, r y 1',
       'snapshot-isolation',
       'G2-item',
     ],
   ]
   for (const [what, history, expected, anomaly] of stores) {
-    it(`convicts one that ${what} at its level and acquits it below`, () => {
+    it(`detects a store that ${what} at the level that forbids it, but not at weaker levels`, () => {
       const { strongest, results } = strongestIsolation(historyOf(sketch(history)))
       expect(strongest).toBe(expected)
       const convicted = results.at(-1)!
@@ -168,7 +163,7 @@ describe('isolation of broken stores', () => {
     })
   }
 
-  it('says in sentences and draws why', () => {
+  it('explains an anomaly in sentences and in a drawing', () => {
     const history = historyOf(sketch('w x 1 | w x 2 / r x 2, w y 1 / r y 1, r x 1'))
     const [anomaly] = checkIsolation(history, { consistency: 'causal' }).anomalies
     expect(anomaly!.explanation).toBe(
@@ -187,7 +182,7 @@ describe('isolation of broken stores', () => {
     )
   })
 
-  it('acquits correct stores at their levels', () => {
+  it('accepts correct stores at their levels', () => {
     const guaranteed: Record<StoreKind, IsolationLevel> = {
       serializable: 'serializable',
       snapshot: 'snapshot-isolation',
@@ -202,7 +197,7 @@ describe('isolation of broken stores', () => {
     }
   })
 
-  it('convicts a correct store of which one read is made older than the session had seen', () => {
+  it('detects a read that is changed to return an older value than its session had seen', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const text: Sketch[number][number][number][][][] = []
       storeHistory(
@@ -233,7 +228,7 @@ describe('isolation of broken stores', () => {
 })
 
 describe('a check of isolation', () => {
-  it('answers unknown when its budget is spent, and says what it spent', () => {
+  it('returns unknown when its budget is exhausted, and reports what it used', () => {
     const history = fromStore('serializable', 1, 20_000)
     const bySteps = checkIsolation(history, { consistency: 'serializable', budget: { steps: 100_000 } })
     expect(bySteps).toMatchObject({ verdict: 'unknown', anomalies: [] })
@@ -246,7 +241,7 @@ describe('a check of isolation', () => {
     expect(byTime.verdict).toBe('unknown')
   })
 
-  it('that was not decided says which weaker level holds', () => {
+  it('that is undecided reports which weaker level holds', () => {
     const history = fromStore('serializable', 1, 20_000)
     const budget = { steps: 200_000 }
     expect(checkIsolation(history, { consistency: 'serializable', budget }).holds).toBe('causal')
@@ -259,7 +254,7 @@ describe('a check of isolation', () => {
     })
   })
 
-  it('is not held up by a transaction that writes every key at first', () => {
+  it('is not slowed down by an initial transaction that writes every key', () => {
     const builder = new IsolationHistoryBuilder()
     const keys = 10_000
     builder.session(-1)
@@ -287,14 +282,14 @@ describe('a check of isolation', () => {
       expect(checkIsolation(history, { consistency }).verdict).toBe('valid')
   })
 
-  it('gives an order of commits and the events of its transactions', () => {
+  it('returns a commit order and the events of its transactions', () => {
     const history = historyOf(sketch('r x 1 / w x 1 | w x 2'))
     const { order } = checkIsolation(history, { consistency: 'serializable' })
     expect([...order!.transactions]).toEqual([1, 0, 2])
     expect([...order!.events]).toEqual([1, 0, 2])
   })
 
-  it('knows the levels by their names in the lattice, and lists them when it does not', () => {
+  it('accepts the level names of the consistency lattice, and lists the levels for an unknown name', () => {
     expect(parseIsolationLevel('strong-session-snapshot-isolation')).toBe('snapshot-isolation')
     expect(() => parseIsolationLevel('linear')).toThrow('read-committed, read-atomic, causal')
     expect(checkIsolation(historyOf(sketch('w x 1')), { consistency: 'serializable' })).toMatchObject({

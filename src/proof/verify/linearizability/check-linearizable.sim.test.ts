@@ -223,13 +223,13 @@ describe('the checker', () => {
     expect(checkLinearizable(operations, keyValueModel)).toMatchObject({ verdict: 'valid' })
   })
 
-  it.each(bad)('convicts %s', (_, operations, named) => {
+  it.each(bad)('detects %s', (_, operations, named) => {
     const result = checkLinearizable(operations, keyValueModel)
     expect(result).toMatchObject({ verdict: 'invalid' })
     if (result.verdict === 'invalid') expect(result.witness.text).toMatch(named)
   })
 
-  it('shows the longest order and the operation without a place', () => {
+  it('shows the longest valid order and the operation that cannot be linearized', () => {
     const result = checkLinearizable(bad[0]![1], keyValueModel)
     expect(result).toMatchObject({ verdict: 'invalid', key: 'a' })
     expect(`\n${result.verdict === 'invalid' && result.witness.text}\n`).toBe(`
@@ -321,7 +321,7 @@ function bruteForce(operations: KeyValueHistory): boolean {
   return search(model.initial)
 }
 
-it('cannot tell anything of nothing, nor of what failed', () => {
+it('returns unknown for an empty history, and for one in which every operation failed', () => {
   for (const nothing of [history(), history([1, 0, 'failed', put('a', '1')])]) {
     const { verdict, summary } = checkLinearizable(nothing, keyValueModel)
     expect(verdict).toBe('unknown')
@@ -332,8 +332,8 @@ it('cannot tell anything of nothing, nor of what failed', () => {
 /** For a longer run, set `DURE_LINEARIZABILITY_HISTORIES=100000`. */
 const HISTORIES = Number(process.env.DURE_LINEARIZABILITY_HISTORIES ?? 3_000)
 
-describe('against every order there is', () => {
-  it(`agrees on ${HISTORIES} small histories, right and disturbed`, () => {
+describe('compared with a brute-force search', () => {
+  it(`the checker agrees on ${HISTORIES} small histories, both correct and mutated`, () => {
     const counts = { valid: 0, invalid: 0 }
     for (let seed = 0; seed < HISTORIES; seed++) {
       const right = randomHistory(tiny(seed))
@@ -393,7 +393,7 @@ describe('large histories', () => {
     }
   })
 
-  it('are convicted of one read of a value that was overwritten before', () => {
+  it('are invalid if one read returns a value that had been overwritten', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const operations = large(seed, { operations: 500, keys: 5, unknownRate: 0 })
       const stale = operations.findIndex(
@@ -415,7 +415,7 @@ describe('large histories', () => {
     }
   })
 
-  it('are convicted of a failed write that was read, without versions and with many operations open', () => {
+  it('are invalid if a failed write was read, even without versions and with many open operations', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const operations = large(seed, { keys: 2, versionRate: 0, unknownRate: 0.05 })
       const read = new Set(

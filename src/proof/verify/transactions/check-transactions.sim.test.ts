@@ -30,7 +30,7 @@ const names = ({ anomalies, notes }: TransactionsResult): string[] => [
   ...new Set([...anomalies, ...notes].map(({ name }) => name)),
 ]
 
-describe('one anomaly each, of lists', () => {
+describe('each anomaly is detected in lists', () => {
   test('internal: a read that does not find what the transaction appended', () => {
     const history = concurrentHistory(steps(['append', 'x', 1], ['r', 'x', []]))
     expect(names(lists(history))).toEqual(['internal'])
@@ -85,7 +85,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'read-uncommitted').verdict).toBe('invalid')
   })
 
-  test('incompatible-order: two reads that no one list had', () => {
+  test('incompatible-order: two reads of which neither is a prefix of the other', () => {
     const history = concurrentHistory(
       steps(['append', 'x', 1]),
       steps(['append', 'x', 2]),
@@ -119,7 +119,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'read-uncommitted').verdict).toBe('invalid')
   })
 
-  test('G1c: two transactions that read of each other', () => {
+  test("G1c: two transactions that read each other's writes", () => {
     const history = concurrentHistory(
       steps(['append', 'x', 1], ['r', 'y', [1]]),
       steps(['append', 'y', 1], ['r', 'x', [1]]),
@@ -151,7 +151,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'read-atomic').verdict).toBe('valid')
   })
 
-  test('G-single-item: a missed write on a way with a write dependency', () => {
+  test('G-single-item: a missed write in a cycle with a write dependency', () => {
     const history = concurrentHistory(
       steps(['append', 'x', 1], ['append', 'z', 1]),
       steps(['append', 'z', 2], ['append', 'y', 1]),
@@ -177,7 +177,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'parallel-snapshot-isolation').verdict).toBe('valid')
   })
 
-  test('G-nonadjacent-item: the same with a write dependency before one of the missed writes', () => {
+  test('G-nonadjacent-item: a long fork with a write dependency before one of the missed writes', () => {
     const history = concurrentHistory(
       steps(['append', 'x', 1], ['append', 'a', 1]),
       steps(['append', 'y', 1], ['append', 'b', 1]),
@@ -205,7 +205,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'snapshot-isolation').notes.map(({ name }) => name)).toEqual(['G2-item'])
   })
 
-  test('G2: the same where one of the reads was by a predicate that the caller knows of', () => {
+  test('G2: write skew in which the caller declares one of the reads as a predicate read', () => {
     const history = concurrentHistory(steps(['append', 'y', 1]), steps(['r', 'y', []], ['append', 'x', 1]))
     const result = checkTransactions(history, {
       workload: 'list-append',
@@ -216,7 +216,7 @@ describe('one anomaly each, of lists', () => {
     expect(result.models.strongestPossible).toContain('repeatable-read')
   })
 
-  test('G0-process, G1c-process, G-single-process: one client, its transactions against its own order', () => {
+  test('G0-process, G1c-process, G-single-process: the transactions of one client contradict its session order', () => {
     const mine = (...all: SketchedTransaction['steps']): SketchedTransaction => ({ steps: all, process: 7 })
     const reader = { ...steps(['r', 'x', [2, 1]]), process: 8 }
     const writes = serialHistory(mine(['append', 'x', 1]), mine(['append', 'x', 2]), reader)
@@ -245,7 +245,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'strong-snapshot-isolation').verdict).toBe('invalid')
   })
 
-  test('G2-item-process and G2-item-realtime: two missed writes, closed by the order of a client, or of time', () => {
+  test('G2-item-process and G2-item-realtime: two missed writes in a cycle with session or real-time order', () => {
     // Two anti-dependencies: transaction `last` does not see `long`'s append to x, and `long` does not see `first`'s
     // append to y.
     const first = steps(['append', 'y', 1])
@@ -268,12 +268,12 @@ describe('one anomaly each, of lists', () => {
   })
 })
 
-describe('one anomaly each, of registers', () => {
+describe('each anomaly is detected in registers', () => {
   test('internal', () => {
     expect(names(registers(concurrentHistory(steps(['w', 'x', 1], ['r', 'x', null]))))).toEqual(['internal'])
   })
 
-  test('non-repeatable-read, which contradicts itself as well', () => {
+  test('non-repeatable-read, which is also reported as internal', () => {
     const history = concurrentHistory(steps(['w', 'x', 1]), steps(['r', 'x', null], ['r', 'x', 1]))
     expect(names(registers(history))).toEqual(expect.arrayContaining(['internal', 'non-repeatable-read']))
     const unordered = concurrentHistory(
@@ -314,7 +314,7 @@ describe('one anomaly each, of registers', () => {
     expect(registers(history, 'causal-cerone').verdict).toBe('valid')
   })
 
-  test('cyclic-versions: two transactions each wrote what the other read before it wrote', () => {
+  test("cyclic-versions: each of two transactions overwrites the other's write after reading it", () => {
     const history = concurrentHistory(
       steps(['r', 'x', 2], ['w', 'x', 1]),
       steps(['r', 'x', 1], ['w', 'x', 2]),
@@ -335,7 +335,7 @@ describe('one anomaly each, of registers', () => {
     expect(without.verdict).toBe('valid')
   })
 
-  test('an unknown transaction happened, with all its writes, once one of them was read, and otherwise may not have', () => {
+  test('a transaction with an unknown outcome counts as committed only if one of its writes was read', () => {
     const unread = concurrentHistory(unknown(['w', 'x', 1]), steps(['r', 'x', null]))
     expect(registers(unread).verdict).toBe('valid')
     const missed = concurrentHistory(
@@ -360,7 +360,7 @@ describe('one anomaly each, of registers', () => {
     )
   })
 
-  test('linearizable keys: a version read after a newer one was there', () => {
+  test('linearizable keys: a read of an old version after a newer write had returned', () => {
     const history = serialHistory(
       { ...steps(['w', 'x', 1]), process: 0 },
       { ...steps(['w', 'x', 2]), process: 1 },
@@ -377,7 +377,7 @@ describe('one anomaly each, of registers', () => {
     )
   })
 
-  test('linearizable keys: what a cycle was inferred from is said by who returned before whose call', () => {
+  test('linearizable keys: the explanation of a cycle says which operation returned before which call', () => {
     const history = serialHistory(
       { ...steps(['w', 'x', 1]), process: 0 },
       { ...steps(['w', 'x', 2], ['r', 'y', null]), process: 1 },
@@ -395,7 +395,7 @@ describe('one anomaly each, of registers', () => {
   })
 })
 
-describe('histories that others recorded', () => {
+describe('externally recorded histories', () => {
   const verdictOf = (name: string, workload: 'list-append' | 'rw-register', consistency: string) => {
     const file = externalHistories('elle')?.find((each) => each.name === `elle/${name}`)
     if (file === undefined) return undefined
@@ -422,14 +422,14 @@ describe('histories that others recorded', () => {
     ['causal', 'causal'],
     ['read-atomic', 'strong-session-read-atomic'],
     ['read-committed', 'strong-session-read-committed'],
-  ])('sessions that are %s are not convicted of violating it', (folder, consistency) => {
+  ])('sessions that are %s are not reported as violating that level', (folder, consistency) => {
     for (const { name, bytes } of externalHistories(`isolation/${folder}`) ?? []) {
       const history = parseHistory(bytes, { fileName: name, format: 'isolation' })
       expect(registers(history, consistency).verdict, name).toBe('valid')
     }
   })
 
-  test('sessions where a client reads of its own future are not even read committed', () => {
+  test('sessions in which a client reads its own future write violate even read committed', () => {
     for (const { bytes } of externalHistories('isolation/none') ?? []) {
       const result = registers(parseHistory(bytes, { format: 'isolation' }), 'strong-session-read-committed')
       expect(names(result)).toEqual(['G1c-process'])
@@ -449,11 +449,11 @@ describe('histories that others recorded', () => {
   })
 })
 
-describe('many at once', () => {
+describe('histories with many transactions', () => {
   const many = (count: number, each: (at: number) => SketchedTransaction): SketchedTransaction[] =>
     Array.from({ length: count }, (_, at) => each(at))
 
-  test('a thousand transactions that read nothing and whose appends are never read: any two are a lost update', () => {
+  test('among a thousand transactions that each read an empty list and append to it, any two are a lost update', () => {
     const history = concurrentHistory(...many(1000, (at) => steps(['r', 'x', []], ['append', 'x', at])))
     const result = lists(history, 'snapshot-isolation')
     expect([result.verdict, result.counts.get('lost-update')]).toEqual(['invalid', 999])
@@ -461,7 +461,7 @@ describe('many at once', () => {
     expect(result.anomalies.every(({ explanation }) => explanation.length < 1000)).toBe(true)
   })
 
-  test('a thousand that read nothing and a thousand that write: fine, and a reader that saw one is not', () => {
+  test('a thousand readers of the initial state and a thousand writers are valid, until one read is fractured', () => {
     const readers = many(1000, () => steps(['r', 'x', null]))
     const writers = many(1000, (at) => steps(['w', 'x', at], ['w', 'y', at]))
     expect(registers(concurrentHistory(...readers, ...writers)).verdict).toBe('valid')

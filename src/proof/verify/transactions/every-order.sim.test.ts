@@ -160,7 +160,7 @@ describe.each(families)(
   '$workload, all read at the end: $readAllAtEnd, $options, seeds from $base',
   (family) => {
     const { workload, readAllAtEnd, base, options = {}, share = 1 } = family
-    test('verdicts are those of trying every order', () => {
+    test('verdicts agree with a brute-force search of all orders', () => {
       const wrong: string[] = []
       const seen = { allowed: 0, forbidden: 0 }
       for (let seed = base; seed < base + histories * share; seed++) {
@@ -230,7 +230,7 @@ describe.each(families)(
   },
 )
 
-test('what a level allows, all that it implies allow, by trying every order', () => {
+test('by brute force, a history that a level allows is allowed by every level that it implies', () => {
   const wrong: string[] = []
   for (const { workload, readAllAtEnd, base, options } of families) {
     if (options !== undefined) continue

@@ -34,7 +34,7 @@ describe.each(workloads)('correct stores, %s', (workload) => {
     ['snapshot-isolation', 'PRAM'],
     ['snapshot-isolation', 'writes-follow-reads'],
     ['snapshot-isolation', 'update-atomic'],
-  ] as const)('a store that is %s is acquitted of violating %s', (isolation, consistency) => {
+  ] as const)('a store that is %s is accepted as %s', (isolation, consistency) => {
     for (let seed = 1; seed <= 3; seed++) {
       const result = check(run({ seed, workload, isolation }), consistency, workload)
       expect(result.verdict, result.summary).toBe('valid')
@@ -42,7 +42,7 @@ describe.each(workloads)('correct stores, %s', (workload) => {
   })
 })
 
-describe('broken stores are convicted, by name', () => {
+describe('broken stores are detected, and the anomaly is named', () => {
   test.each([
     ['aborted-read', 'serializable', 'read-committed', 'G1a'],
     ['dirty-read', 'serializable', 'read-committed', 'G1a'],
@@ -65,7 +65,7 @@ describe('broken stores are convicted, by name', () => {
     },
   )
 
-  test('write skew is left alone under snapshot isolation, and a stale snapshot where real time is not asked for', () => {
+  test('snapshot isolation allows write skew, and allows stale snapshots unless real-time order is required', () => {
     expect(check(run({ isolation: 'serializable', fault: 'write-skew' }), 'snapshot-isolation').verdict).toBe(
       'valid',
     )
@@ -82,13 +82,13 @@ describe('broken stores are convicted, by name', () => {
     expect(result.models.strongestPossible).toContain('parallel-snapshot-isolation')
   })
 
-  test('reads that do not repeat: read committed is not repeatable read', () => {
+  test('a read-committed store violates repeatable read', () => {
     const result = check(run({ isolation: 'read-committed' }), 'repeatable-read')
     expect(result.verdict).toBe('invalid')
     expect(result.models.strongestPossible).not.toContain('read-atomic')
   })
 
-  test('broken registers too', () => {
+  test('faults are also detected in the register workload', () => {
     const verdict = (
       fault: RandomTransactionsOptions['fault'],
       isolation: RandomTransactionsOptions['isolation'],
@@ -105,7 +105,7 @@ describe('a valid history stays valid', () => {
   const isStrict = (events: readonly HistoryEvent[]): string =>
     check({ origin: 'jepsen', events }, 'strict-serializable').verdict
 
-  test('when events are cut off its end', () => {
+  test('when its last events are removed', () => {
     for (let cut = 1; cut < history.events.length; cut += 97) {
       expect(isStrict(history.events.slice(0, -cut))).toBe('valid')
     }
@@ -130,7 +130,7 @@ describe('a valid history stays valid', () => {
     expect(isStrict(renamed)).toBe('valid')
   })
 
-  test('and a read that is changed makes it invalid', () => {
+  test('but becomes invalid when a read is changed', () => {
     let changed = 0
     for (const [at, event] of history.events.entries()) {
       if (event.type !== 'ok' || at % 5 > 0) continue
@@ -145,7 +145,7 @@ describe('a valid history stays valid', () => {
   })
 })
 
-test('what the budget does not allow is answered as unknown, and says what was spent', () => {
+test('a check that exceeds its budget returns unknown, and reports what it used', () => {
   const history = run({ transactions: 2000 })
   const bySteps = checkTransactions(history, { workload: 'list-append', budget: { steps: 1000 } })
   expect([bySteps.verdict, bySteps.models.strongestPossible]).toEqual(['unknown', []])
@@ -156,7 +156,7 @@ test('what the budget does not allow is answered as unknown, and says what was s
   expect(byTime.verdict).toBe('unknown')
 })
 
-test('pictures and sentences stay within their columns', () => {
+test('drawings are at most 90 columns wide', () => {
   const result = check(run({ isolation: 'read-committed', stepsMax: 12 }), 'serializable')
   expect(result.cycles.length).toBeGreaterThan(3)
   for (const { drawing } of [...result.anomalies, ...result.notes]) {

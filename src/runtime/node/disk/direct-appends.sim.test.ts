@@ -63,7 +63,7 @@ function takesDirectWrites(): boolean {
 }
 const isDirect = takesDirectWrites()
 
-test('appends of any size leave the file as plain writes would, also after it was opened again and beyond its end', async () => {
+test('appends of any size give the same file as plain writes, also after reopening and past the preallocated end', async () => {
   const random = new SeededRandom(1)
   const preparedBytes = (3 << 19) + 512
   fs.writeFileSync(join(directory, 'log'), Buffer.alloc(preparedBytes))
@@ -91,7 +91,7 @@ test('appends of any size leave the file as plain writes would, also after it wa
   if (isDirect) expect(system.taken).toBeGreaterThan(100)
 })
 
-test.runIf(isDirect)('a file system that refuses such writes gets plain ones from then on', async () => {
+test.runIf(isDirect)('plain writes are used once the file system has refused a direct write', async () => {
   system.refusal = 'EINVAL'
   const file = await open()
   await append(file, 0, Buffer.alloc(4_096, 1))

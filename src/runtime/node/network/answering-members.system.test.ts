@@ -29,7 +29,7 @@ async function node(nodeId: number, options: Partial<NodeNetworkOptions> = {}): 
   return network
 }
 
-test('a member answers one with a lower id on the connection where it has last heard from it', async () => {
+test('a member responds to one with a lower id on the connection on which it last received a message', async () => {
   const [one, two] = [await node(1), await node(2)]
   const heard: string[] = []
   one.onMessage((_, message) => heard.push(text(message)))
@@ -53,7 +53,7 @@ test('a member answers one with a lower id on the connection where it has last h
   expect(await echo('the other way')).toEqual([2, 0])
 })
 
-test('a member that has moved is spoken to at its new address, though its old connection seems to stand', async () => {
+test('a member that has moved is reached at its new address, although its old connection seems open', async () => {
   const two = await node(2)
   const heard: string[] = []
   two.onMessage((_, message) => heard.push(text(message)))

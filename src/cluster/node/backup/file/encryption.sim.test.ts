@@ -15,13 +15,13 @@ function opened(bytes: Uint8Array, passphrase = 'a long passphrase'): Uint8Array
   return concatBytes(found)
 }
 
-test('what was sealed comes back, however it is cut into pieces', () => {
+test('an encrypted backup decrypts to the original bytes, however it is split into chunks', () => {
   expect([isEncrypted(sealed), isEncrypted(parts[0]!)]).toEqual([true, false])
   expect(Buffer.from(sealed).includes('the end')).toBe(false)
   expect(Buffer.compare(opened(sealed), concatBytes(parts))).toBe(0)
 })
 
-test('another passphrase, a changed byte, a frame left out and a missing end are refused', () => {
+test('a wrong passphrase, a changed byte, a missing frame and a truncated file are refused', () => {
   expect(() => opened(sealed, 'another')).toThrow('the passphrase is wrong')
   const changed = new Uint8Array(sealed)
   changed[2 << 20]! ^= 1

@@ -167,7 +167,7 @@ async function abandoned(): Promise<Cluster> {
   return cluster
 }
 
-test('the keys that an earlier release abandoned come back if nothing was written since', async () => {
+test('keys that an earlier release abandoned are restored if nothing has been written since', async () => {
   const cluster = await abandoned()
   for (const count of [KEYS + 1, KEYS + 2]) {
     cluster.restart()
@@ -175,7 +175,7 @@ test('the keys that an earlier release abandoned come back if nothing was writte
   }
 })
 
-test('they are recorded as lost if the new group has writes', async () => {
+test('keys that an earlier release abandoned are recorded as lost if the new group has writes', async () => {
   const cluster = await abandoned()
   await writeAndList(cluster, 'logs', 'a', 0)
   cluster.restart()

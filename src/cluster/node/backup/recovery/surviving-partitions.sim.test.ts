@@ -57,7 +57,7 @@ const snapshotReads: Readonly<Record<string, SnapshotReadResponse>> = {
 }
 
 test.for(Object.entries(snapshotReads))(
-  'a node that is left alone during a split keeps all keys, when it has %s',
+  'the only node that survives during a split keeps all keys, when it has %s',
   async ([, { deafTo, cuts = ['m'], hasCome }]) => {
     const cluster = await filledCluster()
     if (deafTo !== undefined) cluster.deafen(deafTo)

@@ -34,7 +34,7 @@ test('a release removes the keys of a lease from all partitions, also after a sp
   expect(await taken()).toEqual(['e'])
 })
 
-test('the keys of a holder that dies go after its time, and nothing of the lease is left', async () => {
+test('the keys of a dead lease holder are removed after the TTL, and no record of the lease remains', async () => {
   const holder = await cluster.open()
   const lease = await holder.store.lease({ ttlMs: 3_000 })
   await seats(holder).commit({ operations: ['a', 'z'].map((key) => ({ kind: 'put', key, value: 1, lease })) })
@@ -46,7 +46,7 @@ test('the keys of a holder that dies go after its time, and nothing of the lease
   for await (const row of dure.store.range(prefixRange(utf8('+shar')))) expect(row).toBeUndefined()
 })
 
-test('a lease that is gone gets no keys, whether a partition has known it or not', async () => {
+test('a put with a released lease is refused, whether or not its partition has seen that lease', async () => {
   const { manualLeases } = dure.store as ClientStore
   const own = await dure.store.lease({ ttlMs: 10_000 })
   // Refer to the lease by ID, as an HTTP client does, so that only the cluster can tell that it has ended.
@@ -57,7 +57,7 @@ test('a lease that is gone gets no keys, whether a partition has known it or not
     await expect(seats().put(key, 1, { lease })).rejects.toMatchObject({ code: 'lease-lost' })
 })
 
-test('a put with an id that no lease has yet does not spoil the lease that gets it', async () => {
+test('a refused put with a future lease id does not affect the lease that later gets that id', async () => {
   const { manualLeases } = dure.store as ClientStore
   const grant = () => cluster.run(async () => Number((await manualLeases.grant(60_000)).id))
   await seats().put('a', 0)
@@ -71,7 +71,7 @@ test('a put with an id that no lease has yet does not spoil the lease that gets 
   await put()
 })
 
-test('a release ends the transaction of a dead client that holds one of its keys', async () => {
+test('releasing a lease resolves the transaction of a dead client that has locked one of its keys', async () => {
   // Try a range of delays, so that in some runs the client dies after locking the key but before committing.
   for (let delayMs = 1; delayMs < 30; delayMs += 2) {
     const [other, lease] = [await cluster.open(), await dure.store.lease({ ttlMs: 60_000 })]

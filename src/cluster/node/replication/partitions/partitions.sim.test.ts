@@ -20,7 +20,7 @@ async function keysOf(keyspace: string, options = {}): Promise<string[]> {
   return keys
 }
 
-test('a keyspace that is split is used as any other', async () => {
+test('a split keyspace is used like any other keyspace', async () => {
   await dure.createKeyspace('visits', { split: 'ring', partitions: 6 })
   await dure.createKeyspace('visits', { split: 'ring', partitions: 6 })
   const visits = dure.keyspace<number>('visits')
@@ -42,7 +42,7 @@ test('a keyspace that is split is used as any other', async () => {
   expect(await keysOf('visits', { limit: 2, reverse: true })).toEqual(['user-9', 'user-8'])
 })
 
-test('what is not possible over partitions is refused by name', async () => {
+test('operations that a split keyspace does not support are refused', async () => {
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
   const orders = dure.keyspace<number>('orders')
   const put = (key: string) => ({ kind: 'put', key, value: 1 }) as const
@@ -60,7 +60,7 @@ test('what is not possible over partitions is refused by name', async () => {
   await expect(dure.createKeyspace('default', { split: 'ring' })).rejects.toThrow('has keys already')
 })
 
-test('nodes that are killed come back with their partitions, and others lead meanwhile', async () => {
+test('writes continue while each node is killed in turn, and partitions survive a restart of all nodes', async () => {
   await dure.createKeyspace('visits', { split: 'ring', partitions: 5 })
   const visits = dure.keyspace<number>('visits')
   for (let i = 0; i < 10; i++) await visits.put(`user-${i}`, i)
@@ -75,7 +75,7 @@ test('nodes that are killed come back with their partitions, and others lead mea
   expect(await keysOf('visits')).toHaveLength(10)
 })
 
-test('a node whose replica moved to another one passes requests on to those that have the partition', async () => {
+test('a node whose replica has moved forwards requests to the current replicas of the partition', async () => {
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
   const { value } = await dure.store.get(partitionsKey('orders'))
   const map = decodeMap(value!)!

@@ -32,7 +32,7 @@ async function beside(write: (round: number) => Promise<unknown>, poll: () => Pr
   await writing
 }
 
-test('a list shows each transaction over partitions whole, also during a split', () =>
+test('a list sees each cross-partition transaction atomically, even during a split', () =>
   beside(
     (value) => seats().commit({ operations: ['a', 'd', 'z'].map((key) => ({ kind: 'put', key, value })) }),
     async () => {
@@ -47,7 +47,7 @@ test('a list shows each transaction over partitions whole, also during a split',
     },
   ))
 
-test('a reader that dies holds up writes for a second at most', () =>
+test('a reader that dies blocks writes for at most a second', () =>
   beside(
     (value) => seats().put('a', value, { timeoutMs: 1_100 }),
     async () => {
@@ -62,7 +62,7 @@ test('a reader that dies holds up writes for a second at most', () =>
   ))
 
 test.each(['strong', 'eventual'] as const)(
-  'a slow %s list keeps its view of a partition that it has not come to',
+  'a slow %s list keeps its snapshot of a partition that it has not reached yet',
   async (consistency) => {
     const keys = [...'abcdefxyz']
     for (const key of keys) await seats().put(key, 1)

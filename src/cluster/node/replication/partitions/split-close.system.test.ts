@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { open } from '../../../../entries/index.ts'
 
-test('a program may end right after a split: the partitions are made when the next one begins', async () => {
+test('a program may exit right after a split, which completes when the directory is reopened', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
   const first = await open({ directory })
   await first.createKeyspace('orders', { split: 'range', at: ['m'] })

@@ -5,7 +5,7 @@ import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simul
 import { decodeMap, encodeMap } from '../../../../protocols/partitions/partition-map.ts'
 import { splitPartition } from '../../../../protocols/partitions/split-partition.ts'
 
-test('nodes that lose each other for long right after a split make its partitions when they are back', async () => {
+test('a split that is interrupted by a long network partition completes when the network heals', async () => {
   const cluster = new SimulatedTestCluster(3, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
@@ -42,7 +42,7 @@ test('a partition can be split while it moves to other nodes', async () => {
   await dure.close()
 })
 
-test('a node that missed a split, and finds no node with the old partition, is sent the new ones', async () => {
+test('a node that missed a split receives the new partitions if no node has the old one any more', async () => {
   const cluster = new SimulatedTestCluster(3, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
@@ -59,7 +59,7 @@ test('a node that missed a split, and finds no node with the old partition, is s
   await dure.close()
 })
 
-test('a node that missed a split continues with one that has restarted since', async () => {
+test('a node that missed a split forms a majority with a node that has restarted since', async () => {
   const cluster = new SimulatedTestCluster(3, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })

@@ -6,7 +6,7 @@ import { open } from '../../../../entries/index.ts'
 import { readLayout } from '../../../client/partitions/layout.ts'
 import { splitKeyspace } from '../../../client/partitions/split-keyspace.ts'
 
-test('what is put and deleted while a partition is copied for its split is in the successors, on a real disk', async () => {
+test('puts and deletes during the copy phase of a split reach the successor partitions, on a real disk', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   const expected = new Map(Array.from({ length: 200 }, (_, i) => [`key-${i}`, 20_000]))

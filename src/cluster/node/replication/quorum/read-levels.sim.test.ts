@@ -42,7 +42,7 @@ test.for([undefined, available])(
   },
 )
 
-test('a transaction counts for its session, and a session never weakens a strong read', async () => {
+test('a session includes the writes of its transactions, and never weakens a strong read', async () => {
   const { dure, cut, alone, joined } = await twoServices()
   const session = dure.session()
   await cut()
@@ -74,7 +74,7 @@ test('a node that has not yet applied the creation of a keyspace does not refuse
   expect((await joined.get('a', { read: 3 })).value).toBe(2)
 })
 
-test('a token from the future does not move the versions of a key', async () => {
+test('a session token with a future version does not advance the version of a key', async () => {
   const { dure, joined } = await twoServices(available)
   const session = dure.session()
   const future = (await joined.put('a', 1)).version + 2 ** 40
@@ -83,7 +83,7 @@ test('a token from the future does not move the versions of a key', async () => 
   expect((await joined.get('a', { session })).value).toBe(2)
 })
 
-test('one call can wait for more copies, but not for more than there are', async () => {
+test('a call can wait for more replicas than the default, but not for more than exist', async () => {
   const { cut, alone, joined } = await twoServices(available)
   await expect(joined.get('a', { read: 4 })).rejects.toThrow('read is 4, and there are 3 copies')
   await expect(joined.put('a', 1, { acknowledge: 4 })).rejects.toThrow('acknowledge is 4, and there are 3')
@@ -95,14 +95,14 @@ test('one call can wait for more copies, but not for more than there are', async
   await expect(joined.put('a', 2, { acknowledge: 3 })).rejects.toMatchObject({ outcome: 'unknown' })
 })
 
-test('more copies for one read do not make it causal where substitutes take writes', async () => {
+test('a larger read quorum does not allow a causal read on a keyspace with sloppy quorums', async () => {
   const { joined } = await twoServices({ write: 2, read: 1 })
   await expect(joined.get('a', { consistency: 'causal', read: 2 })).rejects.toThrow(
     'does not support a causal read',
   )
 })
 
-test('a node that does not keep the key does not count for acknowledge', async () => {
+test('a node that is not a replica of the key does not count towards acknowledge', async () => {
   const { cut, alone } = await twoServices({ ...available, copies: 2, conflicts: 'siblings' })
   const nodes = ring(['1', '2', '3'])
   const key = [...'abcdefghijklmnop'].find((each) => !nodes.nodesFor(each, 2).includes('1'))!

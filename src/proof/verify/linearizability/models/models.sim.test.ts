@@ -27,9 +27,9 @@ const tiny = (seed: number) => ({
 
 const isSameKind = (left: Any, right: Any) => left.kind === right.kind
 
-describe('each model against every order there is', () => {
+describe('each model, compared with a brute-force search,', () => {
   it.each(objects)(
-    `agrees on ${HISTORIES_PER_OBJECT} small histories, right and disturbed: %s`,
+    `agrees on ${HISTORIES_PER_OBJECT} small histories, both correct and mutated: %s`,
     (_, { model, correct }) => {
       const counts = { valid: 0, invalid: 0 }
       for (let seed = 1; seed <= HISTORIES_PER_OBJECT; seed++) {
@@ -124,7 +124,7 @@ const large = (seed: number) => ({
   unknownRate: seed % 2 === 0 ? 0.1 : 0,
 })
 
-describe('a correct object is acquitted', () => {
+describe('a correct object is accepted', () => {
   it.each(objects.filter(([, { isHard }]) => !isHard))('%s', (_, { model, correct }) => {
     for (let seed = 1; seed <= 20; seed++)
       expect(checkLinearizable(randomOperations(correct, large(seed)), model).verdict, `seed ${seed}`).toBe(
@@ -133,7 +133,7 @@ describe('a correct object is acquitted', () => {
   })
 })
 
-describe('a broken object is convicted', () => {
+describe('a broken object is detected', () => {
   const broken = objects.flatMap(([name, { model, broken }]) =>
     Object.entries(broken).map(([fault, object]) => [name, fault, model, object] as const),
   )
@@ -180,7 +180,7 @@ describe('a valid history stays valid', () => {
           ? { ...operation, return: operation.return! + 4 * random() }
           : operation,
       ),
-    'with an answer forgotten': (history, random) =>
+    'with an outcome changed to unknown': (history, random) =>
       history.map(
         (operation): Operation<Any, Any> =>
           operation.outcome === 'ok' && random() < 0.05
