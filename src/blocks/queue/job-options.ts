@@ -1,7 +1,10 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 import { checkDelay } from '../core/failure-policy.ts'
+import { logOf } from '../core/monitor.ts'
 import { checkDebounce, type Debounce } from './debounce.ts'
 import { PRIORITY_MAX } from './job-rows.ts'
 
@@ -58,18 +61,54 @@ export const jobNames: Names<JobOptions> = {
 }
 
 /** Copies the options of a job out of those of a call, so that later changes by the caller have no effect. */
-export function jobOptionsOf(options: JobOptions): JobOptions {
+export function jobOptionsOf(context: BlockContext, options: JobOptions): JobOptions {
   const { delayMs, expiresInMs, priority, idempotencyKey, key } = options
-  // Programs pass on the options of other libraries, in which null and 0 attempts stand for the default.
-  const name = options.name ?? undefined
-  const backoffMs = options.backoffMs ?? undefined
+  const { name, attempts, backoffMs } = handlingOptionsOf(context, options)
   const uniqueKey = options.uniqueKey ?? undefined
-  const own = options.attempts === Number.POSITIVE_INFINITY ? COUNT_MAX : options.attempts
-  const attempts = own === 0 || own === null ? undefined : own
   const runAt = options.runAt instanceof Date ? options.runAt.getTime() : options.runAt
   const debounce = options.debounce === undefined ? undefined : checkDebounce(options.debounce)
   const timing = { delayMs, runAt, expiresInMs, debounce }
   return { name, attempts, backoffMs, priority, uniqueKey, idempotencyKey, key, ...timing }
+}
+
+/**
+ * Returns the values that a job can store, and warns of the others. They are not refused, because 0.4.0 ignored these
+ * options, so programs may pass the same object to `work` and to `add`.
+ */
+export function handlingOptionsOf(context: BlockContext, options: HandlingOptions): HandlingOptions {
+  // Programs pass on the options of other libraries, in which null and 0 attempts stand for the default.
+  const own = options.attempts === Number.POSITIVE_INFINITY ? COUNT_MAX : options.attempts
+  return {
+    name: validOption(context, 'name', options.name),
+    attempts: validOption(context, 'attempts', own === 0 ? undefined : own),
+    backoffMs: validOption(context, 'backoffMs', options.backoffMs),
+  }
+}
+
+const handlingChecks: Readonly<Record<keyof HandlingOptions, (value: never) => void>> = {
+  name: checkJobName,
+  attempts: (value) => checkPositiveInteger('attempts', value),
+  backoffMs: (value) => checkDelay('backoffMs', value),
+}
+
+function validOption<Value>(
+  context: BlockContext,
+  option: keyof HandlingOptions,
+  value: Value,
+): Value | undefined {
+  if (value === undefined || value === null) return undefined
+  try {
+    handlingChecks[option](value as never)
+    return value
+  } catch (error) {
+    const where = `job ${option}`
+    logOf(context).warnOnce(
+      { event: 'unknown-option', where, option },
+      `a job is added without its option "${option}", because ${errorText(error)}`,
+      where,
+    )
+    return undefined
+  }
 }
 
 const EXCLUSIVE: readonly (readonly [keyof JobOptions, keyof JobOptions, reason?: string])[] = [
@@ -88,10 +127,7 @@ const EXCLUSIVE: readonly (readonly [keyof JobOptions, keyof JobOptions, reason?
 
 /** Validates the options that are stored as they are, and their combination. */
 export function checkJobOptions(options: JobOptions): void {
-  const { name, attempts, backoffMs, expiresInMs, priority = 0 } = options
-  if (name !== undefined) checkJobName(name)
-  if (attempts !== undefined) checkPositiveInteger('attempts', attempts)
-  if (backoffMs !== undefined) checkDelay('backoffMs', backoffMs)
+  const { expiresInMs, priority = 0 } = options
   if (expiresInMs !== undefined) checkDelay('expiresInMs', expiresInMs)
   if (!(Number.isInteger(priority) && Math.abs(priority) <= PRIORITY_MAX)) {
     refuseArgument(

@@ -90,7 +90,10 @@ export function warnOfNameAsData(
 }
 
 /** Returns the function that computes the options of each job of `addMany`. */
-export function optionsOfEach<Data>(options: AddManyOptions<Data>): (data: Data) => JobOptions {
+export function optionsOfEach<Data>(
+  context: BlockContext,
+  options: AddManyOptions<Data>,
+): (data: Data) => JobOptions {
   const shared: Record<string, unknown> = {}
   const computed: [name: string, (data: Data) => unknown][] = []
   for (const name of Object.keys(jobNames) as (keyof JobOptions)[]) {
@@ -104,11 +107,11 @@ export function optionsOfEach<Data>(options: AddManyOptions<Data>): (data: Data)
         'a single value would merge all jobs into one',
       )
   }
-  const common = jobOptionsOf(shared)
+  const common = jobOptionsOf(context, shared)
   if (computed.length === 0) return () => common
   return (data) => {
     const own: Record<string, unknown> = { ...common }
     for (const [name, compute] of computed) own[name] = compute(data)
-    return jobOptionsOf(own)
+    return jobOptionsOf(context, own)
   }
 }

@@ -265,7 +265,6 @@ test.each<[RegExp, unknown, unknown]>([
   [/priority is 99/, [1], { priority: 99 }],
   [/allSettled is/, [1], { allSettled: 'yes' }],
   [/set it on queue.work/, [1], { concurrency: 3 }],
-  [/attempts is -1/, [1], { attempts: -1 }],
 ])('an invalid call throws %s and adds no job', (message, inputs, options) =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()

@@ -70,7 +70,7 @@ test('each option of addMany may be a function of the data', async () => {
     { name: 'same', priority: 2, state: 'waiting' },
     { name: 'same', priority: 3, key: 'tenant-true', data: 4 },
   ])
-  await expect(queue.addMany([1, -1], { attempts: (n) => n })).rejects.toThrow('attempts is -1')
+  await expect(queue.addMany([1, -1], { delayMs: (n) => n })).rejects.toThrow('delayMs is -1')
   expect(await dure.enqueued(queue)).toHaveLength(3)
 })
 
@@ -87,6 +87,30 @@ test('schedules and sagas pass a name and attempts on to their jobs', async () =
   await saga.start(null, { id: 'a' })
   await dure.advance(HOUR + MINUTE)
   expect(seen.sort()).toEqual(['row true', 'sweep true'])
+})
+
+test('a name, attempts or backoffMs that a job cannot store is ignored with a warning, as in 0.4.0', async () => {
+  const { dure, logged } = await start()
+  const queue = dure.queue<string>('tasks')
+  const options = { name: '', attempts: '1', backoffMs: (attempt: number) => attempt * MINUTE } as object
+  const seen: string[] = []
+  await queue.work((job) => void seen.push(`${job.data} ${job.name} ${job.isLastAttempt}`))
+  await queue.add('add', options)
+  await queue.addMany(['addMany'], options)
+  await dure.transact((tx) => tx.add(queue, 'tx', options))
+  await queue.schedules.put('hourly', { everyMs: HOUR }, 'schedule', options)
+  const saga = dure.saga('import', (steps) => steps.jobs('all', queue, ['saga'], options))
+  await saga.work()
+  await saga.start(null, { id: 'a' })
+  await dure.advance(HOUR + MINUTE)
+  expect(seen.sort()).toEqual(
+    ['add', 'addMany', 'saga', 'schedule', 'tx'].map((data) => `${data} tasks false`),
+  )
+  expect(logged('unknown-option').map(({ message }) => message)).toEqual([
+    expect.stringContaining('without its option "name", because the name of the job is ""'),
+    expect.stringContaining('without its option "attempts", because attempts is "1"'),
+    expect.stringContaining('without its option "backoffMs", because backoffMs is a function'),
+  ])
 })
 
 test('a job without data gives its handler undefined, and a schema may refuse it or fill it in', async () => {

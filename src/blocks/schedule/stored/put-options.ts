@@ -70,7 +70,7 @@ const notInWhen = advise(
 
 /**
  * Validates the arguments of `schedules.put`, except the options that it shares with `queue.add`. The returned settings
- * do not include the jobs' `key` yet.
+ * do not include the jobs' `key` and `JobSettings` yet.
  */
 export function parsePutOptions(
   context: BlockContext,
@@ -85,7 +85,7 @@ export function parsePutOptions(
     misplaced: notInOptions,
     recent: Object.keys(jobSettingNames),
   })
-  const { overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs, name, attempts, backoffMs } = options
+  const { overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs } = options
   const timing = timingOf(times, options)
   if (overlap !== 'allow' && overlap !== 'skip')
     refuseArgument(
@@ -99,6 +99,6 @@ export function parsePutOptions(
     )
   return {
     times,
-    settings: { ...timing, overlap, spreadMs, priority, expiresInMs, name, attempts, backoffMs },
+    settings: { ...timing, overlap, spreadMs, priority, expiresInMs },
   }
 }

@@ -32,6 +32,8 @@ export interface ScheduledQueue {
   readonly name: string
   /** Builds the key of a row among the queue's own. */
   rowKey(kind: 'cron' | 'cron-state' | 'cron-timer', rest?: string): Uint8Array
+  /** Returns the settings that a job can store, and warns of the others. */
+  jobSettingsOf(options: JobSettings): JobSettings
   /** Validates a job and builds its rows. */
   newJob(request: JobRequest): JobRows
   /** Whether a job has not ended, or its handler may still run. */

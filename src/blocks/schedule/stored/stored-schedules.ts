@@ -128,12 +128,13 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const call = { signal, timeoutMs }
     const queue = this.#queue
     const { times, settings } = parsePutOptions(this.#context, when, options)
+    const jobSettings = queue.jobSettingsOf(options)
     validateCallOptions(call)
     const join = this.#joiner(tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
     const { firstAt } = this.#occurrences.start(times, settings, nowMs)
     const defining = this.#jobData.capture(data as Data, options).then(({ data: bytes, group: key }) => {
-      const definition = { settings: { ...settings, key }, firstAt, data: bytes }
+      const definition = { settings: { ...settings, ...jobSettings, key }, firstAt, data: bytes }
       this.#check(definition)
       return (rows: ScheduleRows): Definition => this.#inherit(definition, rows, nowMs)
     })
