@@ -4,6 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
 import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
+import { UnhandledRejections } from '../../runtime/node/unhandled-rejections.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
@@ -275,3 +276,26 @@ test('a subscription fails if an external log has deleted events that its group 
     await events.trim('numbers', (await events.extent('numbers')).end)
     await expect((await topic.subscribe('sum', () => {})).ended).rejects.toMatchObject({ code: 'compacted' })
   }))
+
+test('that failure is an unhandled rejection unless the program handles it, so that a supervisor restarts the process', async () => {
+  // The test runner's own listener would fail the run.
+  const listeners = process.listeners('unhandledRejection')
+  process.removeAllListeners('unhandledRejection')
+  const unhandled = new UnhandledRejections()
+  unhandled.watch()
+  try {
+    await inVirtualTime(async ({ start, sleep }) => {
+      const events = new ExternalLog()
+      const topic = start({ events, logger: recordingLogger() }).dure.topic('numbers')
+      await (await topic.subscribe('sum', () => {})).close()
+      await topic.publish(1)
+      await events.trim('numbers', (await events.extent('numbers')).end)
+      await topic.subscribe('sum', () => {})
+      await sleep(5_000)
+    })
+  } finally {
+    await unhandled.stop()
+    for (const listener of listeners) process.on('unhandledRejection', listener)
+  }
+  expect(unhandled.first?.reason).toMatchObject({ code: 'compacted' })
+})

@@ -88,8 +88,8 @@ const topicNames: Names<TopicOptions<unknown>> = { schema: true, key: true, keep
 export interface Subscription extends Closable {
   /**
    * Resolves when the subscription is disposed or the store is closed. Rejects with `compacted` if events were removed
-   * before the group handled them, and with `closed` if the group was removed. If that rejection is not handled,
-   * Node.js ends the process.
+   * before the group handled them; if that rejection is not handled, Node.js ends the process. Rejects with `closed` if
+   * the group was removed, which does not end the process.
    */
   readonly ended: Promise<void>
 }

@@ -92,8 +92,6 @@ export class GroupMember<Data> implements Closable {
     this.#context = context
     this.#limits = context.groupLimits ?? GROUP_LIMITS
     this.ended = this.#end.promise
-    // The failure is logged and shown by `health()`, so it need not end a process that does not await `ended`.
-    this.ended.catch(() => undefined)
     const rows = (this.#rows = new GroupRows(topic, options.group))
     const health = (this.#health = new GroupHealth(context, rows, options.onTrouble, this.#slots))
     const breaker = (this.#breaker =
@@ -230,6 +228,8 @@ export class GroupMember<Data> implements Closable {
     const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
     if (loaded === undefined) {
       const error = new DureError('closed', `the ${this.#rows.where} was removed: subscribe again`)
+      // Resetting a database between tests removes every group, and must not end the process. `health()` shows the error.
+      this.ended.catch(() => undefined)
       this.#fail(error)
       throw error
     }
