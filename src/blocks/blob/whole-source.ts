@@ -17,22 +17,38 @@ export function wholeSource(source: Pieces): Pieces {
 
 const hasOtherReader = (source: Pieces): boolean =>
   source instanceof Readable
-    ? source.readableDidRead || source.listenerCount('readable') > 0
+    ? source.listenerCount('readable') > 0 || (source.readableDidRead && !mayBeRestored(source))
     : usedIterators.has(source) ||
       Readable.isDisturbed(source as Readable) ||
       (source as ReadableStream).locked === true
 
+/** The properties by which a file stream, a socket or an HTTP message shows how many bytes it has. */
+interface CountedStream extends Readable {
+  readonly bytesRead?: number
+  readonly headers?: { readonly 'content-length'?: string }
+}
+
+/** A reader may put its bytes back with `unshift`, as after detecting a file type. Only a count of the bytes can prove that. */
+const mayBeRestored = (stream: CountedStream): boolean =>
+  !stream.readableFlowing &&
+  !stream.readableEnded &&
+  (stream.bytesRead === stream.readableLength || stream.headers?.['content-length'] !== undefined)
+
 /** A Node stream has no lock, so a reader may join later. Each read emits `data`, whichever reader makes it. */
-async function* everyPieceOf(stream: Readable): AsyncGenerator<unknown> {
+async function* everyPieceOf(stream: CountedStream): AsyncGenerator<unknown> {
+  const contentLength = stream.readableDidRead ? stream.headers?.['content-length'] : undefined
+  let sizeBytes = 0
   let missedPieces = 0
   const count = (): void => void missedPieces++
   stream.on('data', count)
   try {
     for await (const piece of stream) {
       if (--missedPieces > 0) refuseSource()
+      sizeBytes += piece?.length
       yield piece
     }
-    if (missedPieces > 0) refuseSource()
+    if (missedPieces > 0 || (contentLength !== undefined && sizeBytes !== Number(contentLength)))
+      refuseSource()
   } finally {
     stream.off('data', count)
   }
