@@ -257,7 +257,7 @@ describe.runIf(requireChromium())('in a browser', () => {
       return readsWithin(1, 'kind=keyspaces', () => other.getByRole('combobox').focus())
     }
     await expect.poll(async () => [await readsOfMenu(), await readsOfMenu()]).toEqual([1, 1])
-    // The server shares an answer that it read before the write, so the page goes on asking.
+    // The server shares a response that it read before the write, so the page keeps polling.
     await other.route(/kind=verdicts/, async (route) =>
       route.fulfill({ headers: { age: '60' }, json: { items: [], hasMore: false } }),
     )

@@ -308,7 +308,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     expect(await dure!.queue('q').count()).toMatchObject({ waiting: 0 })
   })
 
-  test('a staged job is applied if the client that was told of it has died', async () => {
+  test('a staged job is applied if the client that was notified of it has died', async () => {
     const url = await createDatabase(server.url)
     const [[producer], tx] = [await openClients(url, 1), await connect(url)]
     await tx.query(

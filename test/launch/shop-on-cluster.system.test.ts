@@ -32,7 +32,7 @@ test('spans go to the next available node, and later ones go there directly', as
   expect(received).toEqual(['1: a', '2: a', '3: a', '3: b'])
 })
 
-test('the sender of spans is told if a node rejects them, or if no node is available', async () => {
+test('the sender of spans gets a 400 if a node rejects them, and a 503 if no node is available', async () => {
   expect(await (await clusterOf(400, 200)).send('a')).toBe(400)
   expect(await (await clusterOf('down', 'down')).send('a')).toBe(503)
 })

@@ -6,7 +6,7 @@ import { secureHeaders } from 'hono/secure-headers'
 import { newApp } from '../common/http.ts'
 import { Refusal } from '../common/refusal.ts'
 
-/** What the server tells the page. */
+/** The settings that the server sends to the page. */
 export interface PageSettings {
   readonly dashboardUrl: string
   readonly hasTraces: boolean

@@ -36,7 +36,7 @@ export async function addEach(
 
 /**
  * Like `tx.add`, but returns the job's id. Returns undefined for a debounced or unique job, for which an existing job
- * may stand in.
+ * may be used instead.
  */
 export async function addInTransaction(
   tx: Tx,

@@ -44,7 +44,7 @@ test('a node counts a backlog in bounded pages, and sends one row for each', () 
   })
 })
 
-test('the client counts by itself while a member is too old', () => {
+test('the client counts the rows locally while a member is too old', () => {
   const cluster = new DrivenCluster(1, { nodeCount: 1, firstProtocolVersion: COUNT_VERSION - 1 })
   return cluster.play(async () => {
     const queue = cluster.open().queue('photos')

@@ -49,7 +49,7 @@ export const isRefusal = (error: unknown): boolean =>
 
 /**
  * Whether an error proves that its open transaction has not committed, and never will. A driver's own timeout does not,
- * because the statement goes on.
+ * because the statement keeps running on the server.
  */
 export const isTransactionAborted = (error: unknown): boolean =>
   isRefusal(error) || isStatementAborted(error) || /^25/.test(codeOf(error))

@@ -32,7 +32,7 @@ export function certificateCheck(options: CertificateCheckOptions): Check {
     if (nowMs - readAtMs >= READ_INTERVAL_MS) {
       const all = await readExpiries(options)
       const firstMs = Math.min(...all.map(({ atMs }) => atMs))
-      // Of the certificates that one command has issued, name the node's own.
+      // If one command issued several certificates, report the node's own.
       first = all.find(({ atMs }) => atMs - firstMs < SAME_COMMAND_MS)
       readAtMs = nowMs
     }

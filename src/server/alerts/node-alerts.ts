@@ -173,7 +173,7 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     add(warning, `keyspace ${name} is no longer under-replicated`, isUnavailable ? NEVER : afterMs)
   }
   for (const warning of status.warnings ?? []) {
-    // Each node counts elections by itself, and such a cluster may have no leader to send the alert.
+    // Each node counts elections independently, and such a cluster may have no leader to send the alert.
     const needsLeader = warning.node !== status.node_id && warning.kind !== 'frequent-elections'
     const afterMs = needsLeader && status.state !== 'leader' ? NEVER : 0
     for (const [kind, { ended, worsensTo }] of Object.entries(warningKinds)) {

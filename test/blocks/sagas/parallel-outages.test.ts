@@ -31,7 +31,7 @@ const shapes: Readonly<Record<string, (send: Send) => Promise<unknown>>> = {
 test.for(Object.keys(shapes))('steps that run in parallel in %s recover from an outage', async (name) => {
   const { dure, deploy } = await releases({ undoOn: [] })
   let isDown = true
-  // With allSettled, a step that succeeds after another has failed for good counts as cleanup.
+  // With allSettled, a step that succeeds after another has failed permanently counts as cleanup.
   const attempts = name.includes('allSettled') ? 1 : 5
   const saga = await deploy((steps: Steps) =>
     shapes[name]!((step) => steps.step(step, () => isDown && fail('503'), { attempts })),

@@ -28,7 +28,7 @@ export const policyOf = (worker: Policy, own: Policy): Policy => ({
 export const limitOf = ({ attempts = 5 }: Policy): number => attempts
 export const failsAtOnce = ({ onError }: Policy): boolean => onError === deadLetter || onError === skip
 
-/** Whether an attempt threw by itself, and so failed at its end. */
+/** Whether an attempt failed by throwing, without having been aborted or snoozed. */
 export const hasFailed = ({ outcome, abortMs, isSnoozed }: Attempt): boolean =>
   outcome === 'throws' && abortMs === Infinity && !isSnoozed
 

@@ -132,11 +132,10 @@ export class HeldRuns {
     return { dueAt, holds: { sinceMs, count: count + 1, at } }
   }
 
-  /** An operator hears of the first hold and of the last. `count` is set while the run retries by itself. */
+  /** Reports the first hold and the last to the operator. `count` is set while the run retries by itself. */
   #report(id: string, reason: string, err: unknown, count: number | undefined): void {
     if (count === undefined) return this.#stuck.report(id, reason, err)
-    if (count === 1)
-      return this.#stuck.report(id, reason, err, 'a retry succeeds, which it attempts by itself')
+    if (count === 1) return this.#stuck.report(id, reason, err, 'an automatic retry succeeds')
     if (!Number.isInteger(Math.log2(count))) return
     const where = `saga ${this.#definition.name}/${id}`
     logOf(this.#context).warn(

@@ -114,7 +114,7 @@ export class LaneScheduler {
       else void this.#run(lane)
     }
     if (this.#heldBack.size === 0) return
-    // Last attempts are no probes, and still need a look once their `outageMs` has passed.
+    // Last attempts are not probes, but must be checked again once their `outageMs` has passed.
     this.#probeTimer ??= this.#runtime.timer(Math.ceil(breaker.probeInMs) || HELD_BACK_CHECK_MS, () => {
       this.#probeTimer = undefined
       this.#dispatch()

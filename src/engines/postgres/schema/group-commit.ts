@@ -6,9 +6,9 @@ import { HIGH_CHURN_OPTIONS } from './staging.ts'
 /** The limits of what one round takes from the inbox. The remaining batches join the next round. */
 const ROUND_BATCHES_MAX = 64
 const ROUND_BYTES_MAX = 4 << 20
-/** A larger batch waits for the store's lock by itself, because copying it to the inbox costs more than a flush. */
+/** A larger batch waits for the store's lock directly, because copying it to the inbox costs more than a flush. */
 const INBOX_BYTES_MAX = 32 << 10
-/** How often a client tries to join a round, before it waits for the store's lock by itself. */
+/** How often a client tries to join a round, before it waits for the store's lock directly. */
 const ATTEMPTS_MAX = 4
 /** How long a client whose batch was taken waits for the leader's commit. It then resends the batch. */
 const REPLY_MS = 5_000

@@ -20,8 +20,8 @@ export function newJobOf({ commits, fence }: StagedCommits): Uint8Array | undefi
 }
 
 /**
- * Tells a waiting worker of a job that an application's transaction has staged. The worker's claim applies the staged row,
- * which saves a commit, a read of the change feed and a scan.
+ * Notifies a waiting worker of a job that an application's transaction has staged. The worker's claim applies the
+ * staged row, which saves a commit, a read of the change feed and a scan.
  */
 export class WakeUps {
   readonly #connections: Connections

@@ -54,7 +54,7 @@ interface KeyFilterProps {
   readonly purged: 'runs' | 'jobs'
   /** Further parameters to set with the key. */
   readonly query?: Query
-  /** The texts of a second filter, by the URL's `name`. */
+  /** The labels of a second filter, which uses the URL parameter `name`. */
   readonly byName?: { readonly label: string; readonly clear: string }
 }
 
