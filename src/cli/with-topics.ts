@@ -33,6 +33,7 @@ export function withTopics<Result>(
     const events: EventLog & AsyncDisposable = {
       guarantees: elsewhere.guarantees,
       append: (topic, ...rest) => logOf(topic).append(topic, ...rest),
+      partitioner: elsewhere.partitioner,
       read: (topic, ...rest) => logOf(topic).read(topic, ...rest),
       extent: (topic, ...rest) => logOf(topic).extent(topic, ...rest),
       trim: (topic, ...rest) => logOf(topic).trim(topic, ...rest),

@@ -186,9 +186,19 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
     const keys = ['a', 'o-2']
     const topic = kafka.dure.topic<number>('halved', { key: (number) => keys[number % 2]! })
     const handled: number[] = []
-    await using _group = await topic.subscribe('group', ({ data }) => void handled.push(data))
+    await using member = await topic.subscribe('group', ({ data }) => void handled.push(data))
+    const { dure } = kafka
+    const latest = dure.projection<number, number>('latest', {
+      from: topic,
+      version: 1,
+      handle: ({ key, data }, view) => view.put(key, data),
+    })
+    const projected = async (key: string) => (await latest.get(key)).value
+    const projecting = await latest.run()
     await topic.publish(0, call)
     await expect.poll(() => handled, patiently).toEqual([0])
+    await expect.poll(() => projected('a'), patiently).toBe(0)
+    await projecting.close()
     await cluster.stop(2)
     let isSettled = false
     const stuck = topic
@@ -199,12 +209,18 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
     await expect.poll(() => handled, patiently).toEqual([0, 1])
     expect(isSettled).toBe(false)
     expect(await stuck).toMatchObject({ code: 'unavailable', message: expect.stringContaining('no leader') })
-    const { dure } = kafka
     const group = async () => (await dure.health()).workers.find(({ kind }) => kind === 'group')
     await expect
       .poll(group, patiently)
       .toMatchObject({ state: 'retrying', error: expect.stringContaining('no leader') })
     await topic.publish(3, call)
     await expect.poll(() => handled, patiently).toEqual([0, 1, 3])
+
+    await member.close()
+    await using _next = await topic.subscribe('group', ({ data }) => void handled.push(data))
+    await using _projecting = await latest.run()
+    for (const number of [4, 5, 6, 7]) await dure.transact((tx) => tx.publish(topic, number), call)
+    await expect.poll(() => handled, patiently).toEqual([0, 1, 3, 5, 7])
+    await expect.poll(() => projected('o-2'), patiently).toBe(7)
   })
 })

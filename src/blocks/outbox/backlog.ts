@@ -1,23 +1,10 @@
-import { utf8 } from '../../foundation/bytes.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
-import { countBetween, later } from '../../ports/event-log/position.ts'
+import { countBetween } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { decodePosition } from '../topic/group/storage/checkpoint.ts'
 import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
-
-export const positionKey = (topic: string): Uint8Array => utf8(`+outbox\0${topic}`)
-
-/** Returns the outbox position up to which a topic's events were relayed, or undefined if none were. */
-export async function relayedPosition(
-  store: KeyValueStore,
-  topic: string,
-  options?: ReadOptions,
-): Promise<LogPosition | undefined> {
-  const found = await store.get(positionKey(topic), options)
-  return found.exists ? decodePosition({ key: positionKey(topic), value: found.value }) : undefined
-}
+import { RelayProgress } from './relay-progress.ts'
 
 /** The events of one topic that wait in the outbox. */
 export interface Backlog {
@@ -38,15 +25,19 @@ export async function backlogOf(
   const outbox = new StoredEventLog(store, options)
   const extent = await outbox.extent(outboxTopic(topic))
   const end = before ?? extent.end
-  const from = later(extent.start, (await relayedPosition(store, topic, options)) ?? [])
+  const { position, forwarded } = await RelayProgress.read(store, topic, extent.start[0]!, options)
+  const from = [position]
   let oldestAtMs: number | undefined
   try {
     if (countBetween(from, end) > 0)
-      for await (const [event] of outbox.read(outboxTopic(topic), { from, to: [from[0]! + 1] }))
+      for await (const [event] of outbox.read(outboxTopic(topic), { from, to: [position + 1] }))
         oldestAtMs = event!.timeMs
   } catch (error) {
     // The relay has just forwarded and removed that event, so it did not wait for long.
     if (!hasCode(error, 'compacted')) throw error
   }
-  return { events: countBetween(from, end), oldestAtMs, end }
+  // While a partition is behind, the events of the others after `position` have been forwarded. The count may include
+  // some that were published after the extent was read, but the event at `position` certainly waits.
+  const unforwarded = Math.max(1, extent.end[0]! - forwarded)
+  return { events: Math.min(countBetween(from, end), unforwarded), oldestAtMs, end }
 }

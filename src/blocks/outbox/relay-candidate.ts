@@ -8,7 +8,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { logOf } from '../core/monitor.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
-import { type AppendedIds, Relay } from './relay.ts'
+import { EventSender } from './event-sender.ts'
 import { RelayTerm, SEPARATE_TOPICS } from './relay-term.ts'
 import { watchNames } from './watch-names.ts'
 
@@ -37,7 +37,6 @@ export class RelayCandidate {
   readonly #stopping = new AbortController()
   /** The elections by topic. The main election has none. */
   readonly #elections = new Map<string | undefined, Election>()
-  readonly #appended: AppendedIds = new Map()
   readonly #terms = new Set<Promise<void>>()
 
   constructor(context: BlockContext, session: ClaimSession, external: EventLog) {
@@ -96,8 +95,8 @@ export class RelayCandidate {
     const task =
       this.#elections.get(only)?.task ?? new BackgroundTask(context, { where: WHERE, action: 'relay events' })
     const lead = async (leadership: Claim): Promise<void> => {
-      const relay = new Relay(context, this.#external, leadership, this.#appended)
-      const term = new RelayTerm(context, { relay, leadership, task, only, stopping: this.signal }).run()
+      const sender = new EventSender(context, this.#external, leadership)
+      const term = new RelayTerm(context, { sender, leadership, task, only, stopping: this.signal }).run()
       this.#terms.add(term)
       await term.finally(() => this.#terms.delete(term))
       // The topic is forbidden, so the next candidate tries it.

@@ -1,4 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
 import { OUTBOX_SEQUENCES } from '../../ports/key-value/restore-markers.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -8,7 +9,8 @@ import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
 import { listNames } from '../core/rows/list-names.ts'
-import { type Relay, TopicForbidden } from './relay.ts'
+import { type EventSender, TopicForbidden } from './event-sender.ts'
+import { Relay } from './relay.ts'
 import { untilResumed } from './restore-pause.ts'
 import { watchNames } from './watch-names.ts'
 
@@ -19,7 +21,7 @@ const RESIGN_AFTER_MS = 10_000
 const RETRY_MS_MAX = 1_000
 
 interface TermOptions {
-  readonly relay: Relay
+  readonly sender: EventSender
   readonly leadership: Claim
   readonly task: BackgroundTask
   /** The topic of a separate election. The leader of the main election relays all other topics. */
@@ -36,6 +38,7 @@ export class RelayTerm {
   readonly #separate = new Set<string>()
   /** The topics that may have events which their loop has not seen. */
   readonly #due = new Set<string>()
+  readonly #relays = new Map<string, Relay>()
   readonly #loops = new Map<string, Promise<void>>()
   /** When each topic began to fail. The watch has the empty name. */
   readonly #failingSinceMs = new Map<string, number>()
@@ -67,6 +70,7 @@ export class RelayTerm {
       })
     })
     await Promise.all(this.#loops.values())
+    await Promise.all([...this.#relays].map(([topic, relay]) => this.#retry(topic, () => relay.finish())))
     if (this.#failure !== undefined) throw this.#failure.error
   }
 
@@ -82,12 +86,18 @@ export class RelayTerm {
   }
 
   async #forward(topic: string): Promise<void> {
-    const { signal } = this.#ending
-    if (signal.aborted) return
+    if (this.#ending.signal.aborted) return
+    const { sender, leadership } = this.#options
+    const relay =
+      this.#relays.get(topic) ??
+      new Relay(this.#context, { topic, sender, leadership, wake: () => this.#wake(topic) })
+    this.#relays.set(topic, relay)
     try {
-      await this.#options.relay.forward(topic, signal)
+      await relay.forward()
+      if (relay.isFailing) return
     } catch (error) {
       if (!(error instanceof TopicForbidden)) throw error
+      await relay.finish()
       await this.#leaveToOthers(topic, error.cause)
     }
     this.#succeeded(topic)
@@ -122,6 +132,8 @@ export class RelayTerm {
     const onFailure = (error: unknown): number => {
       if (signal.aborted || hasCode(error, 'closed') || hasCode(error, 'forbidden')) throw error
       const delayMs = Math.min(this.#options.task.failed(error), RETRY_MS_MAX)
+      // Another leader would fail too, and a delay would hold up the other partitions. The log has waited already.
+      if (error instanceof PartitionUnavailableError) return 0
       const nowMs = runtime.clock.monotonicMs()
       const sinceMs = this.#failingSinceMs.get(name) ?? nowMs
       this.#failingSinceMs.set(name, sinceMs)

@@ -2,7 +2,6 @@ import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { CredentialsError } from '../../ports/event-log/credentials-error.ts'
-import { PartialAppendError } from '../../ports/event-log/refused-events.ts'
 import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
@@ -87,26 +86,6 @@ test('a topic that cannot be relayed is reported, and does not hold up the other
     expect(logger.events()).toEqual(['retrying', 'recovered'])
     await dure.close()
     expect((await dure.health()).workers).toEqual([])
-  }))
-
-test('after a partial append, only the other events are sent again, also in a later term', () =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const events = new Elsewhere({ partitions: 1 })
-    const append = events.append.bind(events)
-    const outage = vi.spyOn(events, 'append').mockImplementation(async (topic, batch) => {
-      const accepted = batch.filter(({ key }) => key === 'up')
-      if (accepted.length > 0) await append(topic, accepted)
-      throw new PartialAppendError(accepted, batch.length, new DureError('unavailable', 'no leader'))
-    })
-    const { dure } = start({ events, logger: recordingLogger() })
-    const topic = dure.topic<string>('orders', { key: (key) => key })
-    await dure.transact((tx) => {
-      for (const key of ['down', 'up']) tx.publish(topic, key)
-    })
-    await sleep(30_000)
-    outage.mockRestore()
-    await sleep(15_000)
-    expect(await Array.fromAsync(topic.read({ follow: false }), ({ data }) => data)).toEqual(['up', 'down'])
   }))
 
 test('a process without the role leaves the relay to others, and logs one warning', () =>

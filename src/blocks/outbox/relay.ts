@@ -1,160 +1,186 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { errorDetails } from '../../foundation/error-details.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { isCausedByCredentials } from '../../ports/event-log/credentials-error.ts'
-import type { EventLog, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
-import { positionToText } from '../../ports/event-log/position.ts'
-import { PartialAppendError, RefusedEventsError } from '../../ports/event-log/refused-events.ts'
+import { groupBy } from '../../foundation/collections/group-by.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, comparisonsOf } from '../core/claim/claim.ts'
-import { hasCode } from '../core/classify-error.ts'
-import { errorText } from '../core/error-text.ts'
-import { reportTrouble } from '../core/monitor.ts'
-import { encodeDeadLetter } from '../topic/group/storage/stored-dead-letter.ts'
-import { outboxDeadLetterKey } from '../topic/outbox-dead-letters.ts'
 import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
-import { positionKey, relayedPosition } from './backlog.ts'
+import type { EventSender } from './event-sender.ts'
+import { RelayProgress } from './relay-progress.ts'
 
-const WHERE = 'outbox'
-/** Maximum number of events, and of bytes, in one append to the external log. */
+/** Maximum number of events, and of bytes, in one batch. */
 const EVENTS_MAX = 500
 const BYTES_MAX = 512 << 10
+/** How long the other partitions wait for one that has not acknowledged its events. */
+const SLOW_MS = 250
 
-/** The external log forbids this process to publish to a topic, as opposed to a missing role in the store. */
-export class TopicForbidden extends Error {}
-
-/** By topic, the events that the external log has accepted from a batch that failed in another partition. */
-export type AppendedIds = Map<string, Set<string>>
+interface RelayOptions {
+  readonly topic: string
+  readonly sender: EventSender
+  readonly leadership: Claim
+  /** Asks for another call of `forward`. */
+  readonly wake: () => void
+}
 
 /**
- * Forwards the events in the outbox to the external log, in commit order, under one leadership. The next leader resumes
- * from the last recorded position.
+ * Forwards one topic's outbox to the external log, under one leadership. The events of each partition are sent in commit
+ * order, and a partition that is slow or failing falls behind without delaying the others.
  *
- * Guarantee: every event is forwarded at least once. An event that was forwarded just before a crash is forwarded
- * again, with the same id. An event that the log refuses permanently becomes a dead letter, and later events continue.
+ * Guarantee: every event is forwarded at least once. The next leader resumes from the recorded progress, so an event
+ * that was forwarded just before a crash is forwarded again, with the same id.
  */
 export class Relay {
   readonly #context: BlockContext
+  readonly #options: RelayOptions
   readonly #outbox: EventLog
-  readonly #external: EventLog
-  readonly #leadership: Claim
-  readonly #appended: AppendedIds
+  #progress: RelayProgress | undefined
+  /** The offsets in the store, in order to skip a commit that would change nothing. */
+  #recorded = ''
+  /** The append in flight to each partition. These promises never reject. */
+  readonly #sending = new Map<number, Promise<void>>()
+  /** The partitions whose latest append has failed. */
+  readonly #failing = new Set<number>()
+  /** The failure that the next call of `forward` throws. */
+  #failure: { readonly error: unknown } | undefined
+  /** A commit has shown that another process leads, which the leadership's signal reports only later. */
+  #isDeposed = false
 
-  constructor(context: BlockContext, external: EventLog, leadership: Claim, appended: AppendedIds) {
-    this.#appended = appended
+  constructor(context: BlockContext, options: RelayOptions) {
     this.#context = context
+    this.#options = options
     this.#outbox = new StoredEventLog(context.store)
-    this.#external = external
-    this.#leadership = leadership
   }
 
-  /** Forwards the events that a topic has now. Once `stopping` has fired, it starts no further batch. */
-  async forward(topic: string, stopping: AbortSignal): Promise<void> {
-    const { store } = this.#context
-    const { signal } = this.#leadership
-    const { start, end } = await this.#outbox.extent(outboxTopic(topic), { signal })
-    const from = (await relayedPosition(store, topic, { signal })) ?? start
-    let batch: LogEvent[] = []
+  get isFailing(): boolean {
+    return this.#failing.size > 0
+  }
+
+  /** Forwards the next batch and records the progress, or throws the error of an append since the previous call. */
+  async forward(): Promise<void> {
+    const failure = this.#failure
+    this.#failure = undefined
+    if (failure !== undefined) throw failure.error
+    if (this.#isDeposed) return
+    const { topic, leadership, wake } = this.#options
+    const { signal } = leadership
+    const extent = await this.#outbox.extent(outboxTopic(topic), { signal })
+    const end = extent.end[0]!
+    const progress = this.#progress ?? (await this.#load(extent.start[0]!))
+    if (progress.position < end && progress.isLevel && this.#sending.size === 0)
+      await this.#repartition(progress)
+
+    // The partitions that have fallen behind get a batch of their own, so that the others need not wait for them.
+    const furthest = Math.max(...progress.offsets)
+    const idle = [...progress.offsets.keys()].filter((partition) => !this.#sending.has(partition))
+    for (const partitions of groupBy(idle, (partition) => progress.offsets[partition] === furthest).values())
+      await this.#sendBatch(progress, partitions, end)
+
+    const hasMore = progress.offsets.some(
+      (offset, partition) => offset < end && !this.#sending.has(partition),
+    )
+    await this.#record(progress)
+    if (hasMore) wake()
+  }
+
+  /** Waits for the appends in flight and records them, so that the next leader does not send them again. */
+  async finish(): Promise<void> {
+    await Promise.all(this.#sending.values())
+    if (this.#progress !== undefined && !this.#options.leadership.signal.aborted)
+      await this.#record(this.#progress)
+  }
+
+  async #load(start: number): Promise<RelayProgress> {
+    const { topic, leadership } = this.#options
+    this.#progress = await RelayProgress.read(this.#context.store, topic, start, {
+      signal: leadership.signal,
+    })
+    this.#recorded = offsetsOf(this.#progress)
+    return this.#progress
+  }
+
+  async #repartition(progress: RelayProgress): Promise<void> {
+    const { sender, topic } = this.#options
+    const count = await sender.partitionCount(topic)
+    if (count !== progress.offsets.length) this.#failing.clear()
+    progress.repartition(count)
+  }
+
+  /** Sends the next events of these partitions, and waits briefly for their acknowledgements. */
+  async #sendBatch(progress: RelayProgress, partitions: readonly number[], end: number): Promise<void> {
+    const { sender, wake } = this.#options
+    const from = Math.min(...partitions.map((partition) => progress.offsets[partition]!))
+    const batch = await this.#read(from, end)
+    if (batch.length === 0) return
+    const to = from + batch.length
+    const byPartition = groupBy(batch, (event) => sender.partitionOf(event, progress.offsets.length))
+    for (const partition of partitions) {
+      const events = byPartition
+        .get(partition)
+        ?.filter(({ offset }) => offset >= progress.offsets[partition]!)
+      progress.advance(partition, events?.[0]?.offset ?? to)
+      if (events?.length) this.#sending.set(partition, this.#send(progress, partition, events, to))
+    }
+    const expected = partitions.filter((partition) => !this.#failing.has(partition))
+    await this.#waitBriefly(Promise.all(expected.map((partition) => this.#sending.get(partition))))
+    for (const partition of partitions) void this.#sending.get(partition)?.then(wake)
+  }
+
+  async #read(from: number, end: number): Promise<readonly LogEvent[]> {
+    const { topic, leadership } = this.#options
+    const range = { from: [from], to: [Math.min(end, from + EVENTS_MAX)], signal: leadership.signal }
+    const batch: LogEvent[] = []
     let sizeBytes = 0
-    for await (const events of this.#outbox.read(outboxTopic(topic), { from, to: end, signal })) {
+    for await (const events of this.#outbox.read(outboxTopic(topic), range)) {
       for (const event of events) {
+        batch.push(event)
         sizeBytes += event.data.length
-        if (batch.push(event) < EVENTS_MAX && sizeBytes < BYTES_MAX) continue
-        if (stopping.aborted || !(await this.#forwardBatch(topic, batch))) return
-        batch = []
-        sizeBytes = 0
+        if (sizeBytes >= BYTES_MAX) return batch
       }
     }
-    if (batch.length > 0 && !stopping.aborted) await this.#forwardBatch(topic, batch)
+    return batch
   }
 
-  /** Appends the events to the external log, and records the position. Returns false if the leadership was lost. */
-  async #forwardBatch(topic: string, events: readonly LogEvent[]): Promise<boolean> {
-    const { store } = this.#context
-    const { signal } = this.#leadership
-    const unsent = events.filter(({ id }) => !this.#appended.get(topic)?.has(id))
-    for (const refusal of await this.#appendOrRefuse(topic, unsent))
-      if (!(await this.#deadLetter(topic, refusal))) return false
-    const next = [events.at(-1)!.offset + 1]
-    // Record how far the events were forwarded, so that the next leader of the relay resumes from there.
-    const { committed } = await store.commit({
-      comparisons: comparisonsOf(this.#leadership, store),
-      operations: [{ kind: 'put', key: positionKey(topic), value: utf8(positionToText(next)) }],
-    })
-    if (committed) this.#appended.delete(topic)
-    if (committed) await this.#outbox.trim(outboxTopic(topic), next, { signal })
-    return committed
-  }
-
-  /** Appends the events that the log accepts, and returns those that it refuses permanently. */
-  async #appendOrRefuse(topic: string, events: readonly LogEvent[]): Promise<readonly Refusal[]> {
+  async #send(
+    progress: RelayProgress,
+    partition: number,
+    events: readonly LogEvent[],
+    to: number,
+  ): Promise<void> {
+    const { sender, topic } = this.#options
     try {
-      await this.#append(topic, events)
-      return []
+      if (await sender.send(topic, events)) progress.advance(partition, to, events.length)
+      else this.#isDeposed = true
+      this.#failing.delete(partition)
     } catch (error) {
-      if (error instanceof PartialAppendError) {
-        const ids = [...(this.#appended.get(topic) ?? []), ...error.appended.map(({ id }) => id)]
-        this.#appended.set(topic, new Set(ids))
-      }
-      if (error instanceof RefusedEventsError)
-        return error.outcomes.flatMap((outcome, i) =>
-          outcome instanceof DureError ? [{ event: events[i]!, error: outcome }] : [],
-        )
-      // This process can publish nothing, so its relay has failed.
-      if (isCausedByCredentials(error))
-        throw new DureError('unavailable', errorText(error), { cause: error, retryable: true })
-      if (hasCode(error, 'forbidden')) throw new TopicForbidden(topic, { cause: error })
-      if (!hasCode(error, 'invalid')) throw error
-      if (events.length === 1) return [{ event: events[0]!, error }]
-      // The external log does not say which event it refuses, so split the batch in half and try each half.
-      const half = events.length >> 1
-      const first = await this.#appendOrRefuse(topic, events.slice(0, half))
-      return [...first, ...(await this.#appendOrRefuse(topic, events.slice(half)))]
+      this.#failing.add(partition)
+      this.#failure = { error }
     }
+    this.#sending.delete(partition)
   }
 
-  async #append(topic: string, events: readonly LogEvent[]): Promise<void> {
-    const { signal } = this.#leadership
-    await this.#external.append(topic, events.map(toNewEvent), { signal })
+  async #waitBriefly(sent: Promise<unknown>): Promise<void> {
+    const slow = withResolvers<void>()
+    const timer = this.#context.runtime.timer(SLOW_MS, slow.resolve)
+    await Promise.race([sent, slow.promise])
+    timer.cancel()
   }
 
-  /**
-   * Dead-letters an event that the external log has refused. Call it before advancing the relay's position past the
-   * event. It is idempotent, so the batch can be repeated. Returns false if the leadership was lost.
-   */
-  async #deadLetter(topic: string, { event, error }: Refusal): Promise<boolean> {
-    const { store, runtime } = this.#context
-    const text = errorText(error)
-    const value = encodeDeadLetter({
-      event,
-      attempts: 1,
-      firstError: text,
-      error: text,
-      errorDetails: errorDetails(error, runtime),
-      failedAt: runtime.clock.wallMs(),
+  /** Stores the progress, and removes the events that no partition needs. */
+  async #record(progress: RelayProgress): Promise<void> {
+    const { store } = this.#context
+    const { topic, leadership } = this.#options
+    const [offsets, position] = [offsetsOf(progress), progress.position]
+    if (offsets === this.#recorded) return
+    const isSaved = await progress.save(async (operations) => {
+      const { committed } = await store.commit({ comparisons: comparisonsOf(leadership, store), operations })
+      return committed
     })
-    const { committed } = await store.commit({
-      comparisons: comparisonsOf(this.#leadership, store),
-      operations: [{ kind: 'put', key: outboxDeadLetterKey(topic, event.offset), value }],
-    })
-    if (!committed) return false
-    const summary = `event ${event.id} of topic ${topic} was dead-lettered (see dure dead-letter list +outbox)`
-    const fields = { topic, id: event.id, key: event.key }
-    reportTrouble(this.#context, undefined, { kind: 'dead-letter', where: WHERE, error, summary, fields })
-    return true
+    this.#isDeposed ||= !isSaved
+    if (!isSaved) return
+    this.#recorded = offsets
+    await this.#outbox.trim(outboxTopic(topic), [position], { signal: leadership.signal })
   }
 }
 
-interface Refusal {
-  readonly event: LogEvent
-  readonly error: unknown
-}
-
-const toNewEvent = ({ id, key, timeMs, data, trace }: NewEvent): NewEvent => ({
-  id,
-  key,
-  timeMs,
-  data,
-  ...(trace !== undefined && { trace }),
-})
+const offsetsOf = ({ offsets, isLevel }: RelayProgress): string =>
+  isLevel ? `${offsets[0]}` : offsets.join()

@@ -2,7 +2,15 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
-import { after, countBetween, isAtLeast, later, positionToText } from '../../ports/event-log/position.ts'
+import {
+  after,
+  countBetween,
+  isAtLeast,
+  later,
+  leaderless,
+  positionToText,
+  readableEnd,
+} from '../../ports/event-log/position.ts'
 import { isCommitTooLarge, refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
@@ -16,11 +24,9 @@ import { logOf, reportTrouble } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { PublishedEvent } from '../topic/event.ts'
-import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
 import type { TopicHandle } from '../topic/topic.ts'
-import { Duplicates } from './duplicates.ts'
-import { KeyOrder } from './key-order.ts'
 import type { ProjectionBatch, ProjectionTarget } from './projection-target.ts'
+import { SeenEvents } from './seen-events.ts'
 import { verifyCheckpoint } from './verify-checkpoint.ts'
 
 /** Maximum number of events per transaction. */
@@ -45,6 +51,8 @@ const TIMEOUT: Backoff = { firstMs: 5_000, maxMs: 10 * 60_000 }
 const ABANDONED_AFTER_MS = 60_000
 /** An event that exceeds the time limit by this much is reported. An SQL target does not interrupt a handler. */
 const OVERDUE_MS = 30_000
+/** While a partition has no leader, how often the projector checks whether it has one again. */
+const LEADERLESS_CHECK_MS = 5_000
 const TRACE_AGE_MS_MAX = 60_000
 
 /**
@@ -91,13 +99,15 @@ export class Projector<Data, Access> {
   /** Consecutive failures without progress. */
   #failures = 0
   #isStuck = false
-  /** What this leadership has seen of an external log. A log in the store has no duplicates, and one partition. */
-  #seen: { readonly duplicates: Duplicates; readonly order: KeyOrder; position: LogPosition } | undefined
+  readonly #seen: SeenEvents
+  /** The partitions without a leader. The live version applies the events of the others meanwhile. */
+  #leaderless: readonly number[] = []
 
   constructor(context: BlockContext, task: BackgroundTask, options: ProjectorOptions<Data, Access>) {
     this.#context = context
     this.#task = task
     this.#options = options
+    this.#seen = new SeenEvents(context, options)
     const { name, onTrouble } = options
     this.#removal = new BackgroundTask(context, {
       where: `projection ${name}`,
@@ -136,8 +146,11 @@ export class Projector<Data, Access> {
           await this.#watchNewer(live, leadership)
           continue
         }
-        const isRebuild = live !== undefined && live < version
-        const position = await this.#catchUp(await this.#start(live, leadership), isRebuild, leadership)
+        const { from, end } = await this.#start(live, leadership)
+        const position =
+          live === version
+            ? await this.#applyBacklog(from, readableEnd(end), leadership)
+            : await this.#catchUp(from, live !== undefined, leadership)
         if (leadership.signal.aborted) return
         this.#isPromoting = true
         if (live !== version) await target.promote(version)
@@ -153,7 +166,8 @@ export class Projector<Data, Access> {
     })
     // This process has stopped projecting, so clear its failure state. The next leader reports any event that still
     // fails.
-    this.#seen = undefined
+    this.#seen.forget()
+    this.#leaderless = []
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
@@ -207,7 +221,7 @@ export class Projector<Data, Access> {
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
-    if (!this.#isPromoting) this.#task.succeeded()
+    if (!this.#isPromoting && this.#leaderless.length === 0) this.#task.succeeded()
   }
 
   /** Waits for an event that the newer live version has not applied, and reports if that version then stands still. */
@@ -235,20 +249,27 @@ export class Projector<Data, Access> {
     this.#task.degrade(error)
   }
 
-  /** Returns the position to continue from. A new version first stores a checkpoint, which retains its events. */
-  async #start(live: number | undefined, leadership: Claim): Promise<LogPosition> {
+  /** Returns the backlog's range. A new version first stores a checkpoint, which retains its events. */
+  async #start(live: number | undefined, leadership: Claim): Promise<Record<'from' | 'end', LogPosition>> {
     const { name, version, source, target, allowTrimmed } = this.#options
     await target.attach?.(version)
     if ((await target.recover?.(version)) === false) throw checkpointConflict()
     const checkpoint = await target.checkpoint(version)
-    await verifyCheckpoint(source, checkpoint)
-    const start = later([0], (await source.log.extent(source.name)).start)
+    let extent = await verifyCheckpoint(source, checkpoint)
     const { position, origin } = checkpoint
     const hasApplied = position !== undefined && !(origin && isAtLeast(origin, position))
     // A trim that began before the first checkpoint can overtake a version. It starts again, unless its rows are in use.
-    if (position && (isAtLeast(position, start) || (hasApplied && live === version))) {
-      await this.#recall(later(start, origin ?? []), position, leadership)
-      return position
+    const canContinue = (): boolean =>
+      position !== undefined && (isAtLeast(position, extent.start) || (hasApplied && live === version))
+    // A version that is being built needs every partition.
+    if (leaderless(extent.end).length > 0 && !(live === version && canContinue()))
+      extent = await source.log.extent(source.name)
+    const { end } = extent
+    const start = later([0], extent.start)
+    this.#reportLeaderless(leaderless(end))
+    if (position && canContinue()) {
+      await this.#seen.recall({ start: later(start, origin ?? []), end }, position, leadership.signal)
+      return { from: position, end }
     }
     const where = `projection ${name}`
     if (countBetween([], start) > 0 && !allowTrimmed) {
@@ -276,39 +297,25 @@ export class Projector<Data, Access> {
     const next = { topic: source.name, position: start, origin: start }
     const batch = { after: checkpoint, next, leadership, timeoutMs: TIMEOUT.firstMs, handle: async () => {} }
     if (!(await target.apply(version, batch))) throw checkpointConflict()
-    await this.#recall(start, start, leadership)
-    return start
+    await this.#seen.recall({ start, end }, start, leadership.signal)
+    return { from: start, end }
   }
 
-  async #recall(start: LogPosition, position: LogPosition, { signal }: Claim): Promise<void> {
-    const { source } = this.#options
-    if (source.log instanceof StoredEventLog) return
-    // A late commit of the previous leader can move the checkpoint past events that this one has not seen.
-    if (this.#seen && positionToText(this.#seen.position) === positionToText(position)) return
-    this.#seen = {
-      position,
-      duplicates: await Duplicates.before(source, { start, position, signal }),
-      order: new KeyOrder(),
-    }
-  }
-
-  #warnIfOvertaken(event: LogEvent): void {
-    if (!this.#seen?.order.isOvertaken(event)) return
-    const { name, version, source } = this.#options
-    const where = `projection ${name}`
-    logOf(this.#context).warnOnce(
-      { event: 'projection-out-of-order', where, version, id: event.id, key: event.key },
-      `${where}: version ${version} may have outdated rows, because it applied an event of the key ${JSON.stringify(event.key)} after a newer one from another partition, as happens once partitions were added to ${source.name}: make handle ignore an event that is older than its row, and raise the version`,
-      `${where} ${version} out of order`,
-    )
+  #reportLeaderless(partitions: readonly number[]): void {
+    this.#leaderless = partitions
+    if (partitions.length === 0) return
+    const found = `partition ${partitions[0]} of ${this.#options.source.name} has no leader`
+    const message = `${found}, so only the events of the partitions that have one are applied`
+    this.#task.failed(new DureError('unavailable', message, { retryable: true }))
   }
 
   /** Applies the events up to the end of the log. A rebuild also applies those that arrive in the meantime. */
   async #catchUp(from: LogPosition, isRebuild: boolean, leadership: Claim): Promise<LogPosition> {
     const { clock } = this.#context.runtime
+    const { log, name } = this.#options.source
     for (let shortRounds = 0; ; ) {
       const startMs = clock.monotonicMs()
-      const position = await this.#applyBacklog(from, leadership)
+      const position = await this.#applyBacklog(from, (await log.extent(name)).end, leadership)
       const count = countBetween(from, position)
       shortRounds = count <= BATCH_EVENTS || clock.monotonicMs() - startMs < QUICK_MS ? shortRounds + 1 : 0
       if (!isRebuild || count === 0 || shortRounds === SHORT_ROUNDS) return position
@@ -316,9 +323,8 @@ export class Projector<Data, Access> {
     }
   }
 
-  async #applyBacklog(from: LogPosition, leadership: Claim): Promise<LogPosition> {
+  async #applyBacklog(from: LogPosition, end: LogPosition, leadership: Claim): Promise<LogPosition> {
     const { log, name } = this.#options.source
-    const { end } = await log.extent(name)
     let batch: LogEvent[] = []
     for await (const events of log.read(name, { from, to: end, signal: leadership.signal })) {
       for (const event of events) {
@@ -347,7 +353,10 @@ export class Projector<Data, Access> {
     const onGap = async (last: EventPlace): Promise<void> => {
       from = await this.#apply([], from, leadership, after(from, last))
     }
-    for await (const events of source.log.read(source.name, { from, signal: leadership.signal, onGap })) {
+    const signal = this.#leaderless.length === 0 ? leadership.signal : this.#untilNextCheck(leadership)
+    for await (const events of source.log.read(source.name, { from, signal, onGap })) {
+      // A partition that is back must be verified, and its earlier events recalled.
+      if (events.some(({ partition }) => this.#leaderless.includes(partition))) return
       // A replaced version must not get ahead of the live one, because readers may still use it for a second.
       if ((await target.live()) !== version) return
       for (let at = 0; at < events.length; at += BATCH_EVENTS) {
@@ -355,6 +364,12 @@ export class Projector<Data, Access> {
       }
       if (++batches === FOLLOW_BATCHES_MAX) return
     }
+  }
+
+  #untilNextCheck({ signal }: Claim): AbortSignal {
+    const check = new AbortController()
+    void pause(this.#context.runtime, LEADERLESS_CHECK_MS, signal).then(() => check.abort())
+    return check.signal
   }
 
   /** Applies events, and returns the position after them. A batch that is too large for one transaction is halved. */
@@ -393,7 +408,7 @@ export class Projector<Data, Access> {
     const cancel = (): void => overdue.cancel()
     leadership.signal.addEventListener('abort', cancel)
     try {
-      const duplicates = new Set(events.filter((event) => this.#seen?.duplicates.isDuplicate(event)))
+      const duplicates = new Set(events.filter((event) => this.#seen.isDuplicate(event)))
       const batch: ProjectionBatch<Access> = {
         after: checkpoint,
         next: { topic: source.name, position, origin: checkpoint.origin, last },
@@ -422,8 +437,8 @@ export class Projector<Data, Access> {
         return target.applyLarge(version, batch)
       })
       if (!isApplied) throw checkpointConflict()
-      if (this.#seen) this.#seen.position = position
-      for (const event of events) if (!duplicates.has(event)) this.#warnIfOvertaken(event)
+      const applied = events.filter((event) => !duplicates.has(event))
+      this.#seen.applied(applied, position)
       if (isQuick) {
         this.#batchEvents = Math.min(BATCH_EVENTS, Math.max(this.#batchEvents, 2 * events.length))
         this.#timeouts = 0

@@ -81,10 +81,12 @@ export async function runProjection<Data, Access>(
   const election = electionOf({ name, version })
   await Promise.all([
     checkWriteAccess(context, [waiterKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
-    source.log.extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS }).catch((error: unknown) => {
-      // Only a missing permission fails the start. The running projector reports any other error, and retries.
-      if (hasCode(error, 'forbidden')) throw error
-    }),
+    source.log
+      .extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS, allowPartial: true })
+      .catch((error: unknown) => {
+        // Only a missing permission fails the start. The running projector reports any other error, and retries.
+        if (hasCode(error, 'forbidden')) throw error
+      }),
   ])
   source.checkRetention()
   const task = new BackgroundTask(context, {

@@ -1,5 +1,5 @@
-import type { EventLog } from '../../ports/event-log/event-log.ts'
-import { isAtLeast, isBefore, positionToText } from '../../ports/event-log/position.ts'
+import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
+import { isAtLeast, isBefore, leaderless, positionToText } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Checkpoint } from './projection-target.ts'
 
@@ -9,18 +9,23 @@ export const refuseCheckpoint = (found: string): never =>
     'connect to its original source, or raise the version to rebuild the projection from this one, as after the restore of an older backup',
   )
 
-/** Throws `invalid` if the checkpoint comes from another log, or from events that a restore has undone. */
+/**
+ * Throws `invalid` if the checkpoint comes from another log, or from events that a restore has undone. Returns the
+ * partial extent with which it was compared: a partition without a leader is not checked.
+ */
 export async function verifyCheckpoint(
   { log, name }: { readonly log: EventLog; readonly name: string },
   { position = [], topic = name, last }: Checkpoint,
-): Promise<void> {
+): Promise<LogExtent> {
   if (topic !== name) refuseCheckpoint(`belongs to the topic ${topic}, not to ${name}`)
-  const { start, end } = await log.extent(name)
+  const { start, end } = await log.extent(name, { allowPartial: true })
   if (!isAtLeast(end, position))
     refuseCheckpoint(`is at ${positionToText(position)}, but ${name} ends at ${positionToText(end)}`)
-  if (last === undefined || isBefore(last, start)) return
+  if (last === undefined || isBefore(last, start) || leaderless(end).includes(last.partition))
+    return { start, end }
   const from = end.with(last.partition, last.offset)
   for await (const [event] of log.read(name, { from, to: end.with(last.partition, last.offset + 1) }))
     if (event !== undefined && event.id !== last.id)
       refuseCheckpoint(`follows the event ${last.id}, but ${name} has the event ${event.id} in its place`)
+  return { start, end }
 }

@@ -53,6 +53,6 @@ test('a read does not skip events once it has returned one', async () => {
 
 test('the lag of a group counts the events that a trim has left', async () => {
   await using app = await overtaken(2)
-  await createGroup(app.dure.store, new GroupRows('t', 'new'), [0])
+  await createGroup(app.dure.store, new GroupRows('t', 'new'), async () => [0])
   expect(await app.topic.groups()).toMatchObject([{ events: 2 }])
 })

@@ -115,7 +115,7 @@ test.for([
     for (const data of ['a', 'b']) await topic.publish(data)
     const context = { ...dure[internal].context, log: new StoredEventLog(dure.store) }
     await trimTopic(context, 't', { upTo }, async (end) => {
-      await createGroup(dure.store, new GroupRows('t', 'new'), [0])
+      await createGroup(dure.store, new GroupRows('t', 'new'), async () => [0])
       return end
     })
     const seen: unknown[] = []

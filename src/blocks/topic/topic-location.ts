@@ -71,7 +71,7 @@ export async function checkGroupLocation({ store, log }: TopicContext, rows: Gro
     const [storedEnd = 0] = (await new StoredEventLog(store).extent(rows.topic)).end
     if (!/^\d+$/.test(position) || Number(position) > storedEnd) return
     // Offset 0 of an empty stored topic may equally belong to an external topic with one partition.
-    if (storedEnd === 0 && (await log.extent(rows.topic)).end.length === 1) return
+    if (storedEnd === 0 && (await log.extent(rows.topic, { allowPartial: true })).end.length === 1) return
     refuseArgument(
       `the ${rows.where} reads its events from the store, so its offsets do not apply to Kafka`,
       'use a new group name, or finish the stored events without "events" and then forget the group',

@@ -8,7 +8,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, later, positionToText } from '../../ports/event-log/position.ts'
+import { after, later, leaderless, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -240,11 +240,15 @@ export class Topic<Data, SchemaInput = never> {
     const context = this.#context
     const { subscribing } = GroupSessions.of(context, context.session)
     await subscribing.run(async () => {
-      const extent = await context.log.extent(this.name)
+      const extent = await context.log.extent(this.name, { allowPartial: true })
       warnIfEventsAreStored(context, this.name, extent.end)
       const rows = new GroupRows(this.name, group)
       const isExternal = !(context.log instanceof StoredEventLog)
-      const start = from === 'start' ? extent.start : extent.end
+      const start = async (): Promise<LogPosition> => {
+        // Only a new group needs the offsets of every partition.
+        const whole = leaderless(extent.end).length === 0 ? extent : await context.log.extent(this.name)
+        return from === 'start' ? whole.start : whole.end
+      }
       const isNew = await createGroup(context.store, rows, start, isExternal)
       if (!isNew)
         await Promise.all([checkWriteAccess(context, [rows.accessProbe]), checkGroupLocation(context, rows)])
@@ -291,7 +295,7 @@ export class Topic<Data, SchemaInput = never> {
     })
     const { from = 'start', follow = true, signal } = options
     const { log } = this.#context
-    const { start, end } = await log.extent(this.name)
+    const { start, end } = await log.extent(this.name, { allowPartial: from !== 'start' })
     warnIfEventsAreStored(this.#context, this.name, end)
     const warn = (message: string): void => warnOfCursor(this.#context, this.name, message)
     let next: LogPosition = from === 'start' ? start : resumeAt(log, from, end, warn)

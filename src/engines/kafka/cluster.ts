@@ -4,7 +4,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { addressOf, type Broker, Connections, type KafkaPackage, type Link } from './connections.ts'
 import type { KafkaOptions } from './options.ts'
-import { isRetriable, protocolErrorOf, toDureError } from './to-dure-error.ts'
+import { isRetriable, NoLeaderError, protocolErrorOf, toDureError } from './to-dure-error.ts'
 
 /** How long a partition may be unavailable. Kafka needs 9 seconds by default to replace a leader that has crashed. */
 export const OUTAGE_MS = 20_000
@@ -198,7 +198,7 @@ export class Cluster {
 
 export function leaderOf(metadata: TopicMetadata | undefined, partition: number): Broker {
   const leader = metadata?.leaders[partition]
-  if (leader === undefined) throw new Error(`partition ${partition} has no leader`)
+  if (leader === undefined) throw new NoLeaderError(`partition ${partition} has no leader`)
   return leader
 }
 

@@ -103,12 +103,15 @@ describe('publishing', () => {
     expect(await append(100, eventIn(0, '2'))).toMatchObject([{ offset: 1 }])
   })
 
-  test('a partition without a leader delays only its own events, and the error names the others', async () => {
+  test('a partition without a leader delays only its own events, and the error counts the others', async () => {
     const { kafka, log, append } = start([-1, 1])
     const waiting = log.append('orders', [eventIn(0, '1'), eventIn(1, '2')]).catch((error: unknown) => error)
     expect(await append(50, eventIn(1, '3'))).toMatchObject([{ offset: 1 }])
     expect(await append(21_000, eventIn(0, '4'))).toMatchObject({ code: 'unavailable', outcome: 'failed' })
-    expect(await waiting).toMatchObject({ outcome: 'unknown', appended: [{ id: '2' }] })
+    expect(await waiting).toMatchObject({
+      outcome: 'unknown',
+      message: expect.stringContaining('only 1 of 2'),
+    })
     expect(kafka.values).toEqual([[], ['2', '3']])
   })
 

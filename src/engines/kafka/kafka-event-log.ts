@@ -2,17 +2,19 @@ import { DureError } from '../../foundation/errors.ts'
 import type {
   EventLog,
   EventPlace,
+  ExtentOptions,
   LogEvent,
   LogExtent,
   LogGuarantees,
   LogPosition,
   LogRetention,
   NewEvent,
+  Partitioner,
   ReadLogOptions,
 } from '../../ports/event-log/event-log.ts'
-import { PartialAppendError, RefusedEventsError } from '../../ports/event-log/refused-events.ts'
+import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { Cluster } from './cluster.ts'
+import { Cluster, METADATA_MS } from './cluster.ts'
 import type { KafkaPackage } from './connections.ts'
 import { quoteLargeIntegers } from './large-integers.ts'
 import type { KafkaOptions } from './options.ts'
@@ -53,12 +55,17 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     if (failures.length === 0) throw new RefusedEventsError(outcomes)
     const cause = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0]!
     if (errors.length === events.length) throw cause
-    const appended = events.filter((_, i) => !(outcomes[i] instanceof DureError))
-    throw new PartialAppendError(appended, events.length, cause)
+    const message = `only ${events.length - errors.length} of ${events.length} events are known to be published: ${cause.message}`
+    throw new DureError(cause.code, message, { cause, outcome: 'unknown', retryable: cause.retryable })
   }
 
   readonly enqueue = (topic: string, events: readonly NewEvent[]): Promise<readonly Promise<EventPlace>[]> =>
     this.#producer.enqueue(topic, events)
+
+  readonly partitioner: Partitioner = {
+    countOf: async (topic) => (await this.#admin.ensure(topic, METADATA_MS)).leaders.length,
+    partitionOf: (key, count) => this.#producer.partitionOf(Buffer.from(key), count),
+  }
 
   async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
     for await (const events of new TopicReader(this.#cluster, this.#admin, topic, options).read())
@@ -67,7 +74,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   readonly retention = (topic: string): Promise<LogRetention | undefined> => this.#admin.retention(topic)
 
-  extent(topic: string, options?: CallOptions): Promise<LogExtent> {
+  extent(topic: string, options?: ExtentOptions): Promise<LogExtent> {
     return this.#admin.extent(topic, options)
   }
 

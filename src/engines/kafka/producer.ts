@@ -83,13 +83,7 @@ export class Producer {
   /** See `EventLog.enqueue`. */
   async enqueue(topic: string, events: readonly NewEvent[]): Promise<readonly Promise<EventPlace>[]> {
     const { leaders } = await this.#admin.ensure(topic, METADATA_MS)
-    const { compatibilityPartitioner } = this.#cluster.driver
-    // Partition like the Java client, so that a key has the same partition whichever client publishes it.
-    const records = recordsOf(
-      topic,
-      events,
-      (key) => compatibilityPartitioner({ topic }, key) % leaders.length,
-    )
+    const records = recordsOf(topic, events, (key) => this.partitionOf(key, leaders.length))
     return records.map((record) => {
       const { promise, resolve, reject } = withResolvers<EventPlace>()
       const { partition } = record
@@ -98,6 +92,11 @@ export class Producer {
       )
       return promise
     })
+  }
+
+  /** Partitions like the Java client, so that a key has the same partition whichever client publishes it. */
+  partitionOf(key: Buffer, count: number): number {
+    return this.#cluster.driver.compatibilityPartitioner({ topic: '' }, key) % count
   }
 
   /** Sends events from the head of a partition's queue as one batch, and settles them. */

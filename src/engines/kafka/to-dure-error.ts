@@ -1,5 +1,6 @@
 import { DureError, type Outcome } from '../../foundation/errors.ts'
 import { CredentialsError } from '../../ports/event-log/credentials-error.ts'
+import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
 
 const CREDENTIALS = 'check the mechanism, the username and the password'
 /** The protocol's errors that only an operator can resolve, each with its remedy. */
@@ -10,6 +11,8 @@ const DENIALS: Readonly<Record<string, string>> = {
   TOPIC_AUTHORIZATION_FAILED: 'add an ACL for this Kafka user and the topic',
   CLUSTER_AUTHORIZATION_FAILED: 'add an ACL that lets this Kafka user write to the topic',
 }
+
+export class NoLeaderError extends Error {}
 
 /** Translates an error of the driver. `asked` is a verb phrase, such as `read orders`. */
 export function toDureError(error: unknown, asked: string, outcome: Outcome = 'failed'): DureError {
@@ -25,7 +28,9 @@ export function toDureError(error: unknown, asked: string, outcome: Outcome = 'f
   // This is all that a client sees if it uses a secured listener without credentials.
   const hint =
     message === 'Connection closed' ? ' (if this persists, check whether the listener needs TLS or SASL)' : ''
-  return new DureError('unavailable', found + hint, { cause: error, outcome, retryable: true })
+  const isPartitionDown = error instanceof NoLeaderError || apiId.startsWith('NOT_ENOUGH_REPLICAS')
+  const Outage = isPartitionDown ? PartitionUnavailableError : DureError
+  return new Outage('unavailable', found + hint, { cause: error, outcome, retryable: true })
 }
 
 /** The name of an error in Kafka's protocol, such as `NOT_LEADER_OR_FOLLOWER`, or `''` if no broker sent the error. */

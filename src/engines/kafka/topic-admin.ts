@@ -1,6 +1,6 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { LogExtent, LogPosition, LogRetention } from '../../ports/event-log/event-log.ts'
+import type { ExtentOptions, LogExtent, LogPosition, LogRetention } from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
 import type { Link } from './connections.ts'
@@ -47,43 +47,45 @@ export class TopicAdmin {
     }
   }
 
-  async extent(topic: string, options?: CallOptions): Promise<LogExtent> {
+  async extent(topic: string, options?: ExtentOptions): Promise<LogExtent> {
     const metadata = await this.#cluster.refresh(topic)
     if (metadata === undefined) {
       // A topic does not exist until the first event is published to it.
       const empty = new Array<number>(this.#options.partitions ?? PARTITIONS).fill(0)
       return { start: empty, end: empty }
     }
-    const at = (timestamp: bigint) => this.offsets(topic, [...metadata.leaders.keys()], timestamp, options)
+    const at = async (timestamp: bigint, unknown: number): Promise<LogPosition> => {
+      const offsets = metadata.leaders.map(() => unknown)
+      const list = async (link: Link, led: readonly number[]): Promise<void> => {
+        for (const [partition, offset] of await this.offsets(link, topic, led, timestamp))
+          offsets[partition] = offset
+      }
+      await this.#atLeaders(topic, [...offsets.keys()], list, options).catch((error: unknown) => {
+        throw toDureError(error, `list the offsets of ${topic}`)
+      })
+      return offsets
+    }
     // The start is read first, so that a concurrent trim cannot put it after the end.
-    return { start: await at(EARLIEST), end: await at(LATEST) }
+    return { start: await at(EARLIEST, 0), end: await at(LATEST, Number.POSITIVE_INFINITY) }
   }
 
-  /** Returns an offset for each of `partitions`, indexed by partition. */
+  /** Asks a broker for an offset of each of the given partitions, which it leads. */
   async offsets(
+    link: Link,
     topic: string,
-    partitions: readonly number[],
+    led: readonly number[],
     timestamp: bigint,
-    options?: CallOptions,
-  ): Promise<LogPosition> {
-    const offsets: number[] = []
-    const list = async (link: Link, led: readonly number[]): Promise<void> => {
-      const asked = led.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }))
-      const { topics } = await link.request('listOffsets', -1, READ_COMMITTED, [
-        { name: topic, partitions: asked },
-      ])
-      for (const partition of led) {
-        const found = topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition)
-        this.#cluster.check(found?.errorCode ?? 0)
-        if (found === undefined || found.offset < 0n)
-          throw new Error(`partition ${partition} has no offsets yet`)
-        offsets[partition] = Number(found.offset)
-      }
+  ): Promise<ReadonlyMap<number, number>> {
+    const partitions = led.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }))
+    const { topics } = await link.request('listOffsets', -1, READ_COMMITTED, [{ name: topic, partitions }])
+    const offsetOf = (partition: number): number => {
+      const found = topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition)
+      this.#cluster.check(found?.errorCode ?? 0)
+      if (found === undefined || found.offset < 0n)
+        throw new Error(`partition ${partition} has no offsets yet`)
+      return Number(found.offset)
     }
-    await this.#atLeaders(topic, partitions, list, options).catch((error: unknown) => {
-      throw toDureError(error, `list the offsets of ${topic}`)
-    })
-    return offsets
+    return new Map(led.map((partition) => [partition, offsetOf(partition)]))
   }
 
   async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {
@@ -153,11 +155,14 @@ export class TopicAdmin {
     topic: string,
     partitions: readonly number[],
     request: (link: Link, led: readonly number[]) => Promise<void>,
-    options?: CallOptions,
+    options?: ExtentOptions,
   ): Promise<unknown> {
     return this.#cluster.retry(async (ageMs) => {
       const metadata = await this.#cluster.describe(topic, ageMs)
-      const byLeader = groupBy(partitions, (partition) => leaderOf(metadata, partition))
+      const wanted = partitions.filter(
+        (partition) => !options?.allowPartial || metadata?.leaders[partition] !== undefined,
+      )
+      const byLeader = groupBy(wanted, (partition) => leaderOf(metadata, partition))
       return Promise.all(
         [...byLeader].map(async ([leader, led]) => request(await this.#cluster.link(leader), led)),
       )

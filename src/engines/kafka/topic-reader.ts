@@ -1,9 +1,9 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { compactedBefore } from '../../ports/event-log/compacted.ts'
-import type { LogEvent, LogPosition, ReadLogOptions } from '../../ports/event-log/event-log.ts'
+import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
 import { type Cluster, FRESH_MS, leaderOf, METADATA_MS, OUTAGE_MS, type TopicMetadata } from './cluster.ts'
-import { addressOf, type Broker, type Connections } from './connections.ts'
+import { addressOf, type Connections, type Link } from './connections.ts'
 import { eventsOf, type FetchedPartition } from './records.ts'
 import { isRetriable, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { LATEST, READ_COMMITTED, type TopicAdmin } from './topic-admin.ts'
@@ -37,7 +37,8 @@ export class TopicReader {
   readonly #options: ReadLogOptions
   readonly #connections: Connections
   readonly #next: number[]
-  #ends: LogPosition | undefined
+  /** With `to`, where the read of each partition ends, once its leader has been asked. */
+  readonly #ends = new Map<number, number>()
   /** The request in flight to each broker, by address. */
   readonly #fetches = new Map<
     string,
@@ -72,7 +73,6 @@ export class TopicReader {
           await this.#cluster.sleep(WAIT_MS)
           continue
         }
-        if (to !== undefined) this.#ends ??= await this.#capAtEnd(to, metadata)
         if (metadata.id !== knownId && !signal?.aborted) await onLogId?.(metadata.id)
         // A recreated topic may have fewer partitions.
         if (metadata.id !== knownId) this.#outages.clear()
@@ -89,7 +89,7 @@ export class TopicReader {
           this.#outages.delete(partition)
           const hasAdvanced = result.next > this.#next[partition]!
           this.#next[partition] = result.next
-          const end = this.#ends?.[partition] ?? Number.POSITIVE_INFINITY
+          const end = this.#endOf(partition)
           const wanted = result.events.filter(({ offset }) => offset < end)
           if (wanted.length > 0) yield wanted
           else if (hasAdvanced && !signal?.aborted)
@@ -101,13 +101,10 @@ export class TopicReader {
     }
   }
 
-  /** Asks only the partitions that have something to read, so that the others need no leader. */
-  async #capAtEnd(to: LogPosition, { leaders }: TopicMetadata): Promise<LogPosition> {
-    const wanted = [...leaders.keys()].filter(
-      (partition) => (this.#next[partition] ?? 0) < (to[partition] ?? 0),
-    )
-    const ends = await this.#admin.offsets(this.#topic, wanted, LATEST)
-    return leaders.map((_, partition) => Math.min(ends[partition] ?? 0, to[partition] ?? 0))
+  #endOf(partition: number): number {
+    const { to } = this.#options
+    if (to === undefined) return Number.POSITIVE_INFINITY
+    return Math.min(to[partition] ?? 0, this.#ends.get(partition) ?? Number.POSITIVE_INFINITY)
   }
 
   #startFetches(metadata: TopicMetadata): void {
@@ -115,7 +112,7 @@ export class TopicReader {
     const due = [...metadata.leaders.keys()].filter((partition) => {
       // Partitions may be added while the topic is read.
       this.#next[partition] ??= 0
-      if (this.#ends !== undefined && this.#next[partition] >= (this.#ends[partition] ?? 0)) return false
+      if (this.#next[partition] >= this.#endOf(partition)) return false
       return !inFlight.has(partition) && (this.#outages.get(partition)?.retryAtMs ?? 0) <= performance.now()
     })
     for (const [leader, partitions] of groupBy(due, (partition) => metadata.leaders[partition])) {
@@ -149,8 +146,10 @@ export class TopicReader {
   }
 
   async #fail(partition: number, error: unknown): Promise<void> {
-    if (protocolErrorOf(error) === 'OFFSET_OUT_OF_RANGE')
-      throw compactedBefore(this.#topic, this.#next, (await this.#admin.extent(this.#topic)).start)
+    if (protocolErrorOf(error) === 'OFFSET_OUT_OF_RANGE') {
+      const { start } = await this.#admin.extent(this.#topic, { allowPartial: true })
+      throw compactedBefore(this.#topic, this.#next, start)
+    }
     if (!isRetriable(error)) throw toDureError(error, `read ${this.#topic}`)
     const { sinceMs = performance.now(), retries = 0 } = this.#outages.get(partition) ?? {}
     const retryAtMs = performance.now() + this.#cluster.backOff(retries)
@@ -172,7 +171,10 @@ export class TopicReader {
   /** Never rejects: an error becomes the result of each partition. */
   async #fetch(metadata: TopicMetadata, address: string, partitions: readonly number[]): Promise<Fetched> {
     try {
-      const responses = await this.#request(leaderOf(metadata, partitions[0]!), metadata.id, partitions)
+      const link = await this.#connections.to(leaderOf(metadata, partitions[0]!))
+      if (this.#options.to !== undefined && partitions.some((partition) => !this.#ends.has(partition)))
+        return { address, results: await this.#findEnds(link, partitions) }
+      const responses = await this.#request(link, metadata.id, partitions)
       const results = responses.map(
         ({ partitionIndex: partition, errorCode, records, abortedTransactions }) =>
           errorCode === 0
@@ -191,8 +193,14 @@ export class TopicReader {
     }
   }
 
-  async #request(leader: Broker, id: string, partitions: readonly number[]) {
-    const link = await this.#connections.to(leader)
+  /** A read with `to` must not wait for events beyond the end of the log, so it asks each leader for that end first. */
+  async #findEnds(link: Link, partitions: readonly number[]): Promise<Fetched['results']> {
+    for (const [partition, end] of await this.#admin.offsets(link, this.#topic, partitions, LATEST))
+      this.#ends.set(partition, end)
+    return partitions.map((partition) => ({ partition, events: [], next: this.#next[partition]! }))
+  }
+
+  async #request(link: Link, id: string, partitions: readonly number[]) {
     const asked = partitions.map((partition) => ({
       partition,
       fetchOffset: BigInt(this.#next[partition]!),

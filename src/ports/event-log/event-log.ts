@@ -36,6 +36,9 @@ export interface EventLog {
     | ((topic: string, events: readonly NewEvent[]) => Promise<readonly Promise<EventPlace>[]>)
     | undefined
 
+  /** Undefined if the partitions of this log cannot fail separately. */
+  readonly partitioner?: Partitioner | undefined
+
   /**
    * Reads events starting at `from`, in the batches in which they are stored, and then waits for new ones until
    * `signal` aborts or the caller leaves the loop. With `to` it never waits: it stops before that position or at the
@@ -46,7 +49,7 @@ export interface EventLog {
   read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]>
 
   /** Returns the range of positions that a topic retains. `start` equals `end` if the topic is empty. */
-  extent(topic: string, options?: CallOptions): Promise<LogExtent>
+  extent(topic: string, options?: ExtentOptions): Promise<LogExtent>
 
   /** Deletes the events before a position. A log that stores events in batches deletes only whole batches. */
   trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void>
@@ -70,6 +73,13 @@ export interface EventLog {
   readonly appendOnce?:
     | ((topic: string, event: NewEvent, idempotencyKey: string, options?: CallOptions) => Promise<EventPlace>)
     | undefined
+}
+
+export interface Partitioner {
+  /** Returns the number of partitions that an append would use now. Like `append`, it creates the topic. */
+  countOf(topic: string): Promise<number>
+  /** Returns the partition of a key in a topic that has `count` partitions. */
+  partitionOf(key: string, count: number): number
 }
 
 export interface LogGuarantees {
@@ -99,6 +109,11 @@ export interface LogExtent {
   readonly start: LogPosition
   /** Position of the next event to be appended. */
   readonly end: LogPosition
+}
+
+export interface ExtentOptions extends CallOptions {
+  /** Does not wait for a partition without a leader. Its offsets are unknown, so its range is from 0 to infinity. */
+  readonly allowPartial?: boolean | undefined
 }
 
 export interface ReadLogOptions {

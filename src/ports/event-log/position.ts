@@ -30,6 +30,14 @@ export const later = (left: LogPosition, right: LogPosition): LogPosition => com
 export const isAtLeast = (position: LogPosition, wanted: LogPosition): boolean =>
   wanted.every((offset, partition) => (position[partition] ?? 0) >= offset)
 
+/** The partitions that have no leader, given the end of a partial extent. */
+export const leaderless = (end: LogPosition): readonly number[] =>
+  [...end.keys()].filter((partition) => end[partition] === Number.POSITIVE_INFINITY)
+
+/** Turns the end of a partial extent into a limit for `read` that excludes the partitions without a leader. */
+export const readableEnd = (end: LogPosition): LogPosition =>
+  end.map((offset) => (offset === Number.POSITIVE_INFINITY ? 0 : offset))
+
 /** Returns the number of events between two positions. */
 export const countBetween = (from: LogPosition, to: LogPosition): number =>
   to.reduce((sum, offset, partition) => sum + Math.max(0, offset - (from[partition] ?? 0)), 0)

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { EventPlace, NewEvent } from './event-log.ts'
+import type { EventPlace } from './event-log.ts'
 
 /** The location of an appended event, or the reason why the log refuses it permanently. */
 export type AppendOutcome = EventPlace | DureError
@@ -17,17 +17,5 @@ export class RefusedEventsError extends DureError {
     const message = `${refusals.length} of ${outcomes.length} events were refused: ${refusals[0]?.message}`
     super('invalid', message, { outcome: refusals.length === outcomes.length ? 'failed' : 'unknown' })
     this.outcomes = outcomes
-  }
-}
-
-/** Thrown by an event log without atomic appends when it has appended some events, and then failed. */
-export class PartialAppendError extends DureError {
-  /** The events that are known to be appended, so that a retry can omit them. */
-  readonly appended: readonly NewEvent[]
-
-  constructor(appended: readonly NewEvent[], count: number, cause: DureError) {
-    const message = `only ${appended.length} of ${count} events are known to be published: ${cause.message}`
-    super(cause.code, message, { cause, outcome: 'unknown', retryable: cause.retryable })
-    this.appended = appended
   }
 }

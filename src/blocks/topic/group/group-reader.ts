@@ -1,6 +1,6 @@
 import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, earlier } from '../../../ports/event-log/position.ts'
+import { after, earlier, readableEnd } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import type { TopicContext } from '../topic-context.ts'
@@ -155,8 +155,8 @@ export class GroupReader {
   async #probe(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { log } = this.#context
     const { topic } = this.#dependencies
-    const { end } = await log.extent(topic, { signal })
-    for await (const _ of log.read(topic, { from, to: end, signal })) break
+    const { end } = await log.extent(topic, { signal, allowPartial: true })
+    for await (const _ of log.read(topic, { from, to: readableEnd(end), signal })) break
     task.succeeded()
   }
 

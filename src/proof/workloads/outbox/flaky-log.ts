@@ -7,6 +7,7 @@ import type {
   LogExtent,
   LogGuarantees,
   NewEvent,
+  Partitioner,
 } from '../../../ports/event-log/event-log.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
@@ -14,6 +15,10 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 export type PublishedEvents = Map<string, NewEvent[]>
 
 const DELAY_MS_MAX = 60
+/** An append that takes this long leaves its partition behind the others. */
+const STALL_MS_MAX = 1_500
+const STALLED = 0.1
+const PARTITIONS = 3
 const REFUSED = 0.05
 const UNANSWERED = 0.05
 /** Moves the topic to an election of its own, and from then on to another process. */
@@ -22,6 +27,10 @@ const FORBIDDEN = 0.02
 /** A model of an external log that delays events, rejects some, and loses some responses. */
 export class FlakyLog implements EventLog {
   readonly guarantees: LogGuarantees = { engine: 'elsewhere', durability: 'memory', atomic: true }
+  readonly partitioner: Partitioner = {
+    countOf: async () => PARTITIONS,
+    partitionOf: (key, count) => Number(key) % count,
+  }
   readonly #runtime: Runtime
   readonly #told: PublishedEvents
 
@@ -32,7 +41,7 @@ export class FlakyLog implements EventLog {
 
   async append(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
     const { random } = this.#runtime
-    await sleep(this.#runtime, random.integer(0, DELAY_MS_MAX))
+    await sleep(this.#runtime, random.integer(0, random.next() < STALLED ? STALL_MS_MAX : DELAY_MS_MAX))
     if (random.next() < REFUSED) throw new Error('refused')
     if (random.next() < FORBIDDEN) throw new DureError('forbidden', 'no permission')
     const log = this.#told.get(topic) ?? []

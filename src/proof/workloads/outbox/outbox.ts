@@ -1,7 +1,7 @@
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { relayedPosition } from '../../../blocks/outbox/backlog.ts'
 import { RelayCandidate } from '../../../blocks/outbox/relay-candidate.ts'
+import { RelayProgress } from '../../../blocks/outbox/relay-progress.ts'
 import { relayedLog } from '../../../blocks/outbox/relayed-log.ts'
 import { outboxTopic } from '../../../blocks/topic/stored-log/outbox-topic.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
@@ -100,8 +100,8 @@ class Teller {
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { name } = this.#topic
     const { end } = await this.#waiting.extent(outboxTopic(name), { timeoutMs })
-    const told = await relayedPosition(this.#context.store, name, { timeoutMs })
-    if ((told?.[0] ?? 0) < end[0]!) throw new DureError('unavailable', 'some events are not relayed yet')
+    const { position } = await RelayProgress.read(this.#context.store, name, 0, { timeoutMs })
+    if (position < end[0]!) throw new DureError('unavailable', 'some events are not relayed yet')
     const found = this.#elsewhere.valuesOf(name)
     for await (const { key, value } of this.#changed.list({ timeoutMs })) {
       if (!key.includes('/')) continue

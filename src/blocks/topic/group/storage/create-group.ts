@@ -13,7 +13,7 @@ import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 export async function createGroup(
   store: KeyValueStore,
   rows: GroupRows,
-  start: LogPosition,
+  start: () => Promise<LogPosition>,
   isExternal = false,
 ): Promise<boolean> {
   for (;;) {
@@ -22,10 +22,11 @@ export async function createGroup(
     if (existing.size === SLOTS) return false
     const missing = Array.from({ length: SLOTS }, (_, slot) => slot).filter((slot) => !existing.has(slot))
     const keys = missing.map((slot) => rows.position(slot))
+    const value = utf8(positionToText(await start()))
     const { committed } = await store.commit({
       comparisons: keys.map((key) => ({ key, version: absent })),
       operations: [
-        ...keys.map((key) => ({ kind: 'put', key, value: utf8(positionToText(start)) }) as const),
+        ...keys.map((key) => ({ kind: 'put', key, value }) as const),
         ...(isExternal ? [{ kind: 'put', key: rows.logId, value: utf8('') } as const] : []),
         // A deleted group with the same name may have left checkpoints behind.
         ...missing.map((slot) => ({ kind: 'delete', key: rows.checkpoint(slot) }) as const),
