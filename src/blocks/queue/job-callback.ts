@@ -23,7 +23,7 @@ const PAGE_ROWS = 120
 const PAGE_BYTES = DATA_BYTES_MAX / 2
 
 /** What a job of `steps.jobs` stores for its saga. */
-export type ForSaga = Pick<JobMetadata, 'callback' | 'failOn'>
+export type ForSaga = Pick<JobMetadata, 'callback' | 'failOn' | 'isReplayable'>
 
 /** The internal interface through which transactions and sagas use a queue. */
 export interface JobSource<Data = unknown> extends Participant<Data, JobOptions | undefined> {

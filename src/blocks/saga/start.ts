@@ -52,7 +52,7 @@ interface NewSaga {
   readonly input: unknown
   readonly key?: string | undefined
   readonly parent?: Parent
-  /** The key of a child that gets none from its saga's `key` function. */
+  /** The key of a child whose saga has no `key` function. */
   readonly inheritedKey?: (() => string | undefined) | undefined
   readonly undoOn?: readonly string[] | undefined
   readonly keptKeys?: RunRecord['keptKeys']

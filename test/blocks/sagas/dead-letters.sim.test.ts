@@ -77,6 +77,32 @@ test('a replay of all dead letters passes over those of a finished run, which ca
   expect(await app.queue.discardDeadLetters()).toBe(12)
 })
 
+test('a step with allSettled and no undo leaves ordinary dead letters, which outlive its run', async () => {
+  await using dure = await testDure({ logger: recordingLogger() })
+  const queue = dure.queue<string>('mails')
+  const sent: string[] = []
+  let isBroken = true
+  await queue.work(
+    ({ data }) => {
+      if (isBroken) throw new Error('the mail server is down')
+      sent.push(data)
+    },
+    { attempts: 2 },
+  )
+  const saga = dure.saga(
+    'newsletter',
+    async (steps) => (await steps.jobs('send', queue, ['alice'], { allSettled: true })).length,
+    { keepMs: DAY },
+  )
+  await saga.work()
+  const run = await saga.start(null, { id: 'a' })
+  await dure.advance(3 * DAY)
+  isBroken = false
+  expect([await run.state(), await queue.replayDeadLetters()]).toEqual([undefined, 1])
+  await dure.advance(MINUTE)
+  expect(sent).toEqual(['alice'])
+})
+
 test.each(['retry', 'retry from', 'restart'])('%s leaves no dead letter', async (how) => {
   await using app = await trip((book) => book(['A', 'B']), {
     onError: () => (how === 'restart' ? 'undo' : 'stuck'),

@@ -22,11 +22,12 @@ async function working(dure: TestDure, body: (steps: Steps) => unknown) {
 
 describe('the key of a child', () => {
   test.each([
-    [undefined, 'acme'],
-    ['own', 'own'],
-  ])('whose key function returns %s is %s', async (own, expected) => {
+    ['is missing', 'acme', undefined],
+    ['returns undefined', undefined, () => undefined],
+    ['returns own', 'own', () => 'own'],
+  ])('whose key function %s is %s', async (_, expected, key) => {
     await using app = await open()
-    const child = app.dure.saga('child', (steps) => steps.step('query', () => 1), { key: () => own })
+    const child = app.dure.saga('child', (steps) => steps.step('query', () => 1), { key })
     await child.work()
     const parent = await working(app.dure, (steps) => steps.call('child', child, null))
     await parent.start(null, { id: 'a', key: 'acme' })

@@ -33,7 +33,7 @@ const FIRST_PAGE_ROWS = 4
 export interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
   readonly priority: number
-  /** The run whose `steps.jobs` added the job. Earlier releases do not record it. */
+  /** The run whose `steps.jobs` added the job, unless the job is replayable. Earlier releases do not record it. */
   readonly sagaRun?: CallbackOwner | undefined
 }
 
@@ -69,7 +69,7 @@ export function deadLetterOf(
     backoffMs: job.backoffMs,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
-    sagaRun: job.callback === undefined ? undefined : ownerOf(job.callback),
+    sagaRun: job.callback === undefined || job.isReplayable ? undefined : ownerOf(job.callback),
   }
   const letter = putLetter(queue, metadata, job.data, failedAt)
   if (job.debounce === undefined) return [letter]

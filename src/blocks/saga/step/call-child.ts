@@ -55,7 +55,8 @@ async function startChild(
   const { name: step } = call
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   const parent = parentOf(journal, step)
-  const inheritedKey = () => keyForChild(scheduler, call)
+  // A key function decides alone, because it may return undefined to exempt a run from the `perKey` limits.
+  const inheritedKey = () => (kind.keys.key === undefined ? keyForChild(scheduler, call) : undefined)
   const earlierChild = keptOf(journal, 'children', step)
   const keptKeys = earlierChild?.saga === kind.name ? earlierChild.kept : undefined
   const creating = Promise.allSettled([

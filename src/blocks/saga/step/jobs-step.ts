@@ -218,11 +218,12 @@ async function addJobs(
     )
   const fanOut = fanOutOf(scheduler, jobs)
   const first = jobs.added
+  const isReplayable = jobs.allSettled && options.undo === undefined
   const creating = Array.from(inputs.slice(first), (input, at) =>
     source.create(
       input,
       { ...jobOptions, idempotencyKey: jobIdOf(fanOut, first + at) },
-      { callback: callbackOf(fanOut, first + at), failOn: scheduler.undoOn?.names },
+      { callback: callbackOf(fanOut, first + at), failOn: scheduler.undoOn?.names, isReplayable },
     ),
   )
   const [created] = await scheduler.write(() => Promise.allSettled([Promise.all(creating)]))

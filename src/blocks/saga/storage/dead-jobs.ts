@@ -9,7 +9,7 @@ import { jobIdPrefix } from './fan-out.ts'
 import { type JobsRecord, logRange, readStep } from './saga-rows.ts'
 
 // Only its run can repeat a job of `steps.jobs`, so the job's dead letter is deleted with the step's record. A dead
-// letter of an earlier release names no run. It can still be replayed, and stays.
+// letter names no run if an earlier release wrote it, or if its job has `isReplayable`. It can be replayed, and stays.
 
 const PAGE_ROWS = 32
 
