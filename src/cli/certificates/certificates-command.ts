@@ -3,10 +3,12 @@ import { DureError } from '../../foundation/errors.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { createCertificates } from './create-certificates.ts'
+import { countNodes, createCertificates } from './create-certificates.ts'
+
+const NODES_DEFAULT = 3
 
 interface CreateOptions {
-  readonly nodes: number
+  readonly nodes?: number
   readonly hosts: readonly string[]
   readonly sharedHosts: readonly string[]
   readonly users: readonly string[]
@@ -26,7 +28,11 @@ export function addCertificatesCommand(program: Command, context: CommandContext
     .description(
       'create a certificate authority and certificates for nodes and clients; run again to renew all',
     )
-    .option('--nodes <number>', 'number of nodes', wholeNumber(1, 1_000), 3)
+    .option(
+      '--nodes <number>',
+      `number of nodes (default: those in the directory, or ${NODES_DEFAULT})`,
+      wholeNumber(1, 1_000),
+    )
     .option('--hosts <names>', 'comma-separated HTTP host names, one per node', names, [])
     .option('--shared-hosts <names>', 'HTTP host names of every node, such as a load balancer', names, [])
     .option(
@@ -42,8 +48,14 @@ export function addCertificatesCommand(program: Command, context: CommandContext
 
 const names = (text: string): string[] => text.split(',').map((name) => name.trim())
 
+/** Without `--nodes`, a renewal adds no node. The result is then 0, unless `--hosts` names a host for each node. */
+function defaultNodes({ out, hosts }: CreateOptions): number {
+  const present = countNodes(out)
+  return present > 0 && (hosts.length === 0 || hosts.length === present) ? hosts.length : NODES_DEFAULT
+}
+
 function create(context: CommandContext, options: CreateOptions): void {
-  const { nodes, hosts, sharedHosts, users, days, out: directory } = options
+  const { nodes = defaultNodes(options), hosts, sharedHosts, users, days, out: directory } = options
   if (hosts.length > 0 && hosts.length !== nodes) {
     throw new DureError(
       'invalid',

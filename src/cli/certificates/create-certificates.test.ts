@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { UNIT_MS } from '../../foundation/text/parse-duration.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
 import { createCertificates } from './create-certificates.ts'
 import { issueCertificate } from './issue-certificate.ts'
 
@@ -37,4 +38,22 @@ test('an authority that would expire first is renewed, and old and new certifica
   expect(daysOf('authority')).toBe(3_650)
   expect(old.node.checkIssued(read('authority')) && old.node.verify(read('authority').publicKey)).toBe(true)
   expect(read('node-1').verify(old.authority.publicKey)).toBe(true)
+})
+
+test('a renewal adds nodes only if --nodes asks for them', async () => {
+  const { plan, read } = folder()
+  const nodesAfter = async (...args: readonly string[]) =>
+    (await runInProcess(['certificates', 'create', '--out', plan.directory, ...args])).stderr.match(
+      /node-\d/g,
+    )
+  expect(await nodesAfter('--nodes', '1')).toEqual(['node-1'])
+  expect(await nodesAfter()).toEqual(['node-1'])
+  expect(await nodesAfter('--hosts', 'a.example')).toEqual(['node-1'])
+  expect(read('node-1').checkHost('a.example')).toBe('a.example')
+  expect(await nodesAfter('--nodes', '3')).toEqual(['node-1', 'node-2', 'node-3'])
+  rmSync(join(plan.directory, 'node-2.crt'))
+  expect(await nodesAfter()).toEqual(['node-1', 'node-3'])
+  // A new authority has nothing to renew.
+  rmSync(join(plan.directory, 'authority.crt'))
+  expect(await nodesAfter()).toEqual(['node-1', 'node-2', 'node-3'])
 })

@@ -15,6 +15,7 @@ const LOOPBACK = ['localhost', '127.0.0.1']
 
 export interface CertificatesPlan {
   readonly directory: string
+  /** Nodes 1 to `nodes` get a certificate, whether or not they have one. */
   readonly nodes: number
   /** One host per node. If empty, a renewed certificate keeps its current hosts. */
   readonly hosts: readonly string[]
@@ -47,10 +48,7 @@ export function createCertificates(plan: CertificatesPlan): Created {
     ? readAuthority(directory)
     : issueCertificate({ name: AUTHORITY_NAME, days: AUTHORITY_DAYS })
   if (!isRenewal) write(directory, AUTHORITY, authority)
-  const existing = readdirSync(directory)
-    .flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? [])
-    .filter((name) => name !== AUTHORITY)
-    .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+  const existing = namesIn(directory)
   const planned = [...Array.from({ length: nodes }, (_, i) => `node-${i + 1}`), 'client', ...users]
   const foreign = existing.filter((name) => !planned.includes(name) && !isOwn(pathOf(name), name, authority))
   const names = [...new Set([...planned, ...existing])].filter((name) => !foreign.includes(name))
@@ -71,6 +69,21 @@ export function createCertificates(plan: CertificatesPlan): Created {
   writeFileSync(pathOf(AUTHORITY), renewed.certificate)
   return { isRenewal, names: [...names, AUTHORITY], foreign }
 }
+
+/** The number of nodes that have a certificate from the directory's authority. */
+export function countNodes(directory: string): number {
+  if (!existsSync(join(directory, `${AUTHORITY}.crt`))) return 0
+  const authority = readAuthority(directory)
+  return namesIn(directory).filter(
+    (name) => nodeOfName(name) !== undefined && isOwn(join(directory, `${name}.crt`), name, authority),
+  ).length
+}
+
+const namesIn = (directory: string): string[] =>
+  readdirSync(directory)
+    .flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? [])
+    .filter((name) => name !== AUTHORITY)
+    .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
 
 /** Whether the authority issued this file under its name. Renewing any other file would grant access to its name. */
 function isOwn(path: string, name: string, { key }: Issued): boolean {
