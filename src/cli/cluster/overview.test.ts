@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
-import { type NodeOverview, overviewNotices } from './overview.ts'
+import { type NodeOverview, overviewNotices, overviewSummary } from './overview.ts'
 import { statusExitCode } from './status-command.ts'
 
 /** Builds the overview of a running node, with only the status fields that `overviewNotices` reads. */
@@ -72,6 +72,21 @@ test('partitions are reported by leader, including those without one', () => {
     '4 partitions: node 1 leads 2, node 2 leads 1, node 3 leads 0',
     'partition 4 has no leader: a majority of its nodes must be up',
   ])
+})
+
+test('a node on the minority side of a network partition is not shown as a leader', () => {
+  const members = [1, 2, 3, 4, 5].map((node_id) => ({ node_id, role: 'voter' }))
+  const keeps = (node: number, led: number[], unreachable: number[], state = 'follower'): NodeOverview => {
+    const partitions = { total: 3, kept: [1, 2, 3], led, without_leader: [] }
+    const status = { node_id: node, state, term: 1, cluster_size: 5, members, unreachable, partitions }
+    return { ...running(node, '0.5.0'), status: status as unknown as NodeStatus }
+  }
+  const cutOff = keeps(1, [1, 2], [3, 4, 5], 'leader')
+  expect(textsOf(cutOff)).toEqual(['3 partitions: node 1 cannot reach a majority'])
+  expect(textsOf(cutOff, keeps(3, [3], [1, 2]))).toContain(
+    '3 partitions: node 1 cannot reach a majority, node 3 leads 1',
+  )
+  expect(overviewSummary([cutOff])).toMatch(/^no leader/)
 })
 
 test('partitions whose nodes are all down are counted', () => {

@@ -158,15 +158,25 @@ export function partitionsWithoutLeader(nodes: readonly NodeOverview[]): number[
   return [...missed].filter((id) => !led.has(id)).toSorted((a, b) => a - b)
 }
 
+/** Whether a node has no connection to a majority of the voters. False while it knows no voter. */
+export function lacksMajority({ members, unreachable }: NodeStatus): boolean {
+  const voters = members.filter(({ role }) => role === 'voter')
+  const reached = voters.filter(({ node_id }) => !unreachable.includes(node_id))
+  return voters.length > 0 && 2 * reached.length <= voters.length
+}
+
 /** How many partitions each node leads, and which partitions have no leader. */
 function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
   const reported = nodes.flatMap(({ node, status }) =>
-    status?.partitions ? [{ node, ...status.partitions }] : [],
+    status?.partitions ? [{ node, isCutOff: lacksMajority(status), ...status.partitions }] : [],
   )
   const total = Math.max(0, ...reported.map((node) => node.total))
   if (total === 0) return []
-  const shares = reported.map(({ node, led }) => `node ${node} leads ${led.length}`).join(', ')
-  const notices: Cell[] = [{ text: `${counted(total, 'partition')}: ${shares}` }]
+  // Nodes on the minority side can elect a partition's leader among themselves, but its `MapLease` stops it from serving.
+  const shares = reported.map(({ node, isCutOff, led }) =>
+    isCutOff ? `node ${node} cannot reach a majority` : `node ${node} leads ${led.length}`,
+  )
+  const notices: Cell[] = [{ text: `${counted(total, 'partition')}: ${shares.join(', ')}` }]
   // The warning of an unavailable keyspace already names its partitions.
   if (clusterStatus(nodes)?.keyspaces?.some(({ kind, state }) => kind === 'split' && state === 'unavailable'))
     return notices
@@ -201,10 +211,12 @@ function differentVersions(nodes: readonly NodeOverview[]): string | undefined {
   return `${parts.join('; ')}: update the older ones`
 }
 
-/** A one-line summary that names the leader with the highest term. */
+/** A one-line summary that names the leader with the highest term, unless it has lost its majority. */
 export function overviewSummary(nodes: readonly NodeOverview[]): string {
   const answering = nodes.flatMap(({ status }) => status ?? [])
-  const leader = answering.filter(({ state }) => state === 'leader').toSorted((a, b) => b.term - a.term)[0]
+  const leader = answering
+    .filter((status) => status.state === 'leader' && !lacksMajority(status))
+    .toSorted((a, b) => b.term - a.term)[0]
   const size = answering[0]?.cluster_size ?? nodes.length
   const majority = Math.floor(size / 2) + 1
   const up = `${answering.length} of ${nodes.length} nodes answer`

@@ -4,7 +4,7 @@ import type { Cell } from '../../terminal/table.ts'
 import type { CommandContext } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withMembers } from '../with-members.ts'
-import { type NodeOverview, withLag } from './overview.ts'
+import { lacksMajority, type NodeOverview, withLag } from './overview.ts'
 
 /** A member of a cluster reached through `--connect`. There is no supervisor, so its `process` is `unknown`. */
 export interface RemoteNode extends NodeOverview {
@@ -78,10 +78,9 @@ export function servingLeader(nodes: readonly NodeOverview[]): { node: number; t
   const view = statuses.find(({ state }) => state === 'leader') ?? statuses[0]
   if (view === undefined || view.leader_id === null || view.unreachable.includes(view.leader_id))
     return undefined
-  const voters = view.members.filter(({ role }) => role === 'voter')
-  const reached = voters.filter(({ node_id }) => !view.unreachable.includes(node_id))
-  const hasMajority = view.state !== 'leader' || 2 * reached.length > voters.length
-  return hasMajority ? { node: view.leader_id, term: view.term } : undefined
+  return view.state === 'leader' && lacksMajority(view)
+    ? undefined
+    : { node: view.leader_id, term: view.term }
 }
 
 /**
