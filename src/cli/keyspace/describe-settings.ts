@@ -1,4 +1,5 @@
 import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
+import { counted } from '../../foundation/text/counted.ts'
 import { quorumsOverlap } from '../../ports/cluster/keyspace-settings.ts'
 import { effectiveSettings, type WeakenedKeyspace } from '../../ports/cluster/node-removal.ts'
 import type { PrimarySettings } from '../../ports/cluster/primary-settings.ts'
@@ -12,7 +13,8 @@ export function describeSettings(settings: AnyKeyspaceSettings): string {
   if (settings.copy === 'primary') return `copies ${settings.copies}, acknowledge ${settings.acknowledge}`
   const { split, partitions, at = [], lists = {}, until } = settings
   const parts = partitions ?? Math.max(at.length, Object.keys(lists).length) + 1
-  return `split ${split}, made with ${parts === 1 ? '1 partition' : `${parts} partitions`}${until === undefined ? '' : `, by until ${until}`}`
+  const by = until === undefined ? '' : ` by the prefix before ${JSON.stringify(until)}`
+  return `split ${split}${by}, made with ${counted(parts, 'partition')}`
 }
 
 /**
