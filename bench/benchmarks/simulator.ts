@@ -16,13 +16,16 @@ interface Simulator {
   readonly seeds: number
   readonly virtualSeconds: number
   readonly seconds: number
-  /** CPU time; less than `seconds` when the machine was busy with something else. */
+  /** The CPU time of the simulator's thread; less than `seconds` when the machine was busy with something else. */
   readonly cpuSeconds: number
-  /** Virtual seconds per real second. The goal is 100, and the stretch goal 500. */
+  /** Virtual seconds per second of CPU time, which is the speed on an idle core. The goal is 100, and the stretch goal 500. */
   readonly timesRealTime: number
   /** The same for the median seed. */
   readonly medianTimesRealTime: number
+  /** Per second of CPU time. */
   readonly eventsPerSecond: number
+  /** Depends only on the code and the seeds, so it can be compared between machines. */
+  readonly eventsPerVirtualSecond: number
   readonly operations: number
   /** Seeds that were not `valid`, so that a bug found by the benchmark is reported. */
   readonly notValid: readonly { readonly seed: number; readonly failure: string }[]
@@ -37,21 +40,25 @@ export async function simulator(settings: Settings): Promise<Report> {
   const reports: SeedReport[] = []
   const ratios: number[] = []
   const beganMs = performance.now()
-  const beganCpu = process.cpuUsage()
+  const beganCpuMs = threadCpuMs()
   const deadlineMs = beganMs + (settings.seconds ?? SECONDS[settings.mode]) * 1_000
   const seeds = settings.rounds ?? SEEDS[settings.mode]
   for (let seed = 1; seed <= seeds && performance.now() < deadlineMs; seed++) {
-    const seedBeganMs = performance.now()
+    const seedBeganCpuMs = threadCpuMs()
     const report = runSeed(seed)
-    ratios.push(report.virtualMs / (performance.now() - seedBeganMs))
+    ratios.push(report.virtualMs / (threadCpuMs() - seedBeganCpuMs))
     reports.push(report)
   }
-  const cpu = process.cpuUsage(beganCpu)
-  const cpuSeconds = (cpu.user + cpu.system) / 1e6
+  const cpuSeconds = (threadCpuMs() - beganCpuMs) / 1_000
   const found = summarize(reports, ratios, (performance.now() - beganMs) / 1_000, cpuSeconds)
   for (const { seed, failure } of found.notValid)
     settings.progress(`seed ${seed} is not valid: ${failure.split('\n', 1)[0]}`)
   return { benchmark: 'simulator', data: found, text: format(found) }
+}
+
+function threadCpuMs(): number {
+  const { user, system } = process.threadCpuUsage()
+  return (user + system) / 1_000
 }
 
 function summarize(
@@ -70,9 +77,10 @@ function summarize(
     virtualSeconds,
     seconds,
     cpuSeconds,
-    timesRealTime: virtualSeconds / seconds,
+    timesRealTime: virtualSeconds / cpuSeconds,
     medianTimesRealTime: median(ratios),
-    eventsPerSecond: sum(({ events }) => events) / seconds,
+    eventsPerSecond: sum(({ events }) => events) / cpuSeconds,
+    eventsPerVirtualSecond: sum(({ events }) => events) / virtualSeconds,
     operations: sum(({ operations }) => operations),
     notValid: reports
       .filter(({ verdict }) => verdict !== 'valid')
@@ -91,6 +99,7 @@ const format = (found: Simulator): string =>
       { title: '× real time', align: 'right' },
       { title: 'median seed', align: 'right' },
       { title: 'events per second', align: 'right' },
+      { title: 'events per virtual s', align: 'right' },
       { title: 'calls per virtual s', align: 'right' },
       { title: 'not valid', align: 'right' },
     ],
@@ -104,6 +113,7 @@ const format = (found: Simulator): string =>
         found.timesRealTime,
         found.medianTimesRealTime,
         found.eventsPerSecond,
+        found.eventsPerVirtualSecond,
         found.operations / found.virtualSeconds,
         found.notValid.length,
       ].map(formatNumber),
