@@ -21,7 +21,7 @@ async function working(dure: TestDure, body: (steps: Steps) => unknown) {
 }
 
 describe('the key of a child', () => {
-  test.each([
+  test.each<[string, string | undefined, (() => string | undefined) | undefined]>([
     ['is missing', 'acme', undefined],
     ['returns undefined', undefined, () => undefined],
     ['returns own', 'own', () => 'own'],
