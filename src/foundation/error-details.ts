@@ -121,7 +121,8 @@ function messageWithin(thrown: unknown, isNested: boolean): string {
   }
 }
 
-function fieldOf(thrown: unknown, name: string): unknown {
+/** A field of any thrown value. Never throws. */
+export function fieldOf(thrown: unknown, name: string): unknown {
   try {
     return (thrown as Readonly<Record<string, unknown>> | null | undefined)?.[name]
   } catch {

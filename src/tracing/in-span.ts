@@ -8,6 +8,7 @@ import {
   SpanStatusCode,
   trace,
 } from '@opentelemetry/api'
+import { fieldOf } from '../foundation/error-details.ts'
 import { handlerScopes } from '../foundation/handler-scope.ts'
 import { described } from '../foundation/text/described.ts'
 import { contextOfParent } from './trace-parent.ts'
@@ -121,8 +122,13 @@ export async function record<Result>(
   }
 }
 
-export function recordError(span: OptionalSpan, error: unknown): void {
+/** `thrown` is the original value, if `error` is a copy of it. */
+export function recordError(span: OptionalSpan, error: unknown, thrown: unknown = error): void {
   if (span === undefined) return
+  // HTTP frameworks and clients name this field either way. A 4xx status distinguishes a refusal from an outage.
+  const status = fieldOf(thrown, 'status') ?? fieldOf(thrown, 'statusCode')
+  if (typeof status === 'number' && status >= 400 && status < 600)
+    span.setAttribute('dure.error.status', status)
   span.recordException(error instanceof Error ? error : described(error))
   fail(span, typeOf(error), error instanceof Error ? error.message : described(error))
 }

@@ -208,6 +208,16 @@ test('the spans of a decision and of the projection of its events belong to the 
   expect(tree()).toEqual(['request', '  decide carts', '    project totals'])
 })
 
+test('a failed step records the HTTP status of its error', async () => {
+  await using dure = opened({ tracing: true })
+  const declined = Object.assign(new Error('the card was declined'), { statusCode: 402 })
+  const trip = dure.saga('trip', (steps) => steps.step('pay', () => Promise.reject(declined)))
+  await using _sagas = await trip.work()
+  await trip.start(undefined, { id: 't-1' })
+  await ended('step trip/pay')
+  expect(found('step trip/pay').attributes).toMatchObject({ 'dure.error.status': 402 })
+})
+
 test('the steps of a saga that is started outside of a request are one trace', async () => {
   await using dure = opened({ tracing: true })
   const trip = dure.saga('trip', async (steps) => {

@@ -2,8 +2,10 @@ import type { FailureJson, TraceSummary } from '../../server/traces/traces-json.
 
 /** An outage is considered over when the service has had no failure for this long. */
 const QUIET_MS = 5_000
-/** Matches HTTP client errors (4xx other than 429), which do not indicate an outage. */
-const WRONG_REQUEST = /^status 4(?!29)\d\d$/
+
+/** A client error (4xx other than 429) is a healthy service's refusal. Older nodes report a status only in the message. */
+const isRefusal = ({ status, message }: FailureJson): boolean =>
+  /^status 4(?!29)\d\d$/.test(status === undefined ? message : `status ${status}`)
 
 /** A period of consecutive failures that originated in the same service. */
 export interface Outage {
@@ -18,7 +20,7 @@ export interface Outage {
 export function outagesIn(traces: readonly Pick<TraceSummary, 'trace_id' | 'failure'>[]): readonly Outage[] {
   const failed = traces
     .flatMap(({ trace_id, failure }) => (failure === undefined ? [] : [{ traceId: trace_id, failure }]))
-    .filter(({ failure }) => !WRONG_REQUEST.test(failure.message))
+    .filter(({ failure }) => !isRefusal(failure))
     .sort((left, right) => left.failure.started_ms - right.failure.started_ms)
   const outages: Outage[] = []
   const latest = new Map<string, Outage>()

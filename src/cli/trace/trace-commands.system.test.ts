@@ -103,6 +103,35 @@ test('each outage has a line with its first error, even after more than a thousa
   ])
 })
 
+test('refusals are not outages, but a job that fails after a refused request is one', async () => {
+  const status = (key: string, intValue: number) => ({ attributes: [{ key, value: { intValue } }] })
+  const later = { endTimeUnixNano: '1800000001000000000' }
+  const cases = [
+    ['declined', 402, {}],
+    ['unshippable', 202, { ...later, ...status('dure.error.status', 422) }],
+    ['broken', 500, {}],
+    ['overloaded', 429, {}],
+    ['background', 409, later],
+  ] as const
+  const resourceSpans = cases.flatMap(([service, code, rest], i) =>
+    ['b', 'c'].flatMap((digit) => {
+      const common = { traceId: `${i}`.padStart(32, digit), name: 'POST /' }
+      return [
+        exported(service, '1', '', { ...common, ...status('http.response.status_code', code) }),
+        exported(service, '2', '1', { ...common, status: { code: 2, message: 'no' }, ...rest }),
+      ]
+    }),
+  )
+  await send({ resourceSpans })
+  const outages = (await run('trace', 'list', '--errors')).stdout.split('OUTAGE OF')[1]!
+  const services = cases.map(([service]) => service)
+  expect(services.filter((service) => outages.includes(service))).toEqual([
+    'broken',
+    'overloaded',
+    'background',
+  ])
+})
+
 test('unknown traces, invalid trace ids and malformed exports are refused with advice', async () => {
   expect(await run('trace', 'show', 'ffff')).toMatchObject({
     code: 64,

@@ -5,6 +5,8 @@ import type { FindingParts } from './traces-json.ts'
 /** Minimum number of spans with the same name from which their typical duration is estimated. */
 const SAMPLES_MIN = 6
 const SAMPLES_MAX = 200
+/** Tracers round the start of a span to a millisecond, so a child can seem to end just after its parent. */
+const END_TOLERANCE_MS = 2
 
 /** Returns the root span of a trace. If the root has not arrived, returns the earliest span whose parent is missing. */
 export function rootSpan(trace: Trace): CollectedSpan {
@@ -30,11 +32,35 @@ export function errorSpan(trace: Trace): CollectedSpan | undefined {
   for (const span of trace.values()) if (span.error !== undefined) failed.push(span)
   if (failed.length === 0) return undefined
   const above = new Set(failed.map(({ parentId }) => parentId))
-  const endMs = ({ startMs, tookMs }: CollectedSpan): number => startMs + tookMs
   return failed
     .filter(({ spanId }) => !above.has(spanId))
     .sort((left, right) => endMs(left) - endMs(right))[0]
 }
+
+/** The span, followed by its ancestors. A set, because parent links may form a cycle. */
+function lineage(trace: Trace, span: CollectedSpan): readonly CollectedSpan[] {
+  const spans = new Set([span])
+  for (const { parentId } of spans) {
+    const parent = parentId === undefined ? undefined : trace.get(parentId)
+    if (parent !== undefined) spans.add(parent)
+  }
+  return [...spans]
+}
+
+/**
+ * The HTTP status that a failure stands for: that of its error, or else that of the request in which it occurred. A
+ * job or a saga step that runs after its request has ended is not part of that request.
+ */
+export function failureStatus(trace: Trace, failed: CollectedSpan): number | undefined {
+  for (const span of lineage(trace, failed)) {
+    if (endMs(span) + END_TOLERANCE_MS < endMs(failed)) break
+    const status = Number(span.details['dure.error.status'] ?? span.details['http.response.status_code'])
+    if (Number.isInteger(status)) return status
+  }
+  return undefined
+}
+
+const endMs = ({ startMs, tookMs }: CollectedSpan): number => startMs + tookMs
 
 /**
  * The self time of each span, by id: its duration minus that of its children. Because of clock skew, any part of a
@@ -52,12 +78,11 @@ function ownTimes(trace: Trace): ReadonlyMap<string, number> {
 }
 
 function ownMs({ startMs, tookMs }: CollectedSpan, children: readonly CollectedSpan[]): number {
-  const endMs = startMs + tookMs
   let own = tookMs
   let coveredMs = startMs
   for (const child of children.toSorted((left, right) => left.startMs - right.startMs)) {
     const from = Math.max(coveredMs, child.startMs)
-    const to = Math.min(endMs, child.startMs + child.tookMs)
+    const to = Math.min(startMs + tookMs, endMs(child))
     if (to <= from) continue
     own -= to - from
     coveredMs = to
@@ -88,7 +113,10 @@ export function diagnose(trace: Trace, usual: UsualTimes): Finding {
   const parts = {
     call: describeCall(trace, found.span),
     self_ms: rounded(found.own),
-    total_ms: rounded(Math.max(rootSpan(trace).tookMs, found.own)),
+    // A job or a saga step can take longer than the request that started it.
+    total_ms: rounded(
+      Math.max(rootSpan(trace).tookMs, ...lineage(trace, found.span).map(({ tookMs }) => tookMs)),
+    ),
     ...(found.usual !== undefined && { usual_ms: rounded(found.usual) }),
   }
   const usually = parts.usual_ms === undefined ? '' : `, usually ${parts.usual_ms}`

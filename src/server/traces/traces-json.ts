@@ -30,7 +30,16 @@ const summary = z.object({
   }),
   found_in: z.string().meta({ description: 'The `span_id` of the span that the finding is about.' }),
   failure: z
-    .object({ service: z.string(), message: z.string(), started_ms: z.number(), took_ms: z.number() })
+    .object({
+      service: z.string(),
+      message: z.string(),
+      status: z
+        .int()
+        .optional()
+        .meta({ description: 'The HTTP status of the error, or else of the request in which it occurred.' }),
+      started_ms: z.number(),
+      took_ms: z.number(),
+    })
     .optional()
     .meta({ description: 'The span in which the error originated. For a call, `service` is the callee.' }),
 })

@@ -35,6 +35,13 @@ test('a part that ends long after its request belongs to it, and its failure cou
   expect([trace.size, errorSpan(trace)?.error]).toEqual([3, 'no printer'])
 })
 
+test('a step that takes longer than its request is the total of its finding', () => {
+  const collector = new TraceCollector()
+  const step = span(1, 2, { name: 'step', startMs: 20, tookMs: 646 })
+  collector.add([span(1, 1), step, span(1, 3, { parentId: hex(2, 16), startMs: 30, tookMs: 217 })])
+  expect(diagnose(collector.traces[0]![1], new Map()).text).toBe('shop, step: 429 of 646 ms')
+})
+
 test('names with ids in them take no more room than others, and what is slow is still known', () => {
   const collector = new TraceCollector()
   collector.add(Array.from({ length: 100 }, (_, i) => span(i + 2, 1)))

@@ -108,7 +108,7 @@ export function callHandler<Result>(
     const called = await callWithTimeout(context, claimed, run, call)
     // The error is rebuilt from its details, so that a thrown value whose getters throw cannot break the tracer.
     if (span !== undefined && 'error' in called)
-      recordError(span, errorFromDetails(errorDetails(called.error)))
+      recordError(span, errorFromDetails(errorDetails(called.error)), called.error)
     return called
   })
 }

@@ -1,5 +1,12 @@
 import * as z from 'zod'
-import { diagnose, errorSpan, rootSpan, type UsualTimes, usualTimes } from '../../traces/findings.ts'
+import {
+  diagnose,
+  errorSpan,
+  failureStatus,
+  rootSpan,
+  type UsualTimes,
+  usualTimes,
+} from '../../traces/findings.ts'
 import { sortTraces } from '../../traces/merge-responses.ts'
 import type { Trace } from '../../traces/trace-collector.ts'
 import { serviceGraphJson, traceJson, tracesJson } from '../../traces/traces-json.ts'
@@ -128,6 +135,7 @@ function summaryOf(id: string, trace: Trace, usual: UsualTimes) {
     failure: failed && {
       service: failed.details['peer.service'] ?? failed.service,
       message: failed.error!,
+      status: failureStatus(trace, failed),
       started_ms: failed.startMs,
       took_ms: failed.tookMs,
     },
