@@ -28,6 +28,7 @@ import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
 import { putStopRequest } from './storage/stop-request.ts'
 import { stopSaga } from './storage/stop-run.ts'
 import { cancelSaga, type RunCall, sendMessage, skipStep } from './storage/update-saga.ts'
+import { noteEnded } from './taken-id.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
 export interface SendOptions extends CallOptions, Partial<JoinOptions> {
@@ -185,6 +186,7 @@ export class SagaRun<Result = unknown> {
   cancel(reason = 'it was cancelled', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     refuseDryRun('run.cancel', options)
     checkReason(reason)
+    noteEnded(this.#context, this.#saga, this.id)
     const tx = options?.tx
     const cancelledAt = this.#context.runtime.clock.wallMs()
     const incoming = { identity: this.#identity, cancel: reason, cancelledAt }
@@ -212,6 +214,7 @@ export class SagaRun<Result = unknown> {
   stop(reason = 'no reason was given', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     refuseDryRun('run.stop', options)
     checkReason(reason)
+    noteEnded(this.#context, this.#saga, this.id)
     const tx = options?.tx
     const request = { identity: this.#identity, reason }
     if (tx !== undefined)

@@ -38,6 +38,7 @@ import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 import { checkSagaId, endedQueueOf, identityOf, queueOf, readRun, rowKey } from './storage/saga-rows.ts'
+import { warnIfReplacing } from './taken-id.ts'
 import type { OnSagaError, SagaCode, SagaDefinition } from './worker/saga-definition.ts'
 import { SagaWorker } from './worker/saga-worker.ts'
 
@@ -257,7 +258,9 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     }
     const starting = inSpan(this.#context, span, async () => {
       const start = await newSaga(this.#type, { id, key, input })
-      return tx === undefined ? this.#start(start, call) : createInSql(this.#context, start, { ...call, tx })
+      if (tx === undefined) return this.#start(start, call)
+      warnIfReplacing(this.#context, this.name, start.id)
+      return createInSql(this.#context, start, { ...call, tx })
     })
     return inFlight(this.#context, 'saga.start', starting)
   }
@@ -276,8 +279,9 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     const stored = await this.#context.store.get(start.unused.key, call)
     // The existing run has just been removed, so its id is free.
     if (!stored.exists) return this.#start(start, call)
-    const identity = identityOf(readRun(stored, `the saga ${this.name}/${id}`))
-    return new SagaRun<Result>(this.#context, this.name, id, true, identity)
+    const existing = readRun(stored, `the saga ${this.name}/${id}`)
+    warnIfReplacing(this.#context, this.name, id, existing)
+    return new SagaRun<Result>(this.#context, this.name, id, true, identityOf(existing))
   }
 
   /** Returns a handle to the saga with this id, which another process may have started. */
@@ -359,8 +363,10 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       ...this.#type,
       kind: 'saga',
       store: this.#context.store,
-      stage: (attempt, input, options) =>
-        attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
+      stage: (attempt, input, options) => {
+        if (typeof options?.id === 'string') warnIfReplacing(this.#context, this.name, options.id)
+        attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key }))
+      },
       // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
       // at the application's request.
       workInBackground: (concurrency, keepMsOf) => {

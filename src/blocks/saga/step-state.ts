@@ -38,7 +38,9 @@ export function stepStateOf(name: string, record: StepRecord, nowMs: number, run
   const error = record.error ?? (failed?.details && failed.message)
   const details =
     record.undoFailures === undefined ? (failed?.details ?? record.errorDetails) : record.errorDetails
-  const isPending = untilMs !== undefined && untilMs > nowMs && end === undefined
+  // The timers of a compensated run stopped when it failed or was cancelled.
+  const reachedMs = run.phase === 'undone' ? (run.stoppedAt ?? run.endedAt ?? nowMs) : nowMs
+  const isPending = untilMs !== undefined && untilMs > reachedMs && end === undefined
   const isWaiting = isPending && !hasSagaEnded
   // The saga ended while this step was still waiting.
   const isAbandoned = isPending && hasSagaEnded && record.undo === undefined

@@ -72,7 +72,7 @@ export interface ReceiveOptions<Message> {
   readonly schema?: StandardSchema<Message>
   /**
    * How long to wait for the message (no limit by default). Replays do not restart this time. A message sent after the
-   * deadline stays available for a later `receive`.
+   * deadline stays available for a later `receive`. A negative value counts as 0.
    */
   readonly waitMs?: number
   /**
@@ -125,7 +125,7 @@ export interface Steps {
   ): Promise<Result>
   /**
    * A durable timer: the saga resumes after this delay, on any worker. A suspended saga occupies no worker, only its
-   * rows in the store.
+   * rows in the store. A negative delay continues at once.
    */
   sleep(name: string, delayMs: number): Promise<void>
   /** Like `sleep`, until a `Date` or a time in milliseconds since 1970. A time in the past continues at once. */

@@ -47,6 +47,35 @@ test('sagas are listed, and shown step by step', async () => {
   expect((await run('saga', 'show', 'trip')).stderr).toContain('trip/o-17')
 })
 
+test('a saga is shown without the stack frames of Dure and Node', async () => {
+  const dure = new Dure(new ReferenceStore(model), undefined, { logger: { warn() {}, error() {} } })
+  const stack = [
+    'Error: declined',
+    '    at charge (/app/pay.js:1:1)',
+    '    at handle (/app/node_modules/dure/dist/chunks/dure.cjs:1:1)',
+    '    at C:\\app\\node_modules\\dure\\dist\\chunks\\dure.cjs:1:1',
+    '    at AsyncLocalStorage.run (node:async_hooks:1:1)',
+  ].join('\n')
+  const refusal = dure.saga('refusal', () => Promise.reject(Object.assign(new Error('declined'), { stack })))
+  await using _working = await refusal.work()
+  await expect((await refusal.start(undefined, { id: 'a' })).result()).rejects.toThrow('declined')
+  expect((await run('saga', 'show', 'refusal/a')).stdout).toMatch(/declined\n +at charge .*\n$/)
+  expect((await run('saga', 'show', 'refusal/a', '--json')).stdout).toContain('node:async_hooks')
+})
+
+test('the steps of a reservation are shown with their participants', async () => {
+  await using dure = new Dure(new ReferenceStore(model), undefined, { logger: { warn() {}, error() {} } })
+  const reserving = dure.reserve('o-1', (parts) =>
+    parts.try({ service: 'stock', path: '/hold' }, null, { timeoutMs: 100 }),
+  )
+  await expect(reserving).rejects.toThrow()
+  await expect
+    .poll(async () => (await run('saga', 'show', 'dure-reserve/o-1')).stdout)
+    .toMatch(
+      /the try at \/hold of the service stock\n.*is to cancel\ncancel 1\S* .* at \/hold of the service stock/,
+    )
+})
+
 test('the events of several topics are shown by key', async () => {
   const dure = new Dure(new ReferenceStore(model))
   const topic = (name: string) => dure.topic<string>(name, { key: (text) => text.split(' ')[0]! })

@@ -18,7 +18,11 @@ import {
   withFlags,
 } from './format-saga.ts'
 import { sagaToJson } from './list-sagas.ts'
+import { RESERVATION_SAGA, reservationNotes } from './reservation-notes.ts'
 import type { SagaName } from './saga-name.ts'
+
+/** A stack frame of Dure, of its tracing or of Node. Such frames hide the application's own, so only `--json` has them. */
+const INTERNAL_FRAME = /^ +at .*(node_modules[\\/](dure|@opentelemetry[\\/]api)[\\/]|[( ]node:)/
 
 /** Implements `dure saga show`, which prints the state of each step of one saga run. */
 export async function showSaga(
@@ -27,9 +31,11 @@ export async function showSaga(
   options: GlobalOptions & { readonly results?: boolean },
 ): Promise<void> {
   const { timeoutMs, results } = options
-  const found = await withStore(context, options, 'saga show', (store) =>
-    readSaga({ store, runtime: nodeTime }, saga, id, { timeoutMs, results }),
-  )
+  const [found, reservation] = await withStore(context, options, 'saga show', (store) => {
+    const read = (results: boolean | undefined) =>
+      readSaga({ store, runtime: nodeTime }, saga, id, { timeoutMs, results })
+    return Promise.all([read(results), saga === RESERVATION_SAGA ? read(true) : undefined])
+  })
   if (found === undefined) {
     say(
       context,
@@ -65,17 +71,22 @@ export async function showSaga(
     if (value) await writeData(context, `${style('quiet', title.padEnd(6))}  ${printable(value)}\n`)
   if (summary.trace !== undefined) await writeData(context, `dure trace show ${summary.trace.slice(0, 12)}\n`)
   const columns = ['STEP', '', 'TOOK', ''].map((title) => ({ title, align: 'left' as const }))
-  if (steps.length > 0) await writeData(context, `\n${renderTable(columns, steps.map(rowOf), style)}`)
+  const meanings = reservationNotes(reservation?.steps ?? [])
+  const rows = steps.map((step) => rowOf(step, meanings.get(step.name)))
+  if (steps.length > 0) await writeData(context, `\n${renderTable(columns, rows, style)}`)
   const details =
     summary.errorDetails ??
     steps.findLast(({ state, errorDetails }) => errorDetails && state === 'waiting')?.errorDetails
   if (details === undefined) return
-  await writeData(context, `\n${formatErrorDetails(details).split('\n').map(printable).join('\n')}\n`)
+  const lines = formatErrorDetails(details)
+    .split('\n')
+    .filter((line) => !INTERNAL_FRAME.test(line))
+  await writeData(context, `\n${lines.map(printable).join('\n')}\n`)
 }
 
 const preview = (value: unknown): string => shortened(JSON.stringify(value))
 
-function rowOf(step: StepState): Cell[] {
+function rowOf(step: StepState, meaning = ''): Cell[] {
   if (isPatch(step))
     return [printable(step.name), '· patch', '', 'uses the new code from here on'].map((text) => ({
       text,
@@ -83,6 +94,7 @@ function rowOf(step: StepState): Cell[] {
     }))
   const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs, child, result } = step
   const notes = [
+    meaning,
     child === undefined ? '' : `child ${child.saga}/${child.id}`,
     jobs === undefined
       ? ''

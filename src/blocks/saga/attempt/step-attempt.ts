@@ -78,7 +78,7 @@ export async function attemptStep(
     span,
     trace: journal.run.trace,
   }
-  const logFailure = (err: unknown, kind: Pick<Failure, 'isFinal' | 'listedAs'>): StepEnd => {
+  const logFailure = (err: unknown, kind: Pick<Failure, 'isFinal' | 'listedAs' | 'retryAt'>): StepEnd => {
     const failed = { ...failureOf(context, err), ...kind }
     const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
     logOf(context).warn(
@@ -151,7 +151,11 @@ export async function attemptStep(
   const { message, details } = failureOf(context, error)
   const next = { ...keys.withUseTime(rest), failures: decision.counts.counted, error: message }
   if (decision.action !== 'retry') {
-    const end = logFailure(error, { listedAs, isFinal: requested === 'fail' || undefined })
+    const retryAt =
+      typeof requested === 'object' && 'retryInMs' in requested
+        ? clock.wallMs() + requested.retryInMs
+        : undefined
+    const end = logFailure(error, { listedAs, isFinal: requested === 'fail' || undefined, retryAt })
     return { ...next, end, endedAt: clock.wallMs() }
   }
   if (!decision.isSnoozed)

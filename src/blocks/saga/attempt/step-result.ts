@@ -41,7 +41,7 @@ export async function resultOf<Result>(
   onUnreadable: (error: DureError) => Promise<never> = (error) => Promise.reject(error),
 ): Promise<Result> {
   if ('failed' in end) {
-    const { details, listedAs: _listed, isFinal: _final, ...failed } = end.failed
+    const { details, listedAs: _listed, isFinal: _final, retryAt: _retryAt, ...failed } = end.failed
     const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
     const error =
       failed.code === 'not-acquired'

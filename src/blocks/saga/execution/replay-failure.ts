@@ -68,7 +68,7 @@ export function bugAfterCrash(
 }
 
 const WAYS_OUT =
-  'roll back, put the change behind steps.patched, or accept it with retry({ acceptChanges: true })'
+  'if it branches on a value such as Date.now(), read that value in a step. If its code has changed, roll back, put the change behind steps.patched, or accept it with retry({ acceptChanges: true })'
 
 export function describeReplayFailure({ error, step, change }: ReplayFailure): string {
   if (change !== undefined)

@@ -10,6 +10,7 @@ import { newSaga, type SagaType, startOf, startSaga } from '../start.ts'
 import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { failIfKindChanged } from './changed-kind.ts'
 import { compensationOf } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 
@@ -33,6 +34,7 @@ export function callChild<Input, Result>(
           }),
       }),
     )
+    if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'single')) return never()
     if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
     const record = await startChild(scheduler, call, existing, kind, input)
     const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => ({

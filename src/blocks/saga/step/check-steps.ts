@@ -69,18 +69,19 @@ export function checkReceive<Message>(context: BlockContext, options: ReceiveOpt
   })
   const { waitMs = 0, schema } = options
   if (schema !== undefined) jsonCodec(schema)
-  if (typeof waitMs === 'number' && waitMs >= 0) return
+  if (typeof waitMs === 'number' && !Number.isNaN(waitMs)) return
   refuseArgument(
     `waitMs is ${described(waitMs)}`,
     'use a number of milliseconds, or 0 to check without waiting',
   )
 }
 
+/** A delay such as `dueAt - Date.now()` is negative whenever the run is late, so that means no delay. */
 export function checkDelay(delayMs: number): number {
-  if (Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return delayMs
+  if (Number.isFinite(delayMs) && delayMs <= DELAY_MS_MAX) return Math.max(0, delayMs)
   return refuseArgument(
     `delayMs is ${described(delayMs)}`,
-    'use milliseconds from 0, up to 1,000 years, or steps.sleepUntil for a point in time',
+    'use milliseconds, up to 1,000 years, or steps.sleepUntil for a point in time',
   )
 }
 

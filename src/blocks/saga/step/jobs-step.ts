@@ -39,6 +39,7 @@ import {
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import { DATA_BYTES_MAX, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { failIfKindChanged } from './changed-kind.ts'
 import { compensationOf } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 import { runStep } from './run-step.ts'
@@ -113,6 +114,7 @@ export function jobsStep(
       await wrapUndo(scheduler, name, undo, read)?.(step)
     }
     const existing = scheduler.register(call, compensationOf({ undo: compensate }))
+    if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'jobs')) return never()
     if (existing?.end !== undefined)
       return resultsOf(scheduler, existing, await scheduler.result(call, existing))
     if (scheduler.isReplayOnly) return never()

@@ -21,7 +21,7 @@ export function receiveStep<Message>(
     if (!scheduler.journal.steps.has(name)) checkReceive(scheduler.context, options)
     const existing = scheduler.register(call)
     if (existing?.end !== undefined) return scheduler.result(call, existing, schema)
-    const untilMs = scheduler.mailbox.deadline(sentAs, waitMs)
+    const untilMs = scheduler.mailbox.deadline(sentAs, Math.max(0, waitMs))
     // If earlier code retried or slept under this name, the stored time is not a deadline.
     const isStale = existing?.failures !== undefined || (existing?.kind === 'sleep' && untilMs >= NEVER)
     const record = await scheduler.begin(call, isStale ? withoutWait(existing!) : existing, {

@@ -6,10 +6,12 @@ import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
 import { StepKeys } from '../attempt/step-keys.ts'
 import { decode } from '../attempt/step-result.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
+import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { LOSS_CAUSES } from '../storage/journal.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { failIfKindChanged } from './changed-kind.ts'
 import { checkStep, compensationOf } from './check-steps.ts'
 
 /** Implements `steps.step`: returns the recorded result, or attempts the handler until the step has ended. */
@@ -26,6 +28,7 @@ export function runStep<Result>(
       checkStep(scheduler.context, name, run, provided)
     const undo = wrapUndo(scheduler, name, options.undo, (stored) => decode(stored, options.schema))
     const existing = scheduler.register(call, compensationOf({ ...options, undo }))
+    if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'single')) return never()
     if (undo !== undefined && existing?.end !== undefined && existing.undo === undefined) {
       const problem = `the step ${name} had ended in a run before it got an undo, so a compensation of that run skips it`
       scheduler.calls.warnOnce(

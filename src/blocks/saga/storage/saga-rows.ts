@@ -276,6 +276,8 @@ export interface Failure {
   readonly listedAs?: string | undefined
   /** Whether only an operator may retry the step, because its `onError` said `fail` or its result cannot be stored. */
   readonly isFinal?: true | undefined
+  /** The time that the step's `onError` chose with `retryInMs`. The run does not retry by itself before it. */
+  readonly retryAt?: number | undefined
 }
 
 /** When a run that waits is due. */

@@ -127,7 +127,8 @@ export class HeldRuns {
     const at = Math.min(nextOrderOf(journal.steps), ...failed)
     const { sinceMs, count } = holds?.at === at ? holds : { sinceMs: nowMs, count: 0 }
     const keyedSinceMs = Math.min(sinceMs, ...records.flatMap(({ jobs, beganAt }) => (jobs ? [] : beganAt)))
-    const dueAt = Math.ceil(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()))
+    const chosenMs = records.map(({ end = {} }) => ('failed' in end ? (end.failed.retryAt ?? 0) : 0))
+    const dueAt = Math.ceil(Math.max(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()), ...chosenMs))
     if (dueAt > Math.max(keyedSinceMs, retriedAt) + RETRIED_FOR_MS) return undefined
     return { dueAt, holds: { sinceMs, count: count + 1, at } }
   }

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { text } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
@@ -52,6 +53,8 @@ export class SagaWorker implements ClaimRunner, Shutdown {
     const { name, version, concurrency, perKey, onTrouble } = definition
     this.#context = context
     this.#definition = definition
+    // Each background task listens to it, and there are several for each queue of `steps.jobs`.
+    setMaxListeners(0, this.#closed.signal)
     this.loop = new ClaimLoop(context, session, this, {
       queue: queueOf(name, version),
       block: { kind: 'saga', name },
