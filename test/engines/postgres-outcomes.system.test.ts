@@ -36,6 +36,20 @@ describe.runIf(requirePostgres())('the outcome of an error from PostgreSQL', { t
     expect(await withdrawThrough('ERROR', code)).toMatchObject({ outcome: 'unknown' })
   })
 
+  test('writes that time out while the server is down have failed, and are not applied later', async () => {
+    const mails = (await openOn(await createDatabase(server.url))).queue<string>('mails')
+    await mails.count(PATIENT)
+    await server.kill()
+    // A connection that was still open might have delivered a write.
+    await mails.count({ timeoutMs: 200 }).catch(() => undefined)
+    const [first, patient] = [mails.add('first', { timeoutMs: 300 }), mails.add('patient', PATIENT)]
+    await expect(first).rejects.toMatchObject({ outcome: 'failed' })
+    await expect(mails.add('second', { timeoutMs: 300 })).rejects.toMatchObject({ outcome: 'failed' })
+    await server.start()
+    await patient
+    expect(await mails.count(PATIENT)).toMatchObject({ waiting: 1 })
+  })
+
   test('a commit that a constraint refuses has failed', async () => {
     const url = await createDatabase(server.url)
     const pages = (await openOn(url)).keyspace('pages')

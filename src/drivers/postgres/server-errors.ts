@@ -55,3 +55,9 @@ export const isTransactionAborted = (error: unknown): boolean =>
   isRefusal(error) || isStatementAborted(error) || /^25/.test(codeOf(error))
 
 export const isConnectionRejected = (error: unknown): boolean => REJECTED_CONNECTION_CODES.test(codeOf(error))
+
+/** Whether a socket could not be opened, so that nothing was sent. A host with several addresses fails with an error for each. */
+export const isConnectFailure = (error: unknown): boolean =>
+  error instanceof AggregateError
+    ? error.errors.every(isConnectFailure)
+    : (error as { readonly syscall?: unknown } | undefined)?.syscall === 'connect'

@@ -25,6 +25,8 @@ export interface Batch {
 export interface Postponed {
   /** Decides whether a call's request is sent again. If it returns false, the call is left to time out. */
   readonly shouldResend: (call: Call) => boolean
+  /** What the requests wait for first. If it rejects, they fail with its error. */
+  readonly until?: Promise<unknown>
 }
 
 export interface BatchOptions<Request, Response> {
@@ -144,8 +146,9 @@ export class Batches<Request, Response> {
         },
       )
       if ('shouldResend' in responses) {
-        this.#obstacle = shared.problem
         for (const { call } of effective) call.isOutcomeUnknown = false
+        if (responses.until === undefined) this.#obstacle = shared.problem
+        else await responses.until
         for (const { call } of [...batch, ...this.#waiting]) call.problem = shared.problem
         this.#waiting.unshift(...batch.filter(({ call }) => responses.shouldResend(call)))
       } else {
