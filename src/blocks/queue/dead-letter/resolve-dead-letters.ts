@@ -60,12 +60,12 @@ export async function resolveDeadLetters(
   options: CallOptions = {},
 ): Promise<number> {
   refuseDryRun(`queue.${action}DeadLetters`, options)
-  checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
   refuseFilters(
     `queue.${action}DeadLetters`,
     options,
     `select some with queue.deadLetters(), and call ${action}() on each`,
   )
+  checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
   const call = { signal: options.signal, timeoutMs: options.timeoutMs }
   const resolution = { context, queue, action, call }
   let refusals = 0

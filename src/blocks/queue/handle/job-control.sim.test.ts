@@ -349,17 +349,22 @@ test.each([
   }),
 )
 
-test.each(['clear', 'remove', 'pause', 'resume', 'count'] as const)(
-  '%s refuses a key instead of applying to all keys',
-  (call) =>
-    inVirtualTime(async ({ start }) => {
-      const queue = start().dure.queue('mails')
-      await queue.add(1, { key: 'b' })
-      await expect(queue[call]({ key: 'a' } as never)).rejects.toThrow(
-        `queue.${call} applies to the whole queue`,
-      )
-      expect(await queue.count()).toMatchObject({ waiting: 1, isPaused: false })
-    }),
+test.each([
+  'clear',
+  'remove',
+  'pause',
+  'resume',
+  'count',
+  'replayDeadLetters',
+  'discardDeadLetters',
+] as const)('%s refuses a key or a name instead of applying to all jobs', (call) =>
+  inVirtualTime(async ({ start }) => {
+    const queue = start().dure.queue('mails')
+    await queue.add(1, { key: 'b' })
+    for (const filter of [{ key: 'a' }, { name: 'a' }])
+      await expect(queue[call](filter as never)).rejects.toThrow(`queue.${call} applies to the whole queue`)
+    expect(await queue.count()).toMatchObject({ waiting: 1, isPaused: false })
+  }),
 )
 
 test.each([undefined, 'a'])('a job with the key %s counts once while it keeps changing its state', (key) =>
