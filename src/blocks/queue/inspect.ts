@@ -1,5 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
+import { countRange } from '../../ports/key-value/count-rows.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -19,6 +20,7 @@ import { isResultPending, type JobState, type QueueReader, stateOf } from './han
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
 import { countDeadLetters, countJobs, type JobCounts } from './job-counts.ts'
 import { readJobData } from './job-data.ts'
+import { partRange } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 import { storedKey } from './keys/long-keys.ts'
 import { readQueues } from './read-queues.ts'
@@ -60,6 +62,16 @@ export const countFailedJobs = (
   readQueues(store, options, async (name, own) => ({
     name,
     failed: await countDeadLetters(own, name, options),
+  }))
+
+/** Counts the stored schedules of each queue. */
+export const countStoredSchedules = (
+  store: KeyValueStore,
+  options: ReadOptions,
+): AsyncGenerator<{ readonly name: string; readonly count: number }> =>
+  readQueues(store, options, async (name, own) => ({
+    name,
+    count: await countRange(own, partRange(name, 'cron'), options),
   }))
 
 /** Counts the overdue stored schedules of each queue. */

@@ -1,4 +1,7 @@
+import { hasCode } from '../../blocks/core/classify-error.ts'
+import { countStoredSchedules } from '../../blocks/queue/inspect.ts'
 import { inspectSchedule, type ScheduleSummary, scheduleNames } from '../../blocks/schedule/inspect.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
@@ -16,24 +19,42 @@ export async function listSchedules(
   options: GlobalOptions,
 ): Promise<void> {
   const { timeoutMs } = options
-  const all = await withStore(context, options, 'schedule list', async (store) => {
+  const [all, queues] = await withStore(context, options, 'schedule list', async (store) => {
     const found: ScheduleSummary[] = []
     for await (const name of scheduleNames(store, { timeoutMs })) {
       if (only !== undefined && only !== name) continue
       const schedule = await inspectSchedule(store, name, { timeoutMs })
       if (schedule !== undefined) found.push(schedule)
     }
-    return found
+    return [found, only === undefined ? await queuesWithSchedules(store, timeoutMs) : []] as const
   })
+  for (const queue of queues)
+    say(
+      context,
+      `the queue ${queue} has stored schedules: list them with dure schedule list --queue ${queue}`,
+    )
   if (options.json) {
     for (const shown of all) await writeJson(context, toJson(shown))
     return
   }
+  if (all.length === 0 && queues.length > 0) return
   if (all.length === 0)
     return say(context, only === undefined ? 'nothing is scheduled' : `there is no schedule ${only}`)
   const [titles, rows] = only === undefined ? [ALL, all.map(scheduleRow)] : [ONE, all[0]!.runs.map(runRow)]
   const columns = titles.map((title) => ({ title, align: 'left' as const }))
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
+}
+
+async function queuesWithSchedules(store: KeyValueStore, timeoutMs: number | undefined): Promise<string[]> {
+  const queues: string[] = []
+  try {
+    for await (const { name, count } of countStoredSchedules(store, { timeoutMs }))
+      if (count > 0) queues.push(name)
+  } catch (error) {
+    // A user may read the schedules without being allowed to read all queues.
+    if (!hasCode(error, 'forbidden')) throw error
+  }
+  return queues
 }
 
 const ALL = ['SCHEDULE', 'WHEN', 'NEXT', 'LAST', 'TOOK', '']

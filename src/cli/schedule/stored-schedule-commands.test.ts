@@ -18,6 +18,12 @@ test('stored schedules are listed, paused, run and removed', async () => {
     name: 'daily',
   })
 
+  const withoutQueue = await runInProcess(['--connect', '127.0.0.1:7001', 'schedule', 'list'], {
+    store: () => new ReferenceStore(model),
+  })
+  expect(withoutQueue.stderr).toBe(
+    'the queue digests has stored schedules: list them with dure schedule list --queue digests\n',
+  )
   expect((await run('list')).stdout).toMatch(
     /^SCHEDULE .*\nalice +daily +0 9 \* \* \* Asia\/Seoul +\S+ 00:00:00Z +0 +0\s*$/,
   )
