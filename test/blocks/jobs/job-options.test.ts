@@ -214,3 +214,16 @@ test('a job that middleware has wrapped keeps its signal and its claim', async (
   })
   expect(await (await queue.add(1)).result()).toBe(true)
 })
+
+test('a list of failed jobs skips the successes, but not a failure with a long record', async () => {
+  const { dure } = await start()
+  const tasks = dure.queue<string, unknown>('tasks')
+  await tasks.work(({ data }) => (data === '' ? { error: 'only a result' } : fail(data)), {
+    onError: () => 'skip',
+  })
+  await tasks.addMany(['', 'short', 'long'.repeat(500)])
+  await dure.advance(1_000)
+  const errors: unknown[] = []
+  for await (const { error } of tasks.list({ state: 'failed' })) errors.push(error?.slice(0, 4))
+  expect(errors).toEqual(['shor', 'long'])
+})

@@ -165,7 +165,7 @@ async function* scanJobs<Data, Result>(
         ? prefixRange(groupKey(queue, hashOf(group)))
         : partRange(queue, kind)
     const range = start !== undefined && kindOf(start.from) === kind ? { ...whole, from: start.from } : whole
-    const valueBytesMax = state === 'waiting' ? PEEK_BYTES : 0
+    const valueBytesMax = state === 'waiting' || (kind === 'end' && state !== undefined) ? PEEK_BYTES : 0
     const seek = (last: StoredRow) => nextCandidate(last, kind, keysShow, clock.wallMs())
     for await (const page of pagesOfRows(context, range, { ...call, valueBytesMax }, seek)) {
       const nowMs = clock.wallMs()
@@ -246,12 +246,17 @@ function mayMatch(
   state: JobPhase | undefined,
   nowMs: number,
 ): boolean {
+  if (kind === 'end') return state === undefined || state === 'done' || !isSuccess(value)
   if (kind !== 'job' && kind !== 'group') return true
   const position = positionOf(key)
   if (position === undefined) return kind === 'job' && state !== 'delayed'
   if (state === 'delayed') return position.dueAt > nowMs
   return state === undefined || isDue({ ...peekJob(value), ...position }, nowMs)
 }
+
+/** Whether the start of an outcome is all of it, and has no error. */
+const isSuccess = (start: Uint8Array): boolean =>
+  start.length < PEEK_BYTES && /^\{"job":(?!.*"error":).*\}$/.test(text(start))
 
 async function readJobs<Data, Result>(
   reader: QueueReader<Data>,
