@@ -19,6 +19,8 @@ const DISTINCT_FAILURES = 5
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 /** How long the failures of a dead letter count. A backlog of last attempts thus opens the breaker, and old failures do not. */
 const DEAD_LETTER_MS = 60_000
+/** A success of one job name closes the breaker for another name only if that has had no failure for this long. */
+const RECENT_FAILURE_MS = 60_000
 /** Bounds the memory if every job has a name of its own. */
 const NAMES_MAX = 1_000
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
@@ -40,7 +42,21 @@ export interface Outage {
   /** When it opened, in milliseconds since 1970. */
   readonly sinceMs: number
   readonly names: readonly string[]
+  /** Whether it is open for all names. */
+  readonly isGeneral?: boolean
 }
+
+/** The most recent failures, the newest last. */
+type Failures = readonly { readonly id: string; readonly untilMs: number }[]
+
+function withFailure(failures: Failures, id: string, isLast: boolean, nowMs: number): Failures {
+  const latest = { id, untilMs: isLast ? nowMs + DEAD_LETTER_MS : Number.POSITIVE_INFINITY }
+  const before = failures.filter(({ untilMs }) => untilMs > nowMs)
+  return [...before.map((each) => (each.id === id ? latest : each)), latest].slice(-WINDOW)
+}
+
+const showsOutage = (failures: Failures): boolean =>
+  new Set(failures.map(({ id }) => id)).size >= DISTINCT_FAILURES
 
 /**
  * The circuit breaker of job and event handlers. While it is open, failures do not count toward the retry limit, and a
@@ -48,7 +64,8 @@ export interface Outage {
  * delayed, because the failures may affect only one tenant. Only a success closes the breaker. A last attempt is
  * never a probe: it waits until the breaker closes or `outageMs` has passed.
  *
- * Failures count separately for each job name, so that a broken kind of job does not hold back the others.
+ * Failures count separately for each job name, so that a broken kind of job does not hold back the others, and the
+ * successes of the others do not hide its outage. If as many different names fail, the breaker opens for all names.
  *
  * This breaker counts distinct failing jobs, whereas the breaker of service calls measures a failure rate. With a rate,
  * the retries of one poison job would open the breaker, and an outage of a quiet queue would not.
@@ -57,8 +74,11 @@ export class CircuitBreaker {
   readonly #clock: Clock
   readonly #attempts: number
   readonly #outageMs: number
-  /** For each job name, the most recent failures, the newest last. */
-  readonly #failed = new Map<string, readonly { readonly id: string; readonly untilMs: number }[]>()
+  /** The failures of each job name, ordered by the time of the latest. */
+  readonly #failed = new Map<string, { readonly failures: Failures; readonly latestAtMs: number }>()
+  /** The failures since the last success, with job names as their ids. */
+  #failedNames: Failures = []
+  #isOpenForAll = false
   /** The job names for which the breaker is open. */
   readonly #openFor = new Set<string>()
   #hasSucceeded = false
@@ -80,18 +100,23 @@ export class CircuitBreaker {
   }
 
   get isOpen(): boolean {
-    return this.#openFor.size > 0
+    return this.#isOpenForAll || this.#openFor.size > 0
   }
 
   get outage(): Outage | undefined {
     const sinceMs = this.#clock.wallMs() - (this.#clock.monotonicMs() - this.#openedAtMs)
-    return this.isOpen ? { sinceMs, names: [...this.#openFor] } : undefined
+    return this.isOpen ? { sinceMs, names: [...this.#openFor], isGeneral: this.#isOpenForAll } : undefined
   }
 
   /** Continues the outage that an earlier worker saw, beginning with a probe. */
-  resume({ sinceMs, names }: Outage): void {
+  resume({ sinceMs, names, isGeneral = false }: Outage): void {
     if (this.#outageMs === 0 || this.#hasSucceeded) return
-    for (const name of names) this.#openFor.add(name)
+    this.#isOpenForAll ||= isGeneral
+    for (const name of names) {
+      this.#openFor.add(name)
+      if (!this.#failed.has(name))
+        this.#failed.set(name, { failures: [], latestAtMs: Number.NEGATIVE_INFINITY })
+    }
     this.#openedAtMs = this.#clock.monotonicMs() - (this.#clock.wallMs() - sinceMs)
   }
 
@@ -100,10 +125,31 @@ export class CircuitBreaker {
     return Math.max(0, this.#probeAtMs - this.#clock.monotonicMs())
   }
 
-  succeeded(): void {
+  /**
+   * Closes the breaker for this name, and for those that have not failed recently. For the others a probe may start at
+   * once, so that they stay open only while they keep failing.
+   */
+  succeeded(name = ''): void {
     this.#hasSucceeded = true
-    if (this.#failed.size > 0) this.#failed.clear()
-    if (this.isOpen) this.#openFor.clear()
+    if (this.#failed.size === 0 && !this.#isOpenForAll) return
+    const nowMs = this.#clock.monotonicMs()
+    this.#forget(name)
+    for (const [other, { latestAtMs }] of this.#failed) {
+      if (!this.#isOpenForAll && nowMs - latestAtMs < RECENT_FAILURE_MS) break
+      this.#forget(other)
+    }
+    this.#failedNames = []
+    this.#isOpenForAll = false
+    if (this.isOpen) this.#probeAtMs = nowMs
+  }
+
+  #forget(name: string): void {
+    this.#failed.delete(name)
+    this.#openFor.delete(name)
+  }
+
+  #isOpenFor(name = ''): boolean {
+    return this.#isOpenForAll || this.#openFor.has(name)
   }
 
   /**
@@ -113,19 +159,20 @@ export class CircuitBreaker {
   failed(id: string, isLast: boolean, name = ''): boolean {
     if (this.#outageMs === 0) return false
     const nowMs = this.#clock.monotonicMs()
-    const latest = { id, untilMs: isLast ? nowMs + DEAD_LETTER_MS : Number.POSITIVE_INFINITY }
-    const before = (this.#failed.get(name) ?? []).filter(({ untilMs }) => untilMs > nowMs)
-    const failed = [...before.map((each) => (each.id === id ? latest : each)), latest].slice(-WINDOW)
-    if (this.#failed.size === NAMES_MAX && !this.#failed.has(name)) this.#failed.clear()
-    this.#failed.set(name, failed)
-    if (new Set(failed.map((each) => each.id)).size < DISTINCT_FAILURES) return this.#openFor.has(name)
-    if (!this.isOpen) {
+    const wasOpen = this.isOpen
+    const failures = withFailure(this.#failed.get(name)?.failures ?? [], id, isLast, nowMs)
+    this.#failed.delete(name)
+    this.#failed.set(name, { failures, latestAtMs: nowMs })
+    this.#failedNames = withFailure(this.#failedNames, name, isLast, nowMs)
+    if (showsOutage(failures)) this.#openFor.add(name)
+    this.#isOpenForAll ||= showsOutage(this.#failedNames)
+    if (this.#failed.size > NAMES_MAX) this.#forget(this.#failed.keys().next().value!)
+    if (this.isOpen && !wasOpen) {
       this.#openedAtMs = nowMs
       this.#probes = 0
       this.startProbe()
     }
-    this.#openFor.add(name)
-    return true
+    return this.#isOpenFor(name)
   }
 
   /**
@@ -136,7 +183,7 @@ export class CircuitBreaker {
    */
   holdsBack(retry: Retry): boolean {
     const { counted, spared = 0, failedAt } = retry
-    if (!this.#openFor.has(retry.name ?? '') || failedAt === undefined) return false
+    if (!this.#isOpenFor(retry.name) || failedAt === undefined) return false
     if (counted + spared < 2 && this.canProbe(retry)) return false
     return this.#clock.wallMs() - failedAt < this.#outageMs
   }
@@ -152,7 +199,7 @@ export class CircuitBreaker {
    * recently come last, so that one new job does not get every probe.
    */
   probeRank(id: string, attempts: number, name = ''): number {
-    const recency = (this.#failed.get(name) ?? [])
+    const recency = (this.#failed.get(name)?.failures ?? [])
       .slice(1 - DISTINCT_FAILURES)
       .findLastIndex((each) => each.id === id)
     return recency === -1 ? attempts : Number.MAX_SAFE_INTEGER - DISTINCT_FAILURES + recency

@@ -54,7 +54,10 @@ export function addJobCommands(program: Command, context: CommandContext): void 
 
 const outcomes = {
   cancel: { done: 'was cancelled', refused: 'only a job that has not ended can be cancelled' },
-  retry: { done: 'is due now', refused: 'only a dead letter or a delayed job can be retried' },
+  retry: {
+    done: 'is due now',
+    refused: 'only a dead letter, a delayed job or a waiting retry can be retried',
+  },
 } as const
 
 async function changeJob(

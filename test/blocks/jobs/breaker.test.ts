@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { DureError } from '../../../src/foundation/errors.ts'
 import { fail, HOUR, MINUTE, range, start } from './helpers.ts'
 
 test('jobs that have already become dead letters do not open the circuit breaker', async () => {
@@ -32,4 +33,78 @@ test('a job with attempts of its own is protected in an outage, even if its work
   isDown = false
   await dure.advance(HOUR)
   expect(await mails.count()).toMatchObject({ waiting: 0, failed: 0 })
+})
+
+test.for([{}, { key: 'acme' }])(
+  'the successes of one kind of job do not hide the outage of another, with %j',
+  async (options) => {
+    const { dure, logged } = await start()
+    const tasks = dure.queue<string, unknown>('tasks')
+    let isDown = true
+    await tasks.work(({ name }) => name === 'mail' && isDown && fail())
+    await tasks.addMany(Array(10).fill('mail'), { name: 'mail', ...options })
+    for (const _ of range(60)) await tasks.add('', { name: 'resize' }).then(() => dure.advance(10_000))
+    expect([logged('resting').length, logged('breaker-closed').length]).toEqual([1, 0])
+    isDown = false
+    for (const _ of range(13)) await tasks.add('', { name: 'resize' }).then(() => dure.advance(10_000))
+    expect(await tasks.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
+  },
+)
+
+test('any success closes the circuit breaker for a kind of job that has stopped failing', async () => {
+  const { dure } = await start()
+  const tasks = dure.queue<number, unknown>('tasks')
+  await tasks.work(({ name }) => name === 'broken' && fail())
+  await tasks.addMany(range(6), { name: 'broken' })
+  await dure.advance(MINUTE)
+  await tasks.clear()
+  await dure.advance(MINUTE)
+  await tasks.add(0, { name: 'mail' }).then(() => dure.advance(1_000))
+  expect((await dure.health()).workers).toMatchObject([{ state: 'running' }])
+})
+
+test('a backlog in which each job has its own name survives an outage, and drains at once', async () => {
+  const { dure } = await start()
+  const deliveries = dure.queue<number, unknown>('deliveries')
+  let isDown = true
+  await deliveries.work(() => isDown && fail(), { concurrency: 50 })
+  await deliveries.addMany(range(50), { name: (host) => `host-${host}` })
+  await dure.advance(20_000)
+  isDown = false
+  await dure.advance(10_000)
+  expect(await deliveries.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
+})
+
+test.for([
+  { options: {}, perKey: undefined },
+  { options: { key: 'acme' }, perKey: undefined },
+  { options: { key: 'acme' }, perKey: { concurrency: 1 } },
+])('retry starts a job that the circuit breaker holds back, with %j', async ({ options, perKey }) => {
+  const { dure } = await start()
+  const mails = dure.queue<number, unknown>('mails', { perKey })
+  let isDown = true
+  await mails.work(({ data }) => (isDown || data !== -1) && fail())
+  await mails.addMany(range(8))
+  const job = mails.get((await mails.add(-1, options)).id)
+  await dure.advance(30 * MINUTE)
+  isDown = false
+  expect(await job.retry()).toBe(true)
+  await dure.advance(1_000)
+  expect(await job.state()).toMatchObject({ state: 'done' })
+})
+
+test('a single job whose write is refused waits for a full disk, but not beyond outageMs', async () => {
+  const { dure } = await start()
+  const reports = dure.queue<number, unknown>('reports')
+  let runs = 0
+  await reports.work(() => {
+    runs++
+    throw new Error('cannot save', { cause: new DureError('disk', 'the disk is nearly full') })
+  })
+  await reports.add(1)
+  await dure.advance(59 * MINUTE)
+  expect(await reports.count()).toMatchObject({ failed: 0 })
+  expect(runs).toBeLessThan(125)
+  await dure.advance(5 * MINUTE)
+  expect(await reports.count()).toMatchObject({ failed: 1 })
 })

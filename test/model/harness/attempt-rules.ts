@@ -80,7 +80,8 @@ export function* probingLastAttempts(world: World, all: readonly Work[], worker:
   // These failures are not reported to the breaker.
   if (failsAtOnce(worker) || onError === snooze) return
   const byEnd = all.flatMap(({ attempts }) => attempts).sort((left, right) => left.end - right.end)
-  for (const { name, attempts } of all) {
+  for (const { name, attempts, isHurried } of all) {
+    if (isHurried) continue
     const last = attempts.find(({ told }) => told.isLastAttempt)
     if (last === undefined || last === attempts[0] || !hasFailed(attempts[0]!)) continue
     // A recovered job starts without asking the breaker.

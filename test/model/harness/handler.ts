@@ -54,6 +54,8 @@ export interface Work {
   readonly name: string
   readonly behaviour: Behaviour
   readonly attempts: Attempt[]
+  /** Whether `retry` was called, which ends its delay and passes the circuit breaker. */
+  readonly isHurried?: boolean
 }
 
 /** Runs and records an attempt: it takes its time, and then fails or has its effect. */

@@ -1,8 +1,9 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
 import type { Trouble } from '../../../foundation/trouble.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { FailureAction, FailurePolicy } from '../../core/failure-policy.ts'
+import { type FailureAction, type FailurePolicy, retryDelayMs } from '../../core/failure-policy.ts'
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
@@ -75,12 +76,14 @@ export function failureCompletion(
   const where = `queue ${queue}`
   const { runtime } = context
   const nowMs = runtime.clock.wallMs()
+  // A full store is an outage, even if too few jobs fail to open the circuit breaker.
+  const isStoreFull = withCauses(error).some((each) => hasCode(each, 'disk'))
   const decision = policy
     .overriddenBy(claimed)
     .decide(
       action,
       { ...claimed, counted: claimed.begun },
-      (isLast) => recordFailure?.(claimed, error, isLast) ?? false,
+      (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
     )
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
@@ -104,11 +107,14 @@ export function failureCompletion(
       fields,
       `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`,
     )
-  if (decision.action === 'retry')
+  if (decision.action === 'retry') {
+    // The backoff grows only with counted attempts, and no breaker may be open to hold these retries back.
+    const delayMsMin = isStoreFull ? retryDelayMs(runtime, begun + (spared ?? 0)) : 0
     return {
-      operations: retry(job, decision.delayMs),
+      operations: retry(job, Math.max(decision.delayMs, delayMsMin)),
       report: warn('and will be retried'),
     }
+  }
   const outcome = failureOf(last, details, listedAs)
   if (decision.action === 'skip')
     return {

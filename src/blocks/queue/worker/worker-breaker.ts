@@ -26,14 +26,17 @@ export class WorkerBreaker {
     this.#key = rowKey(ref.queue, 'breaker')
   }
 
-  succeeded(): void {
-    const { breaker, background } = this.#loop
-    const where = this.#where
+  succeeded({ name }: StoredJob): void {
+    const { breaker } = this.#loop
     const wasOpen = breaker.isOpen
-    breaker.succeeded()
-    if (!wasOpen) return
+    breaker.succeeded(name)
+    if (wasOpen && !breaker.isOpen) this.#closed()
+  }
+
+  #closed(): void {
+    const where = this.#where
     this.#loop.wake()
-    background.restore()
+    this.#loop.background.restore()
     const message = `${where}: the circuit breaker closed, and retries resume`
     logOf(this.#ref.context).warn({ event: 'breaker-closed', where }, message)
   }
@@ -43,7 +46,8 @@ export class WorkerBreaker {
     const { breaker, background } = this.#loop
     const wasOpen = breaker.isOpen
     const isOutage = breaker.failed(id, isLast, name)
-    if (breaker.isOpen === wasOpen) return isOutage
+    if (wasOpen && !breaker.isOpen) this.#closed()
+    if (wasOpen || !breaker.isOpen) return isOutage
     this.#loop.wake()
     background.degrade(error)
     const summary = 'one job after another fails, so the circuit breaker holds back retries'
