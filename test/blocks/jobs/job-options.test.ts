@@ -215,7 +215,7 @@ test('a job that middleware has wrapped keeps its signal and its claim', async (
   expect(await (await queue.add(1)).result()).toBe(true)
 })
 
-test('a list of failed jobs skips the successes, but not a failure with a long record', async () => {
+test('a list of failed jobs skips the other outcomes, but not a failure with a long record', async () => {
   const { dure } = await start()
   const tasks = dure.queue<string, unknown>('tasks')
   await tasks.work(({ data }) => (data === '' ? { error: 'only a result' } : fail(data)), {

@@ -12,6 +12,7 @@ import { errorText } from '../../core/error-text.ts'
 import { isOfEarlierJob } from '../find-job.ts'
 import { displacedId } from '../job-id.ts'
 import { checkJobName } from '../job-options.ts'
+import type { JobOutcome } from '../job-outcome.ts'
 import {
   encodePosition,
   isDue,
@@ -246,7 +247,7 @@ function mayMatch(
   state: JobPhase | undefined,
   nowMs: number,
 ): boolean {
-  if (kind === 'end') return state === undefined || state === 'done' || !isSuccess(value)
+  if (kind === 'end') return state === undefined || (peekPhase(value) ?? state) === state
   if (kind !== 'job' && kind !== 'group') return true
   const position = positionOf(key)
   if (position === undefined) return kind === 'job' && state !== 'delayed'
@@ -254,9 +255,16 @@ function mayMatch(
   return state === undefined || isDue({ ...peekJob(value), ...position }, nowMs)
 }
 
-/** Whether the start of an outcome is all of it, and has no error. */
-const isSuccess = (start: Uint8Array): boolean =>
-  start.length < PEEK_BYTES && /^\{"job":(?!.*"error":).*\}$/.test(text(start))
+/** Returns the state that an outcome records, if this start of its row is all of it. */
+function peekPhase(start: Uint8Array): JobPhase | undefined {
+  try {
+    const { job, ended, error } = JSON.parse(text(start)) as JobOutcome
+    return job && (ended ?? (error === undefined ? 'done' : 'failed'))
+  } catch {
+    // A truncated or malformed outcome is read in full.
+    return undefined
+  }
+}
 
 async function readJobs<Data, Result>(
   reader: QueueReader<Data>,
