@@ -212,7 +212,7 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
     const group = async () => (await dure.health()).workers.find(({ kind }) => kind === 'group')
     await expect
       .poll(group, patiently)
-      .toMatchObject({ state: 'retrying', error: expect.stringContaining('no leader') })
+      .toMatchObject({ state: 'degraded', error: expect.stringContaining('no leader') })
     await topic.publish(3, call)
     await expect.poll(() => handled, patiently).toEqual([0, 1, 3])
 

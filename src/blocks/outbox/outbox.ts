@@ -17,6 +17,8 @@ const DRAIN_POLL: Backoff = { firstMs: 5, maxMs: 50 }
 /** `dure.health()` warns of events that have waited for this long. The shipped alert has the same threshold. */
 const OVERDUE_MS = 60_000
 const CHECK_MS = 30_000
+/** A closing leader starts no batch this long before its deadline, because it could not record it. */
+const RECORD_MS = 500
 
 /**
  * The transactional outbox for topics in an external log, such as Kafka. A transaction appends its events to the store,
@@ -72,12 +74,17 @@ export class Outbox {
     const relay = this.#relay
     if (relay === undefined) return
     const deadline = new AbortController()
-    const timer = this.#context.runtime.timer(timeoutMs, () => deadline.abort())
+    const { runtime } = this.#context
+    const stopLeading = (): void => void (relay.isLeading && relay.close(deadline.signal))
+    const timers = [
+      runtime.timer(timeoutMs - Math.min(timeoutMs / 4, RECORD_MS), stopLeading),
+      runtime.timer(timeoutMs, () => deadline.abort()),
+    ]
     // A process that has withdrawn from the relay may not read the outbox either.
     if (!relay.signal.aborted)
       await Promise.all([...this.#topics].map((topic) => this.#drain(topic, deadline.signal)))
     await relay.close(deadline.signal)
-    timer.cancel()
+    for (const timer of timers) timer.cancel()
   }
 
   #warnOfRounding(topic: string, id: string): void {

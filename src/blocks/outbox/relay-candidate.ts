@@ -8,6 +8,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { logOf } from '../core/monitor.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
+import { LogTask } from '../topic/log-task.ts'
 import { EventSender } from './event-sender.ts'
 import { RelayTerm, SEPARATE_TOPICS } from './relay-term.ts'
 import { watchNames } from './watch-names.ts'
@@ -93,7 +94,7 @@ export class RelayCandidate {
   #elect(only: string | undefined): Candidate {
     const context = this.#context
     const task =
-      this.#elections.get(only)?.task ?? new BackgroundTask(context, { where: WHERE, action: 'relay events' })
+      this.#elections.get(only)?.task ?? new LogTask(context, { where: WHERE, action: 'relay events' })
     const lead = async (leadership: Claim): Promise<void> => {
       const sender = new EventSender(context, this.#external, leadership)
       const term = new RelayTerm(context, { sender, leadership, task, only, stopping: this.signal }).run()

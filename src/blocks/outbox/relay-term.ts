@@ -99,6 +99,7 @@ export class RelayTerm {
       if (!(error instanceof TopicForbidden)) throw error
       await relay.finish()
       await this.#leaveToOthers(topic, error.cause)
+      this.#relays.delete(topic)
     }
     this.#succeeded(topic)
   }
@@ -122,7 +123,9 @@ export class RelayTerm {
 
   #succeeded(name: string): void {
     this.#failingSinceMs.delete(name)
-    if (this.#failingSinceMs.size === 0) this.#options.task.succeeded()
+    const { task } = this.#options
+    if (!task.isFailing || this.#failingSinceMs.size > 0) return
+    if (![...this.#relays.values()].some(({ isFailing }) => isFailing)) task.succeeded()
   }
 
   /** Retries an operation, and ends the term if it keeps failing. Never rejects. */

@@ -84,9 +84,13 @@ export class Relay {
 
   /** Waits for the appends in flight and records them, so that the next leader does not send them again. */
   async finish(): Promise<void> {
-    await Promise.all(this.#sending.values())
-    if (this.#progress !== undefined && !this.#options.leadership.signal.aborted)
-      await this.#record(this.#progress)
+    for (let isLast = false; !isLast; ) {
+      // Each is recorded when it ends, because an append to an unavailable partition may outlast the process.
+      if (this.#sending.size > 0) await Promise.race(this.#sending.values())
+      isLast = this.#sending.size === 0
+      if (this.#progress !== undefined && !this.#options.leadership.signal.aborted)
+        await this.#record(this.#progress)
+    }
   }
 
   async #load(start: number): Promise<RelayProgress> {

@@ -1,7 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
-import { positionToText } from '../../ports/event-log/position.ts'
+import { countBetween, positionToText, readableEnd } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -14,6 +14,7 @@ import {
   readCheckpoint,
   versionOf,
 } from '../core/rows/projection-checkpoints.ts'
+import { omitted } from '../topic/inspect.ts'
 import { readStuck, type Stuck, stuckRows } from './stuck-rows.ts'
 
 export interface ProjectionState {
@@ -24,6 +25,8 @@ export interface ProjectionState {
   readonly topic: string
   /** The lag: the number of events that this version has not applied. */
   readonly behind: number
+  /** The partitions that `behind` omits. */
+  readonly unavailablePartitions?: readonly number[]
   /** Why the projection cannot continue. A projection with a malformed row is listed with only its name and this error. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails
@@ -65,10 +68,10 @@ async function versionsOf(
   }
   const states: ProjectionState[] = []
   for (const [version, { topic, position, stuck }] of found) {
-    const { start, end } = await log.extent(topic, options)
-    const behind = end.reduce((sum, offset, i) => sum + offset - ((position ?? start)[i] ?? 0), 0)
+    const { start, end } = await log.extent(topic, { ...options, allowPartial: true })
+    const behind = countBetween(position ?? start, readableEnd(end))
     const error = stuck && { error: stuck.error, errorDetails: stuck.errorDetails }
-    states.push({ name, version, isLive: version === live, topic, behind, ...error })
+    states.push({ name, version, isLive: version === live, topic, behind, ...omitted(end), ...error })
   }
   return states
 }

@@ -2,6 +2,7 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
+import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
 import {
   after,
   countBetween,
@@ -164,8 +165,7 @@ export class Projector<Data, Access> {
       signal: leadership.signal,
       onFailure: (error) => this.#failed(error),
     })
-    // This process has stopped projecting, so clear its failure state. The next leader reports any event that still
-    // fails.
+    // This process has stopped projecting. The next leader reports any event that still fails.
     this.#seen.forget()
     this.#leaderless = []
     this.#failures = 0
@@ -304,9 +304,8 @@ export class Projector<Data, Access> {
   #reportLeaderless(partitions: readonly number[]): void {
     this.#leaderless = partitions
     if (partitions.length === 0) return
-    const found = `partition ${partitions[0]} of ${this.#options.source.name} has no leader`
-    const message = `${found}, so only the events of the partitions that have one are applied`
-    this.#task.failed(new DureError('unavailable', message, { retryable: true }))
+    const message = `partition ${partitions[0]} of ${this.#options.source.name} has no leader or too few replicas, so only the other partitions are applied`
+    this.#task.failed(new PartitionUnavailableError('unavailable', message, { retryable: true }))
   }
 
   /** Applies the events up to the end of the log. A rebuild also applies those that arrive in the meantime. */
@@ -351,12 +350,13 @@ export class Projector<Data, Access> {
     const { source, target, version } = this.#options
     let batches = 0
     const onGap = async (last: EventPlace): Promise<void> => {
+      if (this.#leaderless.includes(last.partition)) return
       from = await this.#apply([], from, leadership, after(from, last))
     }
     const signal = this.#leaderless.length === 0 ? leadership.signal : this.#untilNextCheck(leadership)
     for await (const events of source.log.read(source.name, { from, signal, onGap })) {
-      // A partition that is back must be verified, and its earlier events recalled.
-      if (events.some(({ partition }) => this.#leaderless.includes(partition))) return
+      // A partition that is back waits for the next check, which verifies it and recalls its earlier events.
+      if (events.some(({ partition }) => this.#leaderless.includes(partition))) continue
       // A replaced version must not get ahead of the live one, because readers may still use it for a second.
       if ((await target.live()) !== version) return
       for (let at = 0; at < events.length; at += BATCH_EVENTS) {

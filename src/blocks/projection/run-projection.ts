@@ -3,7 +3,6 @@ import { internal } from '../../foundation/internal.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { BackgroundTask } from '../core/background-task.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
@@ -14,6 +13,7 @@ import { EventStore } from '../event-store/event-store.ts'
 import { electionOf } from '../keyspace/view-keyspace.ts'
 import { waiterKey } from '../lock/waiter.ts'
 import type { PublishedEvent } from '../topic/event.ts'
+import { LogTask } from '../topic/log-task.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { ProjectionTarget } from './projection-target.ts'
@@ -89,7 +89,7 @@ export async function runProjection<Data, Access>(
       }),
   ])
   source.checkRetention()
-  const task = new BackgroundTask(context, {
+  const task = new LogTask(context, {
     where: `projection ${name}`,
     action: 'process events',
     worker: { kind: 'projection', name },

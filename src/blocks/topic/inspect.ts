@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
-import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
+import type { EventLog, ExtentOptions, LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
+import { countBetween, leaderless, positionFromText, readableEnd } from '../../ports/event-log/position.ts'
 import { countRange } from '../../ports/key-value/count-rows.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -119,20 +119,29 @@ export interface TopicSummary {
   /** The number of retained events. */
   readonly events: number
   readonly groups: readonly GroupState[]
+  /** With `allowPartial`, the partitions that the counts omit. */
+  readonly unavailablePartitions?: readonly number[]
 }
 
 export async function inspectTopic(
   store: KeyValueStore,
   log: EventLog,
   name: string,
-  limits: GroupReadOptions = {},
+  { allowPartial, ...limits }: GroupReadOptions & Pick<ExtentOptions, 'allowPartial'> = {},
 ): Promise<TopicSummary> {
   const { eventsMax: _eventsMax, ...readOptions } = limits
-  const extent = await log.extent(name)
+  const { start, end } = await log.extent(name, { allowPartial })
+  const extent = { start, end: readableEnd(end) }
   const groups: GroupState[] = []
   for await (const rows of groupRows(store, name, readOptions))
     groups.push(await groupState(store, log, rows, extent, limits))
-  return { name, events: countBetween(extent.start, extent.end), groups }
+  return { name, events: countBetween(start, extent.end), groups, ...omitted(end) }
+}
+
+/** Names the partitions that the end of a partial extent lacks, if there are any. */
+export function omitted(end: LogPosition): Pick<TopicSummary, 'unavailablePartitions'> {
+  const unavailablePartitions = leaderless(end)
+  return unavailablePartitions.length === 0 ? {} : { unavailablePartitions }
 }
 
 export interface GroupSample extends GroupState {

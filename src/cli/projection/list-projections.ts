@@ -5,6 +5,7 @@ import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { sayOmitted } from '../topic/say-omitted.ts'
 import { withTopics } from '../with-topics.ts'
 
 /** Implements `dure projection list`. */
@@ -15,6 +16,8 @@ export async function showProjections(context: CommandContext, options: GlobalOp
     for await (const each of listProjections(store, log, { timeoutMs })) all.push(each)
     return all
   })
+  for (const [topic, partitions] of new Map(found.map((each) => [each.topic, each.unavailablePartitions])))
+    sayOmitted(context, topic, partitions)
   if (options.json) {
     for (const each of found) await writeJson(context, each)
     return

@@ -14,6 +14,7 @@ import { type Cell, type Column, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
+import { sayOmitted } from './say-omitted.ts'
 
 const columns: readonly Column[] = [
   { title: 'TOPIC', align: 'left' },
@@ -48,6 +49,7 @@ export async function listTopics(
   const external = topics.filter(({ isExternal }) => isExternal).map(({ name }) => name)
   if (external.length > 0 && (only === undefined || options.json))
     say(context, `the events of ${external.join(', ')} are in Kafka: pass --kafka to count them and the lag`)
+  for (const { name, unavailablePartitions } of topics) sayOmitted(context, name, unavailablePartitions)
   if (options.json) {
     for (const topic of topics) await writeJson(context, topic)
     return
@@ -72,7 +74,10 @@ async function read(
   for (const name of await topicNames(store, { timeoutMs })) {
     if (only !== undefined && only !== name) continue
     const isExternal = kafka === undefined && (await isInExternalLog(store, log, name, { timeoutMs }))
-    topics.push({ ...(await inspectTopic(store, log, name)), ...(isExternal && { isExternal }) })
+    topics.push({
+      ...(await inspectTopic(store, log, name, { allowPartial: true })),
+      ...(isExternal && { isExternal }),
+    })
   }
   return topics
 }

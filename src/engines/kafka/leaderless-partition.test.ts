@@ -2,6 +2,8 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import type { BlockRuntime } from '../../blocks/core/block-context.ts'
 import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
+import { listProjections } from '../../blocks/projection/inspect.ts'
+import { inspectTopic } from '../../blocks/topic/inspect.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -50,6 +52,7 @@ function deployment() {
     return {
       dure,
       topic,
+      events,
       logger,
       commit: (...numbers: number[]) =>
         within(
@@ -76,7 +79,7 @@ function deployment() {
   return { kafka, start, setLeader, stored: () => kafka.values.map((values) => values.map(Number)) }
 }
 
-const leaderless = { state: 'retrying', error: expect.stringContaining('has no leader') }
+const leaderless = { state: 'degraded', error: expect.stringContaining('has no leader') }
 
 describe('the outbox', () => {
   test('keeps relaying to the other partitions, reports the outage, and then catches up in order', async () => {
@@ -101,6 +104,27 @@ describe('the outbox', () => {
     expect((await within(100, dure.store.get(utf8('+outbox\0orders\0partitions')))).exists).toBe(false)
   })
 
+  test('does not report a recovery because another topic is relayed', async () => {
+    const { start, setLeader } = deployment()
+    const { dure, events, commit, health, logger } = start()
+    const append = events.append.bind(events)
+    events.append = async (topic, ...rest) => (topic === 'orders' ? append(topic, ...rest) : [])
+    await elapse(100)
+    setLeader(-1)
+    await commit(0)
+    await elapse(25_000)
+    await within(
+      100,
+      dure.transact((tx) => tx.publish(dure.topic('other'), 1)),
+    )
+    await elapse(1_000)
+    expect(await health('outbox')).toMatchObject(leaderless)
+    setLeader(1)
+    await elapse(1_000)
+    expect(await health('outbox')).toMatchObject({ state: 'running' })
+    expect(logger.events()).toEqual(['retrying', 'recovered'])
+  })
+
   test.for(['closes', 'crashes'])('repeats nothing if its process %s during the outage', async (end) => {
     const { start, setLeader, stored } = deployment()
     const first = start()
@@ -120,6 +144,30 @@ describe('the outbox', () => {
     await elapse(1_000)
     expect(stored()).toEqual([0, 1].map((odd) => upTo(601).map((half) => 2 * half + odd)))
   })
+
+  test.for([100, 400])(
+    'close records the appends of the other partition, which take %i ms',
+    async (delayMs) => {
+      const { start, setLeader, stored } = deployment()
+      const first = start()
+      const append = first.events.append.bind(first.events)
+      first.events.append = (...args) =>
+        append(...args).then((places) => new Promise((resolve) => setTimeout(resolve, delayMs, places)))
+      await elapse(100)
+      const second = start()
+      setLeader(-1)
+      await first.commit(0)
+      const closed = first.dure.close()
+      const numbers = upTo(40).map((half) => 2 * half + 1)
+      for (const number of numbers) {
+        await second.commit(number)
+        await elapse(50)
+      }
+      await within(100, closed)
+      await elapse(5_000)
+      expect(stored()).toEqual([[], numbers])
+    },
+  )
 
   test('continues from the position of an earlier release that has led during the outage', async () => {
     const { start, setLeader, stored } = deployment()
@@ -150,7 +198,126 @@ describe('the outbox', () => {
   })
 })
 
+test('a process stays ready, and its lag can be inspected', async () => {
+  const { start, setLeader } = deployment()
+  const { dure, events, topic, total, commit } = start()
+  await within(
+    100,
+    topic.subscribe('stuck', () => new Promise(() => {})),
+  )
+  await within(100, total().run())
+  await elapse(1_000)
+  setLeader(-1)
+  await commit(0, 1)
+  await elapse(25_000)
+  expect(await within(100, dure.health())).toMatchObject({
+    isHealthy: true,
+    workers: [leaderless, leaderless, leaderless],
+  })
+  const unavailablePartitions = [0]
+  const summary = await within(100, inspectTopic(dure.store, events, 'orders', { allowPartial: true }))
+  expect(summary).toMatchObject({ events: 1, groups: [{ events: 1 }], unavailablePartitions })
+  const projections = listProjections(dure.store, events)[Symbol.asyncIterator]()
+  expect((await within(100, projections.next())).value).toMatchObject({ behind: 0, unavailablePartitions })
+})
+
+test('a member and a projection start beside a partition whose new leader lacks replicas', async () => {
+  const { kafka, start, setLeader } = deployment()
+  // Both partitions are then in one request.
+  setLeader(2)
+  const first = start()
+  await within(100, first.total().run())
+  await within(
+    100,
+    first.topic.subscribe('group', () => {}),
+  )
+  await first.commit(1_000, 1)
+  await elapse(1_000)
+  await within(3_000, first.dure.close())
+
+  const { topic, total, health } = start()
+  await within(100, topic.publish(2))
+  kafka.partitions[0]!.isEndUnknown = true
+  const handled: number[] = []
+  await within(
+    100,
+    topic.subscribe('group', ({ data }) => void handled.push(data)),
+  )
+  await within(100, total().run())
+  await within(100, topic.publish(3))
+  const listings = vi.spyOn(KafkaEventLog.prototype, 'extent')
+  await elapse(2_000)
+  expect(listings.mock.calls.length).toBeLessThan(3)
+  listings.mockRestore()
+  expect(handled).toEqual([2, 3])
+  expect((await within(100, total().get('all'))).value).toBe(1_004)
+  expect(await health('projection')).toMatchObject(leaderless)
+  const read = topic.read({ from: '0.0', follow: false })[Symbol.asyncIterator]()
+  expect((await within(100, read.next())).value).toMatchObject({ data: 1 })
+
+  kafka.partitions[0]!.isEndUnknown = false
+  await elapse(6_000)
+  expect((await within(100, total().get('all'))).value).toBe(1_006)
+})
+
 describe('consumers', () => {
+  test('a member finishes the other partitions of a backlog that exceeds its buffer', async () => {
+    const { start, setLeader } = deployment()
+    const { dure } = start()
+    const topic = dure.topic<[number, string]>('orders', { key: ([number]) => keyOf(number) })
+    await within(1_000, Promise.all(upTo(80).map((number) => topic.publish([number, 'x'.repeat(500_000)]))))
+    const handled: number[][] = [[], []]
+    const gate = Promise.withResolvers<void>()
+    await within(
+      100,
+      topic.subscribe('group', ({ data: [number] }) =>
+        gate.promise.then(() => void handled[number % 2]!.push(number)),
+      ),
+    )
+    await elapse(1_000)
+    setLeader(-1)
+    gate.resolve()
+    await elapse(5_000)
+    const expected = [0, 1].map((odd) => upTo(40).map((half) => 2 * half + odd))
+    expect(handled[1]).toEqual(expected[1])
+    expect(handled[0]!.length).toBeLessThan(40)
+    setLeader(1)
+    await elapse(5_000)
+    expect(handled).toEqual(expected)
+  })
+
+  test('a member that takes over an unfinished key handles it and its new events without delay', async () => {
+    const { start, setLeader } = deployment()
+    const first = start()
+    await within(100, first.topic.publish(1))
+    await within(
+      100,
+      first.topic.subscribe('group', ({ data }) => (data === 1 ? new Promise(() => {}) : undefined), {
+        concurrency: 2,
+      }),
+    )
+    await within(100, first.topic.publish(0))
+    await elapse(3_000)
+    await first.kill()
+    setLeader(-1)
+
+    const { topic } = start()
+    const handled: number[] = []
+    await within(
+      100,
+      topic.subscribe('group', ({ data }) => void handled.push(data)),
+    )
+    await elapse(13_000)
+    for (const number of [3, 5, 7]) {
+      await within(100, topic.publish(number))
+      await elapse(1_500)
+      expect(handled.at(-1)).toBe(number)
+    }
+    setLeader(1)
+    await elapse(2_000)
+    expect(handled).toEqual([1, 3, 5, 7])
+  })
+
   test('a member of an existing group starts at once, and a new group is refused with the cause', async () => {
     const { start, setLeader } = deployment()
     const { topic } = start()
@@ -210,8 +377,9 @@ describe('a projection', () => {
     const { records } = kafka.partitions[0]!
     records.push(records[0]!)
     setLeader(1)
-    await within(6_000, topic.publish(2))
-    await elapse(1_000)
+    await within(100, topic.publish(2))
+    // The projection checks the missing partition every 5 seconds.
+    await elapse(6_000)
     expect(await sum()).toBe(1_123)
     expect(await health('projection')).toMatchObject({ state: 'running' })
     expect(logger.events()).toEqual(['retrying', 'recovered'])

@@ -12,6 +12,9 @@ const DENIALS: Readonly<Record<string, string>> = {
   CLUSTER_AUTHORIZATION_FAILED: 'add an ACL that lets this Kafka user write to the topic',
 }
 
+/** A new leader does not know where its partition ends until `min.insync.replicas` replicas have caught up with it. */
+export const END_UNKNOWN = 'OFFSET_NOT_AVAILABLE'
+
 export class NoLeaderError extends Error {}
 
 /** Translates an error of the driver. `asked` is a verb phrase, such as `read orders`. */
@@ -28,7 +31,8 @@ export function toDureError(error: unknown, asked: string, outcome: Outcome = 'f
   // This is all that a client sees if it uses a secured listener without credentials.
   const hint =
     message === 'Connection closed' ? ' (if this persists, check whether the listener needs TLS or SASL)' : ''
-  const isPartitionDown = error instanceof NoLeaderError || apiId.startsWith('NOT_ENOUGH_REPLICAS')
+  const isPartitionDown =
+    error instanceof NoLeaderError || apiId === END_UNKNOWN || apiId.startsWith('NOT_ENOUGH_REPLICAS')
   const Outage = isPartitionDown ? PartitionUnavailableError : DureError
   return new Outage('unavailable', found + hint, { cause: error, outcome, retryable: true })
 }

@@ -5,7 +5,7 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
 import type { Link } from './connections.ts'
 import type { KafkaOptions } from './options.ts'
-import { protocolErrorOf, toDureError } from './to-dure-error.ts'
+import { END_UNKNOWN, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
 
 const PARTITIONS = 12
@@ -15,6 +15,10 @@ export const LATEST = -1n
 export const READ_COMMITTED = 1
 /** The protocol's resource type of a topic's configuration. */
 const TOPIC_RESOURCE = 2
+
+type ListedOffset =
+  | { readonly partition: number; readonly offset: number }
+  | { readonly partition: number; readonly error: unknown }
 
 /** Creates, inspects and trims topics. */
 export class TopicAdmin {
@@ -57,8 +61,10 @@ export class TopicAdmin {
     const at = async (timestamp: bigint, unknown: number): Promise<LogPosition> => {
       const offsets = metadata.leaders.map(() => unknown)
       const list = async (link: Link, led: readonly number[]): Promise<void> => {
-        for (const [partition, offset] of await this.offsets(link, topic, led, timestamp))
-          offsets[partition] = offset
+        for (const found of await this.offsets(link, topic, led, timestamp)) {
+          if ('offset' in found) offsets[found.partition] = found.offset
+          else if (!options?.allowPartial || protocolErrorOf(found.error) !== END_UNKNOWN) throw found.error
+        }
       }
       await this.#atLeaders(topic, [...offsets.keys()], list, options).catch((error: unknown) => {
         throw toDureError(error, `list the offsets of ${topic}`)
@@ -69,23 +75,22 @@ export class TopicAdmin {
     return { start: await at(EARLIEST, 0), end: await at(LATEST, Number.POSITIVE_INFINITY) }
   }
 
-  /** Asks a broker for an offset of each of the given partitions, which it leads. */
+  /** Asks a broker for an offset of each of the given partitions, which it leads. Each can fail separately. */
   async offsets(
     link: Link,
     topic: string,
     led: readonly number[],
     timestamp: bigint,
-  ): Promise<ReadonlyMap<number, number>> {
+  ): Promise<readonly ListedOffset[]> {
     const partitions = led.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }))
     const { topics } = await link.request('listOffsets', -1, READ_COMMITTED, [{ name: topic, partitions }])
-    const offsetOf = (partition: number): number => {
-      const found = topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition)
-      this.#cluster.check(found?.errorCode ?? 0)
-      if (found === undefined || found.offset < 0n)
-        throw new Error(`partition ${partition} has no offsets yet`)
-      return Number(found.offset)
-    }
-    return new Map(led.map((partition) => [partition, offsetOf(partition)]))
+    return led.map((partition) => {
+      const { errorCode = 0, offset = -1n } =
+        topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition) ?? {}
+      if (errorCode !== 0) return { partition, error: new this.#cluster.driver.ProtocolError(errorCode) }
+      if (offset < 0n) return { partition, error: new Error(`partition ${partition} has no offsets yet`) }
+      return { partition, offset: Number(offset) }
+    })
   }
 
   async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {

@@ -195,9 +195,13 @@ export class TopicReader {
 
   /** A read with `to` must not wait for events beyond the end of the log, so it asks each leader for that end first. */
   async #findEnds(link: Link, partitions: readonly number[]): Promise<Fetched['results']> {
-    for (const [partition, end] of await this.#admin.offsets(link, this.#topic, partitions, LATEST))
-      this.#ends.set(partition, end)
-    return partitions.map((partition) => ({ partition, events: [], next: this.#next[partition]! }))
+    const unknown = partitions.filter((partition) => !this.#ends.has(partition))
+    return (await this.#admin.offsets(link, this.#topic, unknown, LATEST)).map((found) => {
+      if ('error' in found) return found
+      const { partition, offset } = found
+      this.#ends.set(partition, offset)
+      return { partition, events: [], next: this.#next[partition]! }
+    })
   }
 
   async #request(link: Link, id: string, partitions: readonly number[]) {

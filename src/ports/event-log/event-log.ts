@@ -112,7 +112,7 @@ export interface LogExtent {
 }
 
 export interface ExtentOptions extends CallOptions {
-  /** Does not wait for a partition without a leader. Its offsets are unknown, so its range is from 0 to infinity. */
+  /** Does not wait for a partition whose offsets are unknown, as without a leader. Its range then ends at infinity. */
   readonly allowPartial?: boolean | undefined
 }
 

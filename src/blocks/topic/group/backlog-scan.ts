@@ -22,6 +22,9 @@ const NEAR_EVENTS = 10_000
  */
 const EVENTS_MAX = 50_000
 
+/** Excludes the unavailable partitions from a read that ends at `to`. */
+type Readable = (to: LogPosition) => LogPosition
+
 interface Target {
   readonly lane: Lane
   readonly backlog: Backlog
@@ -45,14 +48,28 @@ export class BacklogScan {
   readonly from: LogPosition
   readonly #to: LogPosition
 
-  /** `buffer.starving` must not be empty: at least one key must be about to run out of buffered events. */
-  constructor(buffer: EventBuffer) {
+  /** Returns undefined if no key that is about to run out of buffered events has more outside these partitions. */
+  static plan(buffer: EventBuffer, unavailable: readonly number[]): BacklogScan | undefined {
+    const readable: Readable = (to) =>
+      to.map((offset, partition) => (unavailable.includes(partition) ? 0 : offset))
+    const waits = ({ from, to }: Backlog): boolean => !isAtLeast(from, to) && isAtLeast(from, readable(to))
+    const starving = [...buffer.starving].filter(({ backlog }) => !waits(backlog!))
+    if (starving.length === 0) return undefined
+    const refillable = buffer.refillable.filter(({ backlog }) => !waits(backlog!))
+    return new BacklogScan(buffer, { starving, refillable }, readable)
+  }
+
+  private constructor(
+    buffer: EventBuffer,
+    { starving, refillable }: Record<'starving' | 'refillable', readonly Lane[]>,
+    readable: Readable,
+  ) {
     this.#buffer = buffer
-    const oldest = [...buffer.starving]
+    const oldest = starving
       .map(({ backlog }) => backlog!.from)
       .reduce((left, right) => (countBetween([], right) < countBetween([], left) ? right : left))
     let [from, to] = [oldest, oldest]
-    for (const lane of [...buffer.starving, ...buffer.refillable]) {
+    for (const lane of [...starving, ...refillable]) {
       const backlog = lane.backlog!
       if (countBetween(oldest, backlog.from) + countBetween(backlog.from, oldest) > NEAR_EVENTS) continue
       this.#targets.set(lane.key, { lane, backlog, seen: lane.slot.next })
@@ -60,7 +77,7 @@ export class BacklogScan {
       to = later(to, backlog.to)
     }
     this.from = from
-    this.#to = to
+    this.#to = readable(to)
   }
 
   /**

@@ -1,9 +1,10 @@
-import { BackgroundTask } from '../../core/background-task.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
+import { LogTask } from '../log-task.ts'
 import type { Entry } from './lane-entry.ts'
 import type { GroupRows } from './storage/group-rows.ts'
 
@@ -57,7 +58,7 @@ export class GroupHealth {
   /** Returns the shared background task for an action. Its state counts toward the member's health until `release`. */
   acquire(action: string): BackgroundTask {
     const shared = this.#tasks.get(action) ?? {
-      task: new BackgroundTask(this.#context, {
+      task: new LogTask(this.#context, {
         where: this.#rows.where,
         action,
         onTrouble: this.#onTrouble,

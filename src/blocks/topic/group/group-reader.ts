@@ -1,8 +1,10 @@
 import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, earlier, readableEnd } from '../../../ports/event-log/position.ts'
+import { after, earlier, leaderless, readableEnd } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
+import { pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { StoredEventLog } from '../stored-log/stored-event-log.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { BacklogScan } from './backlog-scan.ts'
 import type { EventBuffer } from './event-buffer.ts'
@@ -13,6 +15,8 @@ import { slotOf } from './storage/group-rows.ts'
 
 const READ = 'read events'
 const READ_PARTITION = 'read a partition'
+/** How long a scan is postponed while all the events that it needs are in unavailable partitions. */
+const UNAVAILABLE_PAUSE_MS = 500
 
 interface ReaderDependencies {
   readonly topic: string
@@ -208,12 +212,20 @@ export class GroupReader {
 
   async #scan(signal: AbortSignal): Promise<true> {
     const { topic, buffer, advanced } = this.#dependencies
-    if (buffer.starving.size === 0) return true
-    const scan = new BacklogScan(buffer)
+    const { log, runtime } = this.#context
+    const unavailable =
+      log instanceof StoredEventLog
+        ? []
+        : leaderless((await log.extent(topic, { signal, allowPartial: true })).end)
+    const scan = BacklogScan.plan(buffer, unavailable)
+    if (scan === undefined) {
+      if (buffer.starving.size > 0) await pause(runtime, UNAVAILABLE_PAUSE_MS, signal)
+      return true
+    }
     this.#attemptsSinceScan = 0
     this.#isInShortScan = scan.isShort
     try {
-      await scan.run(this.#context.log, topic, signal)
+      await scan.run(log, topic, signal)
       advanced()
     } catch (error) {
       const start = await skipTrimmed(this.#context, this.#dependencies, { error, from: scan.from, signal })

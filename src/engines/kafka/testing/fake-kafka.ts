@@ -5,6 +5,8 @@ import type { KafkaPackage } from '../connections.ts'
 interface Partition {
   /** The id of a broker, which is also its port, or -1. */
   leader: number
+  /** The leader is new and lacks replicas, so it serves fetches but does not list the partition's end. */
+  isEndUnknown?: boolean
   readonly records: driver.MessageRecord[]
   /** The latest batch of each producer. */
   readonly producers: Map<
@@ -144,7 +146,10 @@ export class FakeKafka {
   #listOffsets(connection: Connection, ...[, , topics]: driver.listOffsetsV9.ListOffsetsRequest) {
     const partitions = topics[0]!.partitions.map(({ partitionIndex, timestamp }) => ({
       partitionIndex,
-      errorCode: this.#leadership(connection, partitionIndex),
+      errorCode:
+        timestamp === -1n && this.partitions[partitionIndex]!.isEndUnknown
+          ? codeOf('OFFSET_NOT_AVAILABLE')
+          : this.#leadership(connection, partitionIndex),
       offset: BigInt(timestamp === -1n ? this.partitions[partitionIndex]!.records.length : 0),
     }))
     return { topics: [{ partitions }] }
