@@ -46,7 +46,7 @@ async function storedMetrics(
     const reason = deadline.signal.aborted ? 'reading them took too long: raise timeoutMs' : errorText(err)
     logOf(context).warnOnce(
       { event: 'metrics-incomplete', err },
-      `the metrics of ${collector} are missing: ${reason}`,
+      `the metrics of ${collector} are incomplete: ${reason}`,
     )
   }
   const either = signal === undefined ? deadline.signal : AbortSignal.any([signal, deadline.signal])

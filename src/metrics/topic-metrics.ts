@@ -11,6 +11,7 @@ import {
 } from '../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
+import { leaderless, readableEnd } from '../ports/event-log/position.ts'
 import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { gauge, type Metric } from './metric.ts'
 
@@ -42,7 +43,18 @@ export async function externalLagMetrics(
 ): Promise<Metric[]> {
   const samples = readConcurrently(externalGroups(store, options), async (rows) => {
     try {
-      const reading = log.extent(rows.topic).then((extent) => groupState(store, log, rows, extent, options))
+      const { start, end } = await unlessAborted(
+        log.extent(rows.topic, { allowPartial: true }),
+        options.signal,
+      )
+      const [partition] = leaderless(end)
+      if (partition !== undefined)
+        onError(
+          new Error(
+            `the lag omits partition ${partition} of ${rows.topic}, which has no leader or too few replicas`,
+          ),
+        )
+      const reading = groupState(store, log, rows, { start, end: readableEnd(end) }, options)
       const lag = await unlessAborted(reading, options.signal)
       return lagMetrics(lag, { topic: rows.topic, group: rows.group }, runtime.clock.wallMs())
     } catch (error) {

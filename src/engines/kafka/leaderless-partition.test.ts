@@ -221,6 +221,24 @@ test('a process stays ready, and its lag can be inspected', async () => {
   expect((await within(100, projections.next())).value).toMatchObject({ behind: 0, unavailablePartitions })
 })
 
+test('the lag metrics cover the other partitions, and the log names the omitted one', async () => {
+  const { start, setLeader } = deployment()
+  const { dure, topic, logger } = start()
+  await within(
+    1_000,
+    (
+      await within(
+        100,
+        topic.subscribe('group', () => {}),
+      )
+    ).close(),
+  )
+  await within(100, Promise.all([0, 1, 3].map((number) => topic.publish(number))))
+  setLeader(-1)
+  expect(await within(200, dure.metrics())).toMatch(/^dure_\w*lag\w*\{.*group="group".*\} 2$/m)
+  expect(JSON.stringify(logger.entries)).toContain('the lag omits partition 0 of orders')
+})
+
 test('a member and a projection start beside a partition whose new leader lacks replicas', async () => {
   const { kafka, start, setLeader } = deployment()
   // Both partitions are then in one request.
