@@ -27,7 +27,7 @@ export function addGlobalOptions(program: Command): void {
       // password would leave fragments that error messages fail to redact.
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
-    .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')
+    .option('--postgres <url>', 'PostgreSQL URL; also reads PGPASSWORD and DURE_POSTGRES_SCHEMA')
     .addOption(
       new Option(
         '--kafka <host:port,...>',

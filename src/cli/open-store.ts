@@ -23,7 +23,8 @@ export async function openStore(
   if (options.postgres !== undefined) {
     refuseNode(options, 'PostgreSQL')
     const { postgres } = await import('../engines/postgres/postgres.ts')
-    return postgres({ url: options.postgres }).open()
+    const schema = shell.env.DURE_POSTGRES_SCHEMA
+    return postgres({ url: options.postgres, ...(schema && { schema }) }).open()
   }
   if (options.connect === undefined && existsSync(join(options.directory, IDENTITY_NAME))) {
     refuseNode(options, 'a directory of one process')

@@ -34,6 +34,15 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
 
   const migrate = (...args: readonly string[]) => runInProcess(['migrate', ...args])
 
+  test('commands use the schema that DURE_POSTGRES_SCHEMA names', async () => {
+    const env = { DURE_POSTGRES_SCHEMA: 'named' }
+    const run = (...args: readonly string[]) => runInProcess(['--postgres', server.url, ...args], { env })
+    expect((await run('migrate')).stderr).toContain('the schema named has revision')
+    await using dure = await open({ engine: postgres({ url: server.url, schema: 'named' }) })
+    await dure.keyspace('default').put('greeting', 'hello', PATIENT)
+    expect((await run('get', 'greeting', '--timeout-ms', '30000')).stdout).toContain('hello')
+  })
+
   test.each(['missing', 'old'])(
     'a role without DDL rights is told what to do about a schema that is %s',
     async (schema) => {

@@ -6,7 +6,7 @@ import { withExamples } from '../output/examples.ts'
 
 interface MigrateOptions extends GlobalOptions {
   readonly sql?: true
-  readonly schema: string
+  readonly schema?: string
   readonly role?: string
 }
 
@@ -17,13 +17,14 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
   ])
     .description("create or upgrade Dure's schema in PostgreSQL")
     .option('--sql', 'print the SQL instead of running it')
-    .option('--schema <name>', 'the name of the schema', 'dure')
+    .option('--schema <name>', 'the name of the schema (default: DURE_POSTGRES_SCHEMA, or dure)')
     .option('--role <name>', 'also grant this role the privileges to use the store')
     .action((_own, command) => migrate(context, command.optsWithGlobals()))
 }
 
 async function migrate(context: CommandContext, options: MigrateOptions): Promise<void> {
-  const { postgres: url, schema, role, timeoutMs, json } = options
+  const { postgres: url, role, timeoutMs, json } = options
+  const schema = options.schema ?? (context.shell.env.DURE_POSTGRES_SCHEMA || 'dure')
   const { applyMigration, migrationSql } = await import('../../engines/postgres/migrate.ts')
   if (options.sql) {
     const sql = migrationSql({ schema, role })
