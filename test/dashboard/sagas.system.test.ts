@@ -22,7 +22,7 @@ test.runIf(requireChromium())(
         await steps.step('charge', () => 'ch_1', { undo() {} })
         await steps.patched('gift wrap')
         if (steps.id === 'changed') return release > 1 ? 'early' : steps.receive('go')
-        return steps.step('mail', mail, { attempts: 1 }).catch(async (error) => {
+        return steps.step('mail', mail, { attempts: 2, backoffMs: 0 }).catch(async (error) => {
           if (steps.id === 'caught') await steps.step('release', () => {})
           throw error
         })

@@ -44,7 +44,7 @@ export interface StepOptions<Result = unknown> {
    * of failures the saga is `stuck`.
    */
   readonly undo?: Undo<NotInferred<Result>>
-  /** Maximum attempts before the step fails (default 5). */
+  /** Maximum attempts before the step fails (default 5). With 1, a held run does not retry the step by itself. */
   readonly attempts?: number
   /**
    * The delay before a retry: milliseconds, or a function of the failed attempt's number. The default is exponential

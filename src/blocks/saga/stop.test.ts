@@ -179,7 +179,7 @@ test('a child that is stopped fails the step of its parent, which a bulk restart
 test('a held run shows whether it retries by itself', () =>
   inVirtualTime(async (processes) => {
     const { saga } = billing(processes, (steps) =>
-      steps.step('mail', outage, { attempts: 1 }).catch(async (error) => {
+      steps.step('mail', outage, { attempts: 2, backoffMs: 0 }).catch(async (error) => {
         if (steps.id === 'caught') await steps.step('release', () => {})
         throw error
       }),

@@ -175,7 +175,10 @@ test('an operator sees what each stuck saga needs, accepts changed code, and sto
       await steps.patched('gift wrap')
       if (steps.id === 'changed') return isChanged ? 'early' : steps.receive('go')
       try {
-        return await steps.step('mail', () => Promise.reject(new Error('down')), { attempts: 1 })
+        return await steps.step('mail', () => Promise.reject(new Error('down')), {
+          attempts: 2,
+          backoffMs: 0,
+        })
       } finally {
         if (steps.id === 'caught') await steps.step('release', () => {})
       }

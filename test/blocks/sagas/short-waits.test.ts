@@ -23,7 +23,7 @@ test.for(['all', 'allSettled'] as const)(
     const limit = limitOf(2)
     let isDown = true
     const body = async (steps: Steps) => {
-      const mail = limit(() => steps.step('mail', () => isDown && fail('503'), { attempts: 1 }))
+      const mail = limit(() => steps.step('mail', () => isDown && fail('503'), { attempts: 2, backoffMs: 0 }))
       const invoice = limit(() =>
         steps.step('render', () => dure.sleep(100)).then(() => steps.step('file', () => 1)),
       )

@@ -26,9 +26,12 @@ test('a held run stops retrying before the keys of its steps expire, and waits f
   const attemptsAtMs: number[] = []
   let isBroken = true
   const mail = () => attemptsAtMs.push(Date.now()) && isBroken && fail('a bug')
-  const run = await (await deploy((steps) => steps.step('mail', mail, { attempts: 1 }))).start(0, { id: 'a' })
+  const run = await (await deploy((steps) => steps.step('mail', mail, { attempts: 2, backoffMs: 0 }))).start(
+    0,
+    { id: 'a' },
+  )
   await dure.advance(2 * DAY)
-  expect(attemptsAtMs[1]! - attemptsAtMs[0]!).toBeLessThan(MINUTE)
+  expect(attemptsAtMs[2]! - attemptsAtMs[0]!).toBeLessThan(MINUTE)
   expect(attemptsAtMs.at(-1)! - attemptsAtMs[0]!).toSatisfy((ms) => ms > 22 * HOUR && ms < DAY)
   isBroken = false
   expect(await stateOf(run)).toBe('stuck')
@@ -73,7 +76,7 @@ test.for(['job', 'child'] as const)('an outage in a %s holds the run until it ha
   let refunds = 0
   const mail = () => isDown && fail('503')
   const queue = dure.queue<number, unknown>('mail')
-  await queue.work(mail, { attempts: 1 })
+  await queue.work(mail, { attempts: 2 })
   const child = dure.saga('mail', async (steps) => {
     await steps.step('render', () => true, { undo: () => refunds++ })
     await steps.step('send', mail)

@@ -4,7 +4,12 @@ import { type Drawn, record, reference, sometimes, variant } from '../harness/dr
 const step = {
   hasUndo: fc.boolean(),
   durationMs: fc.constantFrom(0, 0, 300, 2_700),
-  attempts: fc.constantFrom(1, 2, 5),
+  // With a single attempt, a held run would not retry by itself.
+  policy: fc.constantFrom<{ attempts: number; backoffMs?: number }>(
+    { attempts: 2, backoffMs: 0 },
+    { attempts: 2 },
+    { attempts: 5 },
+  ),
 }
 
 /** The first two sleeps stay in memory. */

@@ -37,7 +37,7 @@ export class SagaCode {
     this.#service = new Service(history, process)
     this.#queue = process.dure.queue('tasks')
     this.#child = process.dure.saga('child', (steps, task: Task) =>
-      this.#step(steps, task, { hasUndo: true, durationMs: 2_700, attempts: 2 }),
+      this.#step(steps, task, { hasUndo: true, durationMs: 2_700, policy: { attempts: 2 } }),
     )
     this.saga = process.dure.saga('order', this.#body, { undoOn: [Declined] })
   }
@@ -140,7 +140,7 @@ export class SagaCode {
   #step(
     steps: Steps,
     task: Task,
-    { hasUndo, durationMs, attempts }: Omit<Extract<Statement, { kind: 'step' }>, 'kind'>,
+    { hasUndo, durationMs, policy }: Omit<Extract<Statement, { kind: 'step' }>, 'kind'>,
     declines = false,
   ): Promise<void> {
     const { step, cycle } = task
@@ -150,7 +150,7 @@ export class SagaCode {
       step,
       ({ key, signal }) =>
         this.#service.charge(run, { step, key, cycle, signal, hasUndo, durationMs, declines }),
-      { attempts, undo },
+      { ...policy, undo },
     )
   }
 

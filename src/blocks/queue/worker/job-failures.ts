@@ -78,13 +78,12 @@ export function failureCompletion(
   const nowMs = runtime.clock.wallMs()
   // A full store is an outage, even if too few jobs fail to open the circuit breaker.
   const isStoreFull = withCauses(error).some((each) => hasCode(each, 'disk'))
-  const decision = policy
-    .overriddenBy(claimed)
-    .decide(
-      action,
-      { ...claimed, counted: claimed.begun },
-      (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
-    )
+  const jobPolicy = policy.overriddenBy(claimed)
+  const decision = jobPolicy.decide(
+    action,
+    { ...claimed, counted: claimed.begun },
+    (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
+  )
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
   const retry = (job: StoredJob, delayMs: number): Operation[] =>
@@ -115,7 +114,8 @@ export function failureCompletion(
       report: warn('and will be retried'),
     }
   }
-  const outcome = failureOf(last, details, listedAs)
+  const isFinal = requested === 'fail' || requested === 'skip' || jobPolicy.attempts === 1
+  const outcome = failureOf(last, details, { listedAs, ...(isFinal && job.callback && { isFinal }) })
   if (decision.action === 'skip')
     return {
       operations: completionOperations(rules, job, outcome),

@@ -155,7 +155,8 @@ export async function attemptStep(
       typeof requested === 'object' && 'retryInMs' in requested
         ? clock.wallMs() + requested.retryInMs
         : undefined
-    const end = logFailure(error, { listedAs, isFinal: requested === 'fail' || undefined, retryAt })
+    const isFinal = requested === 'fail' || policy.attempts === 1 || undefined
+    const end = logFailure(error, { listedAs, isFinal, retryAt })
     return { ...next, end, endedAt: clock.wallMs() }
   }
   if (!decision.isSnoozed)

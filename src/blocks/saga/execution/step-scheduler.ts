@@ -71,6 +71,9 @@ export class StepScheduler {
   replayFailure: ReplayFailure | undefined
   /** The steps whose attempts were aborted because the saga failed. */
   readonly aborted = new Map<string, StepRecord>()
+  hasAbortedOnlyAttempt = false
+  /** The error of each race whose winning branch has thrown. */
+  readonly failedRaces = new Map<string, unknown>()
   /** The steps that threw, after which the function went on to another step. */
   readonly handledFailures = new Set<string>()
   /** If the saga has failed or was cancelled: the time after which no sleep ends. */

@@ -34,7 +34,8 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     )
     if (winner === undefined) await decide(scheduler, call, race, values)
     const value = values.get(race.winner!)
-    await Promise.allSettled([value])
+    const [settled] = await Promise.allSettled([value])
+    if (settled.status === 'rejected') scheduler.failedRaces.set(name, settled.reason)
     // On replay, parallel steps (including this race) return in their recorded completion order. Reserve the race's
     // place in that order only after its winning branch has finished. Otherwise the branch's steps could wait for the
     // race while the race waits for them.

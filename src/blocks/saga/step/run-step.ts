@@ -111,6 +111,7 @@ async function attemptAndStore(
     )
     if (attempted === undefined) {
       scheduler.aborted.set(name, attempt.keys.withUseTime(before))
+      scheduler.hasAbortedOnlyAttempt ||= options.attempts === 1
       return before
     }
     const next = scheduler.completions.ranked(call, attempted)

@@ -79,6 +79,7 @@ export interface RunRecord {
    * What the next worker does before it runs the function: it reopens the `failed` steps, and compensates and deletes
    * those from `fromOrder` on. Both name steps by their `order`. `earlier` is set if the worker continues an earlier retry.
    * `cleanup` names steps that ran because of the failure, which only a retry with `from` may pass.
+   * `isInRace` is set if the failure had decided a race, which is open again.
    */
   readonly repair?:
     | {
@@ -86,6 +87,7 @@ export interface RunRecord {
         readonly fromOrder?: number
         readonly earlier?: readonly number[]
         readonly cleanup?: readonly string[] | undefined
+        readonly isInRace?: true | undefined
       }
     | undefined
   /**
@@ -274,7 +276,7 @@ export interface Failure {
   readonly details?: ErrorDetails | undefined
   /** The name of the class in `undoOn` that the error belongs to. */
   readonly listedAs?: string | undefined
-  /** Whether only an operator may retry the step, because its `onError` said `fail` or its result cannot be stored. */
+  /** Whether only an operator may retry the step, because it has one attempt, its `onError` said so, or its result cannot be stored. */
   readonly isFinal?: true | undefined
   /** The time that the step's `onError` chose with `retryInMs`. The run does not retry by itself before it. */
   readonly retryAt?: number | undefined

@@ -245,6 +245,26 @@ export class Execution implements Steps {
     })
   }
 
+  /** The races that this error, or one of these steps, has decided by failing a branch. */
+  racesToReopen(error: unknown, failed: readonly number[]): string[] {
+    const { journal, failedRaces, handledFailures } = this.#scheduler
+    const { steps } = journal
+    // A losing branch cannot resume once another step has taken over its message.
+    const taken = [...steps.values()].flatMap(({ takenFrom = [] }) => takenFrom)
+    const closed = taken.flatMap((name) => steps.get(name)?.received?.branches.map(([race]) => race) ?? [])
+    return [...failedRaces].flatMap(([name, thrown]) => {
+      const isCause =
+        (thrown === error && !handledFailures.has(name)) ||
+        failedStepsIn(thrown).some((step) => failed.includes(steps.get(step)?.order ?? -1))
+      return isCause && !closed.includes(name) ? name : []
+    })
+  }
+
+  /** Whether the failure of the run has aborted the handler of a step with `attempts: 1`. */
+  get hasAbortedOnlyAttempt(): boolean {
+    return this.#scheduler.hasAbortedOnlyAttempt
+  }
+
   /** When to offer the messages that this run has refused to another worker's schema. */
   get reofferAtMs(): number {
     return this.#scheduler.mailbox.reofferAtMs

@@ -54,14 +54,21 @@ export class HeldRuns {
     const reason = `${errorText(error)}${problem}${advice}`
     // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
     const earlier = new Set(journal.run.repaired?.earlier)
-    const isRetried = !cleanup && failed.length > 0 && failed.every((order) => earlier.delete(order))
-    const retry = verdict === 'retry' && !cleanup && !isRetried ? this.#nextRetry(journal, failed) : undefined
+    const needsOperator = execution.hasAbortedOnlyAttempt || recordsOf(journal, failed).some(isFinal)
+    const mayContinue = !cleanup && !(needsOperator && journal.run.holds !== undefined)
+    const isRetried = mayContinue && failed.length > 0 && failed.every((order) => earlier.delete(order))
+    const isAutomatic = verdict === 'retry' && !cleanup && !needsOperator
+    const retry = isAutomatic && !isRetried ? this.#nextRetry(journal, execution, failed) : undefined
+    // An outage must not decide a race, or the other branches would miss their messages and deadlines from then on.
+    const races = isAutomatic && (isRetried || retry) ? execution.racesToReopen(error, failed) : []
+    for (const name of races) await journal.remove(name)
+    const isInRace = races.length > 0 || undefined
     const dueAt = Math.ceil(this.#context.runtime.clock.wallMs())
     const next = isRetried
-      ? { ...journal.run, dueAt, repair: { failed, earlier: [...earlier] } }
+      ? { ...journal.run, dueAt, repair: { failed, earlier: [...earlier], isInRace } }
       : {
           ...asStuck(this.#context, journal, reason, error),
-          repair: { failed, cleanup },
+          repair: { failed, cleanup, isInRace },
           holds: undefined,
           ...retry,
         }
@@ -117,15 +124,24 @@ export class HeldRuns {
     return names.length > 0 ? names.slice(0, CLEANUP_STEPS_MAX) : undefined
   }
 
-  /** Returns undefined if a retry could repeat an effect, or would only get the same answer. */
-  #nextRetry(journal: Journal, failed: readonly number[]): Pick<RunRecord, 'dueAt' | 'holds'> | undefined {
+  /** Returns undefined if the retry would come so late that it could repeat an effect. */
+  #nextRetry(
+    journal: Journal,
+    { interruptedSteps }: Execution,
+    failed: readonly number[],
+  ): Pick<RunRecord, 'dueAt' | 'holds'> | undefined {
     const { clock, random } = this.#context.runtime
     const { holds, retriedAt = 0 } = journal.run
     const records = recordsOf(journal, failed)
-    if (records.some(isFinal)) return undefined
     const nowMs = clock.wallMs()
-    const at = Math.min(nextOrderOf(journal.steps), ...failed)
-    const { sinceMs, count } = holds?.at === at ? holds : { sinceMs: nowMs, count: 0 }
+    const first = { sinceMs: nowMs, count: 0, at: Math.min(nextOrderOf(journal.steps), ...failed) }
+    // Parallel steps fail in a different order in each retry of one outage.
+    const open = [...failed, ...[...interruptedSteps].map((name) => journal.steps.get(name)?.order)]
+    const isSameOutage =
+      holds !== undefined &&
+      (holds.at === first.at ||
+        (open.includes(holds.at) && records.some(({ beganAt }) => beganAt <= holds.sinceMs)))
+    const { sinceMs, count, at } = isSameOutage ? holds : first
     const keyedSinceMs = Math.min(sinceMs, ...records.flatMap(({ jobs, beganAt }) => (jobs ? [] : beganAt)))
     const chosenMs = records.map(({ end = {} }) => ('failed' in end ? (end.failed.retryAt ?? 0) : 0))
     const dueAt = Math.ceil(Math.max(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()), ...chosenMs))

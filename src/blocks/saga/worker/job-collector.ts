@@ -246,7 +246,11 @@ function withOutcomes(
     const job = jobIdOf(fanOut, index)
     const end = endOf(`the job ${job} of ${queue}, for the input at index ${index},`, outcome)
     if (end.lost !== undefined) lost.push([job, outcome.lost!])
-    if ('failed' in end && !state.allSettled) failed ??= end.failed
+    if ('failed' in end && !state.allSettled) {
+      failed ??= end.failed
+      // A retry adds every unsuccessful job again, so one that must not be repeated decides for all.
+      if (end.failed.isFinal) failed = { ...failed, isFinal: true }
+    }
     ends.push([index, end])
   }
   return {
@@ -263,7 +267,7 @@ function withOutcomes(
 
 function endOf(
   job: string,
-  { result, error, details, ended, lost, isUnstorable, listedAs }: Callback['outcome'],
+  { result, error, details, ended, lost, isUnstorable, listedAs, isFinal }: Callback['outcome'],
 ): JobEnd {
   if (lost !== undefined) {
     const message = `${job} is done, but its result could not be kept: ${lost}`
@@ -275,5 +279,7 @@ function endOf(
     cancelled: `was cancelled: ${error}`,
     expired: 'expired before its first attempt',
   }[ended ?? 'failed']
-  return { failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details, listedAs } }
+  return {
+    failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details, listedAs, isFinal },
+  }
 }

@@ -2,15 +2,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { findJob } from '../../queue/find-job.ts'
 import { decodeOutcome } from '../../queue/job-outcome.ts'
 import { discardDeadJobs } from '../storage/dead-jobs.ts'
-import {
-  closeFanOut,
-  type FanOutId,
-  fanOutId,
-  jobIdOf,
-  putOutcomes,
-  readState,
-  storedOutcomes,
-} from '../storage/fan-out.ts'
+import { closeFanOut, fanOutId, jobIdOf, putOutcomes, readState, storedOutcomes } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import {
@@ -50,9 +42,12 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
         inside,
         locks,
         keyUsedAt: record.keyUsedAt,
+        // In a race, the retry is an event of its own, so the events of other branches since the failure come first.
+        ...(run.repair?.isInRace &&
+          record.failures && { failures: 0, untilMs: Math.ceil(context.runtime.clock.wallMs()) }),
         ...(child ? { round: (round ?? 0) + 1 } : { round, ...(undo && { undo }) }),
       }
-      const fields = jobs === undefined ? {} : await reopenJobs(context, fanOutId(claimed, jobs), jobs)
+      const fields = jobs === undefined ? {} : await reopenJobs(context, journal, record, jobs)
       if (fields === undefined) return name
       await journal.write(name, { ...open, ...fields })
     }
@@ -88,13 +83,18 @@ function frontierBefore({ run, steps }: Journal, failed: ReadonlySet<number>): F
 /** Returns the fields with which a step adds its unsuccessful jobs again, or undefined while one may still succeed. */
 async function reopenJobs(
   context: BlockContext,
-  fanOut: FanOutId,
+  { run, claimed }: Journal,
+  record: StepRecord,
   jobs: JobsRecord,
 ): Promise<Partial<StepRecord> | undefined> {
+  const fanOut = fanOutId(claimed, jobs)
   const { store, runtime } = context
   const { queue, count, retries = 0 } = jobs
   const found = await readState(store, fanOut)
   if (found !== undefined && found.state.collectedCount < count) return undefined
+  // A job that an automatic retry must not repeat may have failed after its step did. The step then stays failed.
+  const failed = found?.state.failed
+  if (run.holds !== undefined && failed?.isFinal) return { ...record, end: { failed } }
   const outcomes = await storedOutcomes(store, fanOut)
   const missing = Array.from({ length: count }, (_, index) => index).filter((index) => !outcomes[index])
   // A dead letter can be replayed if an earlier release wrote it or replays it. That reports nothing to the saga.
