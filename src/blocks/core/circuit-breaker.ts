@@ -23,6 +23,8 @@ const DEAD_LETTER_MS = 60_000
 const RECENT_FAILURE_MS = 60_000
 /** Bounds the memory if every job has a name of its own. */
 const NAMES_MAX = 1_000
+/** The open breaker does not delay a job's first attempt and first retry. */
+const UNHELD_ATTEMPTS = 2
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 /** In a longer outage, the time between probes is this share of its duration so far. It also bounds the delay of the recovery. */
 const PROBE_SHARE = 0.2
@@ -42,7 +44,7 @@ export interface Outage {
   /** When it opened, in milliseconds since 1970. */
   readonly sinceMs: number
   readonly names: readonly string[]
-  /** Whether it is open for all names. */
+  /** Whether it protects the last attempts of all names. */
   readonly isGeneral?: boolean
 }
 
@@ -65,7 +67,8 @@ const showsOutage = (failures: Failures): boolean =>
  * never a probe: it waits until the breaker closes or `outageMs` has passed.
  *
  * Failures count separately for each job name, so that a broken kind of job does not hold back the others, and the
- * successes of the others do not hide its outage. If as many different names fail, the breaker opens for all names.
+ * successes of the others do not hide its outage. While no job of any name succeeds, the breaker also protects the last
+ * attempts of the other names: their jobs retry as usual, until the attempt before the last, which repeats as a probe.
  *
  * This breaker counts distinct failing jobs, whereas the breaker of service calls measures a failure rate. With a rate,
  * the retries of one poison job would open the breaker, and an outage of a quiet queue would not.
@@ -73,12 +76,12 @@ const showsOutage = (failures: Failures): boolean =>
 export class CircuitBreaker {
   readonly #clock: Clock
   readonly #attempts: number
-  readonly #outageMs: number
+  readonly outageMs: number
   /** The failures of each job name, ordered by the time of the latest. */
   readonly #failed = new Map<string, { readonly failures: Failures; readonly latestAtMs: number }>()
-  /** The failures since the last success, with job names as their ids. */
-  #failedNames: Failures = []
-  #isOpenForAll = false
+  /** The failures of all names since the last success. */
+  #sinceSuccess: Failures = []
+  #isGeneral = false
   /** The job names for which the breaker is open. */
   readonly #openFor = new Set<string>()
   #hasSucceeded = false
@@ -96,22 +99,22 @@ export class CircuitBreaker {
   ) {
     this.#clock = clock
     this.#attempts = attempts
-    this.#outageMs = outageMs
+    this.outageMs = outageMs
   }
 
   get isOpen(): boolean {
-    return this.#isOpenForAll || this.#openFor.size > 0
+    return this.#isGeneral || this.#openFor.size > 0
   }
 
   get outage(): Outage | undefined {
     const sinceMs = this.#clock.wallMs() - (this.#clock.monotonicMs() - this.#openedAtMs)
-    return this.isOpen ? { sinceMs, names: [...this.#openFor], isGeneral: this.#isOpenForAll } : undefined
+    return this.isOpen ? { sinceMs, names: [...this.#openFor], isGeneral: this.#isGeneral } : undefined
   }
 
   /** Continues the outage that an earlier worker saw, beginning with a probe. */
   resume({ sinceMs, names, isGeneral = false }: Outage): void {
-    if (this.#outageMs === 0 || this.#hasSucceeded) return
-    this.#isOpenForAll ||= isGeneral
+    if (this.outageMs === 0 || this.#hasSucceeded) return
+    this.#isGeneral ||= isGeneral
     for (const name of names) {
       this.#openFor.add(name)
       if (!this.#failed.has(name))
@@ -127,19 +130,21 @@ export class CircuitBreaker {
 
   /**
    * Closes the breaker for this name, and for those that have not failed recently. For the others a probe may start at
-   * once, so that they stay open only while they keep failing.
+   * once, so that they stay open only while they keep failing. If no job succeeded and the breaker was open for this
+   * name too, the names probably share one outage, so it closes for all.
    */
   succeeded(name = ''): void {
     this.#hasSucceeded = true
-    if (this.#failed.size === 0 && !this.#isOpenForAll) return
+    if (this.#failed.size === 0 && !this.#isGeneral) return
     const nowMs = this.#clock.monotonicMs()
+    const isOver = this.#isGeneral && this.#openFor.has(name)
     this.#forget(name)
     for (const [other, { latestAtMs }] of this.#failed) {
-      if (!this.#isOpenForAll && nowMs - latestAtMs < RECENT_FAILURE_MS) break
+      if (!isOver && nowMs - latestAtMs < RECENT_FAILURE_MS) break
       this.#forget(other)
     }
-    this.#failedNames = []
-    this.#isOpenForAll = false
+    this.#sinceSuccess = []
+    this.#isGeneral = false
     if (this.isOpen) this.#probeAtMs = nowMs
   }
 
@@ -148,31 +153,33 @@ export class CircuitBreaker {
     this.#openFor.delete(name)
   }
 
-  #isOpenFor(name = ''): boolean {
-    return this.#isOpenForAll || this.#openFor.has(name)
+  /** Whether the breaker is open for a job that has failed this often. */
+  #isOpenFor({ name = '', counted, spared = 0, attempts = this.#attempts }: Retry): boolean {
+    return this.#openFor.has(name) || (this.#isGeneral && counted + spared + 1 >= attempts)
   }
 
   /**
    * Records a failure, and returns whether it is attributed to an outage. After its last attempt, a job is no longer
-   * failing, and helps to open the breaker only briefly.
+   * failing, and helps to open the breaker only briefly. `job` includes this failure, and is omitted where there are no names.
    */
-  failed(id: string, isLast: boolean, name = ''): boolean {
-    if (this.#outageMs === 0) return false
+  failed(id: string, isLast: boolean, job: Retry = { counted: 0 }): boolean {
+    const { name = '' } = job
+    if (this.outageMs === 0) return false
     const nowMs = this.#clock.monotonicMs()
     const wasOpen = this.isOpen
     const failures = withFailure(this.#failed.get(name)?.failures ?? [], id, isLast, nowMs)
     this.#failed.delete(name)
     this.#failed.set(name, { failures, latestAtMs: nowMs })
-    this.#failedNames = withFailure(this.#failedNames, name, isLast, nowMs)
+    this.#sinceSuccess = withFailure(this.#sinceSuccess, id, isLast, nowMs)
     if (showsOutage(failures)) this.#openFor.add(name)
-    this.#isOpenForAll ||= showsOutage(this.#failedNames)
+    this.#isGeneral ||= showsOutage(this.#sinceSuccess)
     if (this.#failed.size > NAMES_MAX) this.#forget(this.#failed.keys().next().value!)
     if (this.isOpen && !wasOpen) {
       this.#openedAtMs = nowMs
       this.#probes = 0
       this.startProbe()
     }
-    return this.#isOpenFor(name)
+    return this.#isOpenFor(job)
   }
 
   /**
@@ -183,9 +190,9 @@ export class CircuitBreaker {
    */
   holdsBack(retry: Retry): boolean {
     const { counted, spared = 0, failedAt } = retry
-    if (!this.#isOpenFor(retry.name) || failedAt === undefined) return false
-    if (counted + spared < 2 && this.canProbe(retry)) return false
-    return this.#clock.wallMs() - failedAt < this.#outageMs
+    if (!this.#isOpenFor(retry) || failedAt === undefined) return false
+    if (counted + spared < UNHELD_ATTEMPTS && this.canProbe(retry)) return false
+    return this.#clock.wallMs() - failedAt < this.outageMs
   }
 
   /** Whether this retry may serve as a probe: it is not a last attempt. */
@@ -196,12 +203,12 @@ export class CircuitBreaker {
   /**
    * Ranks a job as a candidate for the next probe; the lowest rank is chosen. Jobs with few attempts come first, so
    * that a job with one transient failure does not wait for those that never succeed. The jobs that failed most
-   * recently come last, so that one new job does not get every probe.
+   * recently come last, so that one new job does not get every probe. With `failedAt`, the jobs that have not
+   * been a probe yet come before all others, the newest first, because the older ones are more likely to keep failing.
    */
-  probeRank(id: string, attempts: number, name = ''): number {
-    const recency = (this.#failed.get(name)?.failures ?? [])
-      .slice(1 - DISTINCT_FAILURES)
-      .findLastIndex((each) => each.id === id)
+  probeRank(id: string, attempts: number, failedAt?: number): number {
+    if (failedAt !== undefined && attempts <= UNHELD_ATTEMPTS) return -failedAt
+    const recency = this.#sinceSuccess.slice(1 - DISTINCT_FAILURES).findLastIndex((each) => each.id === id)
     return recency === -1 ? attempts : Number.MAX_SAFE_INTEGER - DISTINCT_FAILURES + recency
   }
 

@@ -63,6 +63,67 @@ test('any success closes the circuit breaker for a kind of job that has stopped 
   expect((await dure.health()).workers).toMatchObject([{ state: 'running' }])
 })
 
+test.for([
+  { jobs: 'four jobs of each of four names', names: range(16).map((index) => `kind-${index % 4}`) },
+  { jobs: 'a rare name beside a common one', names: [...range(10).map(() => 'common'), 'rare'] },
+])('$jobs survive an outage', async ({ names }) => {
+  const { dure } = await start()
+  const mails = dure.queue<string, unknown>('mails')
+  let isDown = true
+  await mails.work(() => isDown && fail())
+  await mails.addMany(names, { name: (name) => name })
+  await dure.advance(2 * MINUTE)
+  isDown = false
+  await dure.advance(40_000)
+  expect(await mails.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
+  expect((await dure.health()).workers).toMatchObject([{ state: 'running' }])
+})
+
+test('the successes of one kind of job do not hide the outage of many others', async () => {
+  const { dure, logged } = await start()
+  const tasks = dure.queue<number, unknown>('tasks')
+  await tasks.work(({ name }) => name !== 'resize' && fail())
+  await tasks.addMany(range(36), { name: (index) => `mail-${index % 6}` })
+  for (const _ of range(20)) await dure.advance(3_000).then(() => tasks.add(0, { name: 'resize' }))
+  expect([(await tasks.count()).failed, logged('breaker-closed')]).toEqual([0, []])
+})
+
+test('a kind of job that succeeds in its retry does not hide the outage of another', async () => {
+  const { dure } = await start()
+  const tasks = dure.queue<number, unknown>('tasks')
+  let resizes = 0
+  await tasks.work(({ name }) => (name === 'mail' || ++resizes % 2 === 1) && fail())
+  await tasks.addMany(range(10), { name: 'mail' })
+  for (const _ of range(20)) await dure.advance(10_000).then(() => tasks.add(0, { name: 'resize' }))
+  expect(await tasks.count()).toMatchObject({ failed: 0 })
+})
+
+test('a job that has failed twice gets the next probe, ahead of older jobs that never succeed', async () => {
+  const { dure } = await start()
+  const hooks = dure.queue<boolean, unknown>('hooks')
+  let runs = 0
+  await hooks.work(({ data: isAlive }) => (!isAlive || ++runs < 3) && fail())
+  await hooks.addMany(range(50).map(() => false))
+  await dure.advance(5 * MINUTE)
+  await hooks.add(true)
+  await dure.advance(2 * MINUTE)
+  expect(runs).toBe(3)
+})
+
+test('a worker is degraded until no job has failed for outageMs, and again after the next failure', async () => {
+  const { dure } = await start()
+  const tasks = dure.queue<number, unknown>('tasks')
+  const stateAfter = (durationMs: number) =>
+    dure.advance(durationMs).then(async () => (await dure.health()).workers[0]!.state)
+  await tasks.work(() => fail(), { outageMs: 5 * MINUTE })
+  await tasks.addMany(range(6))
+  expect(await stateAfter(MINUTE)).toBe('degraded')
+  await tasks.clear()
+  expect(await stateAfter(5 * MINUTE)).toBe('running')
+  await tasks.add(0)
+  expect(await stateAfter(1_000)).toBe('degraded')
+})
+
 test('a backlog in which each job has its own name survives an outage, and drains at once', async () => {
   const { dure } = await start()
   const deliveries = dure.queue<number, unknown>('deliveries')

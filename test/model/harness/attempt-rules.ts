@@ -73,7 +73,7 @@ export function* earlyRetries(
 
 /**
  * Yields the last attempts that started within `outageMs` of their first failure, although the failures in their process
- * had opened its circuit breaker for their name. `all` is the work of one queue or consumer group.
+ * had opened its circuit breaker. `all` is the work of one queue or consumer group.
  */
 export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Generator<string> {
   const { outageMs = DEFAULT_OUTAGE_MS, onError } = worker
@@ -91,7 +91,7 @@ export function* probingLastAttempts(world: World, all: readonly Work[], worker:
     // A failure in the same millisecond may have come after the claim.
     const failed = before
       .slice(before.findLastIndex((each) => !hasFailed(each)) + 1)
-      .filter(({ endMs, told }) => endMs < last.startMs && told.name === last.told.name)
+      .filter(({ endMs }) => endMs < last.startMs)
     const ids = new Set(failed.slice(-BREAKER_WINDOW).map(({ told }) => told.id))
     // The failures of a dead letter count only briefly.
     for (const { told } of before) if (told.isLastAttempt) ids.delete(told.id)

@@ -255,7 +255,7 @@ export class JobScanner {
   }
 
   #probeRank(job: StoredJob): number {
-    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0), job.name)
+    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0), job.failedAt)
   }
 
   #afterPriority(priority: number): Uint8Array {

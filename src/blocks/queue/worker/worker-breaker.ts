@@ -1,4 +1,5 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
 import type { Outage } from '../../core/circuit-breaker.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
@@ -17,6 +18,7 @@ export class WorkerBreaker {
   readonly #where: string
   readonly #key: Uint8Array
   #isStored = false
+  #degradedTimer: Timer | undefined
 
   constructor(ref: QueueRef, loop: ClaimLoop, onTrouble: OnTrouble | undefined) {
     this.#ref = ref
@@ -24,6 +26,7 @@ export class WorkerBreaker {
     this.#onTrouble = onTrouble
     this.#where = `queue ${ref.queue}`
     this.#key = rowKey(ref.queue, 'breaker')
+    loop.closing.addEventListener('abort', () => this.#degradedTimer?.cancel(), { once: true })
   }
 
   succeeded({ name }: StoredJob): void {
@@ -36,23 +39,36 @@ export class WorkerBreaker {
   #closed(): void {
     const where = this.#where
     this.#loop.wake()
+    this.#degradedTimer?.cancel()
     this.#loop.background.restore()
     const message = `${where}: the circuit breaker closed, and retries resume`
     logOf(this.#ref.context).warn({ event: 'breaker-closed', where }, message)
   }
 
   /** Records a failure, and returns whether it is attributed to an outage. */
-  readonly failed = ({ id, name }: StoredJob, error: unknown, isLast: boolean): boolean => {
-    const { breaker, background } = this.#loop
+  readonly failed = (job: StoredJob, error: unknown, isLast: boolean): boolean => {
+    const { breaker } = this.#loop
     const wasOpen = breaker.isOpen
-    const isOutage = breaker.failed(id, isLast, name)
+    const isOutage = breaker.failed(job.id, isLast, { ...job, counted: job.begun })
+    if (breaker.isOpen) this.#degrade(error)
     if (wasOpen && !breaker.isOpen) this.#closed()
     if (wasOpen || !breaker.isOpen) return isOutage
     this.#loop.wake()
-    background.degrade(error)
     const summary = 'one job after another fails, so the circuit breaker holds back retries'
     reportTrouble(this.#ref.context, this.#onTrouble, { kind: 'resting', where: this.#where, error, summary })
-    return true
+    return isOutage
+  }
+
+  /**
+   * Only a success closes the breaker, and none may come if the failing jobs are cancelled. No retry is held back once no
+   * job has failed for `outageMs`, so the worker is then no longer reported as degraded.
+   */
+  #degrade(error: unknown): void {
+    const { breaker, background, closing } = this.#loop
+    background.degrade(error)
+    this.#degradedTimer?.cancel()
+    if (!closing.aborted)
+      this.#degradedTimer = this.#ref.context.runtime.timer(breaker.outageMs, () => background.restore())
   }
 
   /** Continues an outage that an earlier worker has stored. */
