@@ -69,7 +69,12 @@ export class GroupTransport implements Transport, Requester {
         if (!isMoreToCome(response)) this.#snapshots.delete(request.snapshot)
         done(response)
       }
-      if (holder !== undefined) return connections.request(this, holder, request, timeoutMs, endsPage)
+      const onPage = (response: Response): void => {
+        const isExpired = response.status === 'error' && response.code === 'snapshot-expired'
+        if (!isExpired || request.kind !== 'range') return endsPage(response)
+        this.#findSnapshot(request, timeoutMs, (page) => endsPage(page ?? response))
+      }
+      if (holder !== undefined) return connections.request(this, holder, request, timeoutMs, onPage)
     }
     const isRouted = route !== undefined && replicas.request(this, route, request, timeoutMs, done)
     if (!isRouted) {
@@ -78,6 +83,32 @@ export class GroupTransport implements Transport, Requester {
       else connections.request(this, this.#currentEndpoint, request, timeoutMs, done)
     }
     this.#findLeaderWhenDue()
+  }
+
+  /**
+   * Asks the other nodes for a page. A follower forwards a read to its current leader, so after a change of the leader it
+   * no longer reaches the node that holds the snapshot.
+   */
+  #findSnapshot(
+    request: Extract<Request, { kind: 'range' }>,
+    timeoutMs: number,
+    done: (page: Response | undefined) => void,
+  ): void {
+    const { connections, addresses, isPinned } = this.#dependencies
+    const asked = this.#snapshots.get(request.snapshot)
+    const others = addresses.map((address) => connections.to(address)).filter((other) => other !== asked)
+    if (isPinned || others.length === 0) return done(undefined)
+    const requester = { ...bystander, group: this.group }
+    let pending = others.length
+    for (const other of others) {
+      connections.request(requester, other, request, Math.min(timeoutMs, CHECK_TIMEOUT_MS), (response) => {
+        if (pending === 0) return
+        const isPage = response.status === 'rows'
+        pending = isPage ? 0 : pending - 1
+        if (isPage) this.holds(other, request.snapshot)
+        if (pending === 0) done(isPage ? response : undefined)
+      })
+    }
   }
 
   /**

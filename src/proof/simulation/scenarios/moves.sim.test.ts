@@ -216,15 +216,19 @@ test.for(seeds)(
   },
 )
 
-test.for(seeds)('a list continues while its partition moves (seed %i)', async (seed) => {
-  const { cluster } = await filledCluster(seed)
-  await byClient(cluster, (store, runtime) =>
-    expectAllRows(store, async () => {
-      await movePartition({ store, voters: cluster.ids }, 'visits', 1, [four, five, three])
-      await sleep(runtime, 3_000)
-    }),
-  )
-})
+// With seed 4, the list begins on a follower, which forwards it to the leader.
+test.for([...new Set([...seeds, 4])])(
+  'a list continues while its partition moves (seed %i)',
+  async (seed) => {
+    const { cluster } = await filledCluster(seed)
+    await byClient(cluster, (store, runtime) =>
+      expectAllRows(store, async () => {
+        await movePartition({ store, voters: cluster.ids }, 'visits', 1, [four, five, three])
+        await sleep(runtime, 3_000)
+      }),
+    )
+  },
+)
 
 test.for(seeds)(
   'the balancer waits until it is enabled and all nodes are up, gives a reason for each move, and converges (seed %i)',
