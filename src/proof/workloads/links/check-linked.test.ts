@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { HistoryEvent, HistoryValue } from '../../verify/history/event.ts'
 import { checkLinked } from './check-linked.ts'
+import { links } from './links.ts'
 
 /** A call that starts at `atMs` and takes 10 ms. */
 type Step = readonly [atMs: number, f: 'link' | 'write' | 'delete', side?: number, outcome?: 'info']
@@ -23,7 +24,7 @@ function anomalies(steps: readonly Step[], end: number | null, preferredSide?: n
     if (f === 'link') add(atMs, f, 0, true)
     else add(atMs, f, [side, 'k', atMs], null, outcome)
   add(9_000, 'drain', null, new Map([['k', [end, end]]]))
-  const rule = { linkOf: () => 0, clockSkewMs: 250, preferredSide }
+  const rule = { linkOf: () => 0, clockSkewMs: 250, preferredSideOf: () => preferredSide }
   return checkLinked({ origin: 'dure', events }, rule).anomalies.map(({ name }) => name)
 }
 
@@ -38,6 +39,23 @@ test('of two writes further apart than the clock skew, the earlier one must not 
   expect(anomalies(conflict([100, 'write', 0], [300, 'write', 1]), 100)).toEqual([])
   expect(anomalies(conflict([100, 'write', 0, 'info'], [400, 'write', 1]), 100)).toEqual([])
   expect(anomalies(conflict([100, 'write', 0], [400, 'write', 1]), 100, 0)).toEqual([])
+})
+
+test('a plan that did not run a history knows which of its links prefer a side', () => {
+  const verdictOn = (key: number) => {
+    const calls: [f: string, value: HistoryValue, answer: HistoryValue][] = [
+      ['link', key, true],
+      ['write', [0, `${key}`, 1], null],
+      ['write', [1, `${key}`, 2], null],
+      ['drain', null, new Map([[`${key}`, [1, 1]]])],
+    ]
+    const events = calls.flatMap(([f, value, answer], at): HistoryEvent[] => [
+      { index: 2 * at, process: 0, type: 'invoke', f, value, timeNs: at * 1e9 },
+      { index: 2 * at + 1, process: 0, type: 'ok', f, value: answer, timeNs: at * 1e9 + 1 },
+    ])
+    return links.plan({ workers: 1, prefix: '' }).check({ origin: 'dure', events })
+  }
+  expect([verdictOn(0), verdictOn(1)]).toMatchObject([{ verdict: 'valid' }, { verdict: 'invalid' }])
 })
 
 test('a row from before the link loses to a write after it, also in the preferred cluster', () => {

@@ -19,7 +19,7 @@ export interface ConflictRule {
   /** The link that replicates a key. An operation `link` has it as its value, and returns whether it orders writes. */
   readonly linkOf: (key: string) => number
   readonly clockSkewMs: number
-  readonly preferredSide: number | undefined
+  readonly preferredSideOf: (link: number) => number | undefined
 }
 
 type Call = RecordedOperation & { readonly side: number }
@@ -75,7 +75,7 @@ export function checkLinked(history: RecordedHistory, rule?: ConflictRule): Chec
       end === null ? f === 'delete' : f === 'write' && shown === end,
     )
     const ofLink = linkCalls.filter(({ value }) => value === rule.linkOf(key))
-    const later = laterWrite(sources, done, ofLink, rule)
+    const later = laterWrite(sources, done, ofLink, rule.clockSkewMs, rule.preferredSideOf(rule.linkOf(key)))
     if (later !== undefined) {
       const what = `ends as ${end}, although operation ${later.call} came after operation ${sources.at(-1)!.call}`
       add('earlier-write-won', what, sources.at(-1)!.call, later.call)
@@ -94,7 +94,8 @@ function laterWrite(
   sources: readonly Call[],
   done: readonly Call[],
   linkCalls: readonly RecordedOperation[],
-  { clockSkewMs, preferredSide }: ConflictRule,
+  clockSkewMs: number,
+  preferredSide: number | undefined,
 ): Call | undefined {
   const linked = Math.min(...linkCalls.filter(({ answer }) => answer === true).map((each) => each.return!))
   const firstAttempt = Math.min(...linkCalls.map(({ call }) => call))

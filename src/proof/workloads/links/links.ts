@@ -2,7 +2,7 @@ import { ok } from '../client.ts'
 import { limit, mix, repeat, retried } from '../generator/combinators.ts'
 import type { Workload } from '../workload.ts'
 import { checkLinked, type LinkedCall } from './check-linked.ts'
-import { PAIRS, pairOf, Regions } from './regions.ts'
+import { PAIRS, pairOf, preferredSideOf, Regions } from './regions.ts'
 
 const CALLS_PER_KEY = 8
 /** A call uses one of this many recent keys, mostly the newest ones, so that writes conflict at all distances. */
@@ -14,8 +14,8 @@ const CLOCK_SKEW_MS = 250
 
 /**
  * Pairs of keyspaces in the store under test represent two clusters. Both sides accept writes of the same keys. Links
- * are created during the load, and replicate over an intermittent connection, from a process that keeps stopping. Each
- * run chooses a random conflict rule.
+ * are created during the load, and replicate over an intermittent connection, from a process that keeps stopping. Half
+ * of the links prefer one side.
  */
 export const links: Workload = {
   name: 'links',
@@ -24,7 +24,6 @@ export const links: Workload = {
   clockSkewMs: CLOCK_SKEW_MS,
   plan({ prefix, hasSkewedClocks }) {
     let count = 0
-    let prefersFirst: boolean | undefined
     const calls = (f: string) =>
       repeat(({ random }) => {
         const key = Math.floor(count / CALLS_PER_KEY) + RECENT_KEYS - Math.floor(RECENT_KEYS ** random.next())
@@ -49,8 +48,7 @@ export const links: Workload = {
       ),
       atLeast: { write: 10, read: 10 },
       open(context) {
-        prefersFirst ??= context.runtime.random.next() < 0.5
-        const regions = new Regions(context, prefix.replaceAll('/', '-'), prefersFirst)
+        const regions = new Regions(context, prefix.replaceAll('/', '-'))
         if (context.worker === 0) regions.copyIntermittently()
         return {
           async invoke({ f, value }, { timeoutMs }) {
@@ -71,7 +69,7 @@ export const links: Workload = {
         checkLinked(history, {
           linkOf: pairOf,
           clockSkewMs: hasSkewedClocks ? Number.POSITIVE_INFINITY : CLOCK_SKEW_MS,
-          preferredSide: prefersFirst ? 0 : undefined,
+          preferredSideOf,
         }),
     }
   },

@@ -16,6 +16,8 @@ import type { Ends } from './check-linked.ts'
 /** The number of pairs of keyspaces. Each has its own link. */
 export const PAIRS = 4
 export const pairOf = (key: string): number => Number(key) % PAIRS
+/** The conflict rule depends only on the pair, because a history may be checked by another process. */
+export const preferredSideOf = (pair: number): number | undefined => (pair % 2 === 0 ? 0 : undefined)
 
 const NAMES = ['eu', 'us'] as const
 /** The connection between the regions is down for the first third of each period. */
@@ -28,16 +30,14 @@ const STOPS_MS = { min: 0, max: 3_000 }
 export class Regions {
   readonly #context: WorkerContext
   readonly #place: string
-  readonly #prefersFirst: boolean
   readonly #ending = new AbortController()
   readonly #running: Promise<unknown>[] = []
   /** The pairs that the drain keeps replicating. */
   readonly #draining = new Set<number>()
 
-  constructor(context: WorkerContext, place: string, prefersFirst: boolean) {
+  constructor(context: WorkerContext, place: string) {
     this.#context = context
     this.#place = place
-    this.#prefersFirst = prefersFirst
   }
 
   keyspace(pair: number, side: number): Keyspace<number> {
@@ -50,7 +50,8 @@ export class Regions {
     const { link: found } = await getLink(store, this.#idOf(pair, 0), call)
     if (found !== undefined) return found.isStampedFromStart === true
     const isStampedFromStart = (await store.stampsLinkedWrites?.(call)) || undefined
-    const conflicts = this.#prefersFirst ? (`prefer:${NAMES[0]}` as const) : 'newest'
+    const preferred = preferredSideOf(pair)
+    const conflicts = preferred === undefined ? 'newest' : (`prefer:${NAMES[preferred]}` as const)
     const operations = NAMES.map((own, side) => {
       const link: Link = { ...this.#idOf(pair, side), own, addresses: [], conflicts, isStampedFromStart }
       // The link is stored as paused, because this workload replicates it instead of the nodes.
@@ -129,7 +130,7 @@ export class Regions {
       name,
       store: this.#context.store,
       keyspace: this.#idOf(pair, side).keyspace,
-      isPreferred: this.#prefersFirst && side === 0,
+      isPreferred: side === preferredSideOf(pair),
       isStampedFromStart,
     }))
   }
