@@ -242,7 +242,8 @@ function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined 
   const dropsCheckpoint = checkpointed !== undefined && isAtLeast(done, checkpointed)
   const passedRows = slot.doneRows.listedBefore(done)
   const changesRows = writesCheckpoint || dropsCheckpoint || passedRows.length > 0 || slot.isRenewalDue
-  if (!changesRows && isAtLeast(slot.stored, done)) return undefined
+  // A replayed dead letter moves no offset when it succeeds, but may leave its attempt counts behind.
+  if (!changesRows && !slot.failures.isObsoleteAt(done) && isAtLeast(slot.stored, done)) return undefined
   return {
     slot,
     done,

@@ -127,6 +127,27 @@ test('the next member keeps to a delay that onError has chosen, and then deletes
     expect([attempts, await stored()]).toEqual([[2], []])
   }))
 
+test('the stored attempts of a replayed dead letter are deleted once it succeeds on the next member', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    const topic = dure.topic('t')
+    await topic.publish(1)
+    const options = { attempts: 2, backoffMs: 30_000 }
+    const first = await topic.subscribe('g', () => Promise.reject(new Error('down')), options)
+    await sleep(40_000)
+    for await (const letter of topic.deadLetters('g')) await letter.replay()
+    await sleep(15_000)
+    await first.close()
+    const stored = async () =>
+      (await collect(store.range({ from: utf8('+group') }))).filter(({ key }) =>
+        text(key).includes('failures'),
+      )
+    expect(await stored()).toHaveLength(1)
+    await topic.subscribe('g', () => {}, options)
+    await sleep(60_000)
+    expect(await stored()).toEqual([])
+  }))
+
 test.each([{ timeoutMs: 0 }, { timeoutMs: '5' }, { backoffMs: -1 }, { graceMs: -1 }])(
   '%o is refused, and creates no group',
   (options) =>
