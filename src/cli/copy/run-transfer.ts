@@ -150,7 +150,7 @@ class Report {
     const paused = resumables(
       rest.paused,
       target.name,
-      target.kind === 'postgres' ? '--postgres' : '--directory',
+      target.kind === 'postgres' ? target.schema : undefined,
     )
     const next = nextStep(target)
     if (this.#isJson) {

@@ -13,13 +13,12 @@ export interface Resumable {
 
 /**
  * Lists the background work that a restore has paused (links to other clusters, the outbox relay, two-phase
- * transactions), each with the command that resumes it. `flag` and `into` select the store in those commands.
+ * transactions), each with the command that resumes it. `into` is a directory, or with `schema` the URL of
+ * a PostgreSQL database.
  */
-export function resumables(
-  { links, outbox, twoPhase }: Paused,
-  into: string,
-  flag = '--directory',
-): Resumable[] {
+export function resumables({ links, outbox, twoPhase }: Paused, into: string, schema?: string): Resumable[] {
+  const flag = schema === undefined ? '--directory' : '--postgres'
+  const dure = schema === undefined || schema === 'dure' ? 'dure' : `DURE_POSTGRES_SCHEMA=${schema} dure`
   const cluster = links.length > 0 ? readClusterFile(into) : undefined
   const peers = cluster === undefined ? 'HOST:PORT' : addressesOf(cluster).map(({ peer }) => peer)
   const found = links.map(
@@ -30,11 +29,11 @@ export function resumables(
     }),
   )
   if (outbox) {
-    const resume = `dure outbox resume ${flag} ${into}`
+    const resume = `${dure} outbox resume ${flag} ${into}`
     found.push({ kind: 'outbox', what: 'the outbox relay to Kafka', resume })
   }
   if (twoPhase) {
-    const resume = `dure database pending NAME=URL … --finish --restored ${flag} ${into}`
+    const resume = `${dure} database pending NAME=URL … --finish --restored ${flag} ${into}`
     found.push({ kind: 'two-phase', what: "recovery of the original's two-phase transactions", resume })
   }
   return found
