@@ -99,6 +99,7 @@ test('the compiler accepts the code of the pages', async () => {
 const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
   HistoryError: ['at', 'onLine'],
   IsolationHistory: 'all',
+  Partitioner: 'all',
   PGliteDatabase: ['query', 'execProtocolRawStream', 'close'],
   SimulatedNetwork: ['send', 'connect', 'disconnect', 'isReachable', 'hangUp'],
   SimulatedProcess: ['abort'],
