@@ -30,6 +30,7 @@ export function hunt(order: SeedOrder): Promise<SeedOutcome> {
     child.on('error', reject)
     child.on('close', (code, signal) => {
       if (code === 0) return resolve(JSON.parse(output) as SeedOutcome)
+      if (output === '') return reject(new Error(`the scenario "${order.scenario}" could not be loaded`))
       // The process crashed with an unexpected error, or timed out.
       const broken =
         signal === null ? 'the simulator itself failed' : 'a seed did not end in any reasonable time'

@@ -29,6 +29,8 @@ interface Report {
 const order = JSON.parse(process.argv[2]!) as SeedOrder
 const { seeds, withinMs } = order
 const run = await load(order)
+// Tells the parent that a crash from now on comes from a seed, and not from a missing or malformed file.
+process.stdout.write('\n')
 const endMs = performance.now() + withinMs
 let tried = 0
 let virtualMs = 0
@@ -60,8 +62,8 @@ async function load({ root, scenario, without }: SeedOrder): Promise<(seed: numb
     case 'slow disk':
     case 'snapshot replaces memory':
     case 'delayed votes': {
-      const { runDrill } = await take('drills/drill.ts')
-      const drills = await take(`drills/${scenario.replaceAll(' ', '-')}.ts`)
+      const { runDrill } = await take('drills/testing/drill.ts')
+      const drills = await take(`drills/testing/${scenario.replaceAll(' ', '-')}.ts`)
       const [drill] = Object.values(drills)
       return (seed) => runDrill(drill, seed, without)
     }
