@@ -66,6 +66,7 @@ describe('a role', () => {
     ['writer:+projection/*', 'accounts\0a', 'nothing'],
     ['writer:+projection/*', '+user\0a-v1', 'nothing'],
     ['writer:+outbox/*', '+topic\0orders\0', 'nothing'],
+    ['writer:+outbox/*', '+outbox\0orders\0partitions', 'writes'],
     ['caller:billing', '+service\0billing\0a', 'reads'],
     ['operator', 'accounts\0alice', 'nothing'],
   ] as const)('%s on %j: %s', (role, key, expected) => expect(allows(role, key)).toBe(expected))
