@@ -18,6 +18,7 @@ const entries = [
   'postgres.ts',
   'entries/index.ts',
   'entries/postgres.ts',
+  'entries/testing.ts',
   'server/main.ts',
   'cli/node/main.ts',
   'cluster/storage/table/lmdb/writer-thread.ts',

@@ -10,7 +10,7 @@ export const releases = ['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef'] as const
 export const releasesWithBlocks = releases.slice(1)
 /** The releases that also have job keys, stored schedules, reservations and indexes. */
 export const releasesWithKeys = releases.slice(2)
-export type Commit = (typeof releases)[number]
+export type Commit = (typeof releases)[number] | 'e9567fdc'
 
 /** The program and the library of an earlier release. */
 export interface Release {
