@@ -150,7 +150,7 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
       logKeepBytes: cutsAllTheTime ? 0 : small ? random.integer(0, 8_192) : 1 << 18,
       segmentBytes: small ? random.integer(4_096, 65_536) : 1 << 20,
       compareIntervalMs: new SeededRandom(seed).fork('compare').integer(500, 20_000),
-      stateMachine: drawBounds(new SeededRandom(seed).fork('bounds'), options),
+      stateMachine: drawBounds(new SeededRandom(seed).fork('bounds')),
     },
     firstProtocolVersion:
       new SeededRandom(seed).fork('upgrade').next() < 0.3 ? PROTOCOL_VERSION_MIN : undefined,
@@ -170,33 +170,19 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
 const drawBatching = (random: SeededRandom): Scenario['raft'] =>
   random.chance(0.5) ? {} : { hedgeIntervalMs: random.integer(5, 40), lingerMs: random.integer(2, 30) }
 
-/**
- * The lower bound for the randomly chosen capacity of the change feed. The feed must fit the workload's largest log
- * entry, or it would drop that entry's changes before they could be checked.
- */
+/** The lower bound for the randomly chosen capacity of the change feed. The commits of some workloads are larger. */
 const FEED_BYTES_MIN = 8_192
-/**
- * The minimum capacity of the change feed for the workloads `flows` and `indexes`. It is higher than for other
- * workloads, because these two make maximum-size commits of jobs or index entries.
- */
-const FULL_COMMITS_FEED_BYTES_MIN = 49_152
 
 /**
  * Randomly chooses the state machine's limits: change feed size, expiries per log entry and session idle timeout. It
  * favours small values, because a run of a few minutes would never reach the defaults. (Injected clock jumps do not
  * help, because the replicated clock ignores them.)
  */
-function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
-  const bytesMin =
-    workload === 'flows' || workload === 'indexes' ? FULL_COMMITS_FEED_BYTES_MIN : FEED_BYTES_MIN
-  // The feed must hold the largest entry, which for blobs includes a chunk.
-  const chunkBytes = workload === 'blobs' ? 65_536 : 0
+function drawBounds(random: SeededRandom): StateMachineBounds {
   const hasSmallFeed = random.next() < 0.7
   return {
     feed: {
-      bytesMax: hasSmallFeed
-        ? chunkBytes + random.integer(bytesMin, 65_536)
-        : stateMachineBounds.feed.bytesMax,
+      bytesMax: hasSmallFeed ? random.integer(FEED_BYTES_MIN, 65_536) : stateMachineBounds.feed.bytesMax,
       entriesMax: hasSmallFeed ? random.integer(20, 1_000) : stateMachineBounds.feed.entriesMax,
       blockBytes: random.integer(256, 8_192),
     },

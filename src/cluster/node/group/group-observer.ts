@@ -17,8 +17,8 @@ export interface GroupObserver {
   sent?(group: GroupId, message: Message): void
   installed?(group: GroupId, index: LogIndex): void
   /**
-   * Called after `applied`, with the key changes made by the entry at `index`, expiries first. It is not called for
-   * entries that changed nothing.
+   * Called after `applied`, with the key changes made by the entry at `index`, expiries first. It is called even if
+   * the entry is too large for the change feed, but not for entries that changed nothing.
    */
   changed?(group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
 }

@@ -391,9 +391,8 @@ export class Group {
 
   #reportChanges(index: LogIndex): void {
     const { feed } = this.stateMachine
-    if (feed.lastIndex !== index || feed.compactedIndex >= index) return
-    for (const { changes } of feed.after(index - 1))
-      this.#dependencies.observer.changed?.(this.id, index, changes)
+    if (feed.lastIndex !== index) return
+    this.#dependencies.observer.changed?.(this.id, index, feed.justAppended().changes)
   }
 
   /** Applies a command. If a row cannot be read, the node stops, because continuing would silently skip the command. */

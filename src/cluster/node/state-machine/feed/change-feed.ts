@@ -115,6 +115,16 @@ export class ChangeFeed {
   }
 
   /**
+   * Returns the changes of the entry that was just appended, even if it exceeded the feed's size limit and was discarded
+   * at once. That is possible because the last block is never dropped.
+   */
+  justAppended(): EntryChanges {
+    const block = this.#blocks.at(-1)
+    assert(block?.lastIndex === this.#lastIndex, 'the last block ends with the entry that was just appended')
+    return block.changesAt(block.count - 1)
+  }
+
+  /**
    * Adds one log entry to the feed. `commit` is the encoded command, which is retained without copying. `extra` encodes
    * the effects that cannot be derived from the command, such as expired keys (see `encodeExtra`).
    */
