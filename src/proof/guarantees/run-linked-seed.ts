@@ -67,8 +67,11 @@ export async function runLinkedSeed(
     load.start(...addresses)
     await world.runAwaiting(() => nemesis.isOver, { withinMs: scenario.faultPhaseMsMax })
     load.end()
-    if (!(await world.runAwaiting(() => load.isOver, { withinMs: load.endWithinMs })))
-      return report('invalid', 'liveness')
+    for (;;) {
+      const { finalProgress } = load
+      if (await world.runAwaiting(() => load.isOver, { withinMs: load.endWithinMs })) break
+      if (load.finalProgress === finalProgress) return report('invalid', 'liveness')
+    }
     const judged = load.judge()
     return report(judged.verdict, judged.verdict === 'invalid' ? judged.broken : undefined)
   } catch (error) {

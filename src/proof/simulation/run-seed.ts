@@ -280,9 +280,12 @@ function* live(
   const hasNoLeases = () => cluster.alive.every(({ node }) => node!.groups[0]!.stateMachine.leaseCount === 0)
   const isSame = () =>
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
-  for (let extensions = 0; !(yield { world, until: isSame, withinMs: load.endWithinMs }); extensions++) {
+  for (let extensions = 0; ; ) {
+    const { finalProgress } = load
+    if (yield { world, until: isSame, withinMs: load.endWithinMs }) break
+    if (load.finalProgress > finalProgress) continue
     // A watcher with a tiny flow-control window gets only a few changes per round trip, so it may need more time.
-    if (churn.isCatchingUp && extensions < CATCH_UP_EXTENSIONS_MAX) continue
+    if (churn.isCatchingUp && extensions++ < CATCH_UP_EXTENSIONS_MAX) continue
     const what = !operator.isSettled
       ? 'not all healthy nodes can be made voters'
       : (churn.unfinished ?? 'the nodes do not converge to the same state, or they keep expired leases')

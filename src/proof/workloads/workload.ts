@@ -56,7 +56,10 @@ export interface WorkloadOptions {
 export interface WorkloadPlan {
   /** An infinite generator. The run limits its rate, duration and number of calls. */
   readonly load: Generator
-  /** Reads the final state, after the faults are healed. */
+  /**
+   * Reads the final state, after the faults are healed. A read that waits for background work throws `UnfinishedWork`,
+   * which extends the time limit for as long as that work makes progress.
+   */
   readonly finalReads?: Generator
   /** Runs before the load, and is retried until it succeeds. It creates initial rows, such as accounts. */
   prepare?(store: KeyValueStore, runtime: Runtime): Promise<void>

@@ -22,6 +22,7 @@ export class MixedLoad implements SeedLoad {
   readonly clients: MixedClient[] = []
   readonly invariants: readonly [AppliedOnce] = [new AppliedOnce()]
   readonly endWithinMs = 30_000
+  readonly finalProgress = 0
   readonly #world: Simulation
   readonly #scenario: Scenario
   readonly #acknowledged: (version: Version) => void

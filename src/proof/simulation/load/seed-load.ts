@@ -13,8 +13,10 @@ export interface SeedLoad {
   start(addresses: readonly string[]): void
   /** Stops the load and starts the final reads. */
   end(): void
-  /** How long the final reads may take on a healthy cluster. */
+  /** How long the final reads may take on a healthy cluster, unless `finalProgress` increases in that time. */
   readonly endWithinMs: number
+  /** A counter that increases, a finite number of times, while the work that the final reads wait for makes progress. */
+  readonly finalProgress: number
   /** Whether all client calls and final reads have finished. Meaningful only after `end` was called. */
   readonly isOver: boolean
   /** Checks the clients' history, once `isOver`. */

@@ -7,7 +7,8 @@ import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { HistoryEvent } from '../../verify/history/event.ts'
-import { stagger, timeLimit } from '../../workloads/generator/combinators.ts'
+import { stagger } from '../../workloads/generator/combinators.ts'
+import { Backlog } from '../../workloads/run/backlog.ts'
 import { EventLog } from '../../workloads/run/event-log.ts'
 import { Load } from '../../workloads/run/load.ts'
 import { unansweredIn } from '../../workloads/run/run-plan.ts'
@@ -20,8 +21,8 @@ import { startAt } from './start-at.ts'
 
 const CALL_TIMEOUT_MS = 3_000
 const PREFIX = 'load/'
-/** The limit for the final reads, in virtual time. */
-const FINAL_READS_MS_MAX = 60_000
+/** The limit for final reads that see no progress, in virtual time. */
+const IDLE_MS_MAX = 60_000
 const RETRY_MS = 100
 /**
  * Timeout for all nodes to converge after the final reads. It is long because transferring a snapshot in small chunks
@@ -32,7 +33,7 @@ const SETTLED_WITHIN_MS = 150_000
 /** Runs a workload of `proof/workloads` as the load of a seed. Each worker has its own client and simulated process. */
 export class WorkloadLoad implements SeedLoad {
   readonly invariants = []
-  readonly endWithinMs = FINAL_READS_MS_MAX + SETTLED_WITHIN_MS
+  readonly endWithinMs = IDLE_MS_MAX + SETTLED_WITHIN_MS
   /**
    * The liveness check treats all workers as one client, because an individual worker may make no progress while it
    * waits for another.
@@ -45,6 +46,7 @@ export class WorkloadLoad implements SeedLoad {
   readonly #workers: number
   readonly #log: EventLog
   readonly #stores: KeyValueStore[] = []
+  readonly #backlog = new Backlog(IDLE_MS_MAX)
   #calls = 0
   #answers = 0
   #load: Load | undefined
@@ -83,6 +85,10 @@ export class WorkloadLoad implements SeedLoad {
     return this.#answers
   }
 
+  get finalProgress(): number {
+    return this.#backlog.progress
+  }
+
   get isOver(): boolean {
     if (this.#failure !== undefined) throw this.#failure
     return this.#isOver
@@ -117,8 +123,8 @@ export class WorkloadLoad implements SeedLoad {
   judge(): LoadVerdict {
     assert(this.#isOver, 'a load is judged when it is over')
     const { verdict, summary, anomalies } = this.#plan.check(this.#log.history)
-    const unanswered = unansweredIn(this.#log.history, this.#finalFrom, this.#plan.atLeast)
-    if (verdict === 'valid' && unanswered !== undefined) return { verdict: 'unknown', summary: unanswered }
+    const unanswered = unansweredIn(this.#log.history, this.#finalFrom, this.#plan.atLeast, this.#backlog)
+    if (verdict !== 'invalid' && unanswered !== undefined) return { verdict: 'unknown', summary: unanswered }
     if (verdict !== 'invalid') return { verdict, summary }
     const [first] = anomalies
     const drawing = first?.drawing === undefined ? '' : `\n${first.drawing}`
@@ -139,7 +145,7 @@ export class WorkloadLoad implements SeedLoad {
     if (!this.#isEnding) await load.run(stagger(meanMs, plan.load))
     if (plan.finalReads !== undefined) {
       this.#finalFrom = this.#log.size
-      await load.run(timeLimit(FINAL_READS_MS_MAX, plan.finalReads))
+      await load.runFinalReads(plan.finalReads, this.#backlog)
     }
     await load.close()
     this.#isOver = true

@@ -1,10 +1,10 @@
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import { DecisionCleaner } from '../../../sql/two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from '../../../sql/two-phase/joined-databases.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried, stagger } from '../generator/combinators.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import { StallDetector } from '../stall-detector.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkDatabases } from './check-databases.ts'
@@ -69,7 +69,7 @@ export const databases: Workload = {
             await both.transact(() => Promise.reject()).catch(() => undefined)
             const left = [...shop.prepared.values(), ...bank.prepared.values()].flat()
             if (left.length > 0 && !standstill.isReached(left.length, runtime.clock.monotonicMs())) {
-              throw new DureError('unavailable', `${left.length} branches are not finished`)
+              throw new UnfinishedWork({ branches: left.length })
             }
             return ok([[...shop.committed], [...bank.committed], left])
           },

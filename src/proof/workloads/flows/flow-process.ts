@@ -9,6 +9,7 @@ import type { Steps } from '../../../blocks/saga/steps.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext } from '../workload.ts'
 
 const WORK_MS_MAX = 200
@@ -106,9 +107,14 @@ export class FlowProcess {
 
   /**
    * Returns the workload's final state. If sagas are still running, it throws so that the caller retries, unless
-   * `isLate` reports that they have stalled.
+   * `isLate` reports that they have stalled. `sentCount` is the number of messages for the looping saga, which
+   * receives one in each generation.
    */
-  async ended(timeoutMs: number, isLate: (left: number) => boolean): Promise<HistoryValue> {
+  async ended(
+    timeoutMs: number,
+    sentCount: number,
+    isLate: (left: number) => boolean,
+  ): Promise<HistoryValue> {
     const loop = await this.#loop.start([], { id: 'loop', timeoutMs })
     const { state: loopState, generation = 0 } = (await loop.state({ timeoutMs }))!
     const states = new Map<string, string>([['loop', loopState]])
@@ -127,7 +133,7 @@ export class FlowProcess {
     // The stall detector (`isLate`) treats a change in its argument as progress. Include `generation`, so that each
     // continue-as-new of the looping saga counts as progress.
     if (left > 0 && !isLate(1_000_000 + left + jobs - generation))
-      throw new DureError('unavailable', `${left} sagas have not ended`)
+      throw new UnfinishedWork({ sagas: left, jobs, messages: Math.max(0, sentCount - generation) })
     const results = new Map<string, HistoryValue>()
     for (const [id, state] of states)
       if (state === 'done')

@@ -66,7 +66,7 @@ export const flows: Workload = {
                 return ok(value)
               default:
                 return ok(
-                  await living.ended(timeoutMs, (left) =>
+                  await living.ended(timeoutMs, numbers, (left) =>
                     stall.isReached(left, context.runtime.clock.monotonicMs()),
                   ),
                 )

@@ -14,6 +14,7 @@ import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 import { RemoteWorkers } from './remote-workers.ts'
@@ -182,8 +183,7 @@ export class ControlProcess {
       )
         due++
     }
-    if (left > 0 && !(isStalled(due) && due > 0))
-      throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
+    if (left > 0 && !(isStalled(due) && due > 0)) throw new UnfinishedWork({ 'jobs and debounce rows': left })
     const readStates = async (): Promise<Map<string, HistoryValue>> => {
       const states = new Map<string, HistoryValue>()
       for await (const { id, state } of this.#jobs.list(call)) states.set(id, state)

@@ -6,7 +6,7 @@ import { partRange } from '../../../blocks/queue/job-rows.ts'
 import { Queue } from '../../../blocks/queue/queue.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
-import { DureError } from '../../../foundation/errors.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 import { FailingJobs } from './failing-jobs.ts'
@@ -207,8 +207,7 @@ export class JobProcess {
     // A job that is waiting for a retry is not stalled. In that case NaN is passed to the stall detector, which sees it
     // as a changed count and restarts its timer.
     const isWaiting = counts.some(({ delayed }) => delayed > 0)
-    if (left > 0 && !isStalled(isWaiting ? Number.NaN : left))
-      throw new DureError('unavailable', `${left} jobs are not done yet`)
+    if (left > 0 && !isStalled(isWaiting ? Number.NaN : left)) throw new UnfinishedWork({ jobs: left })
     const found = new Map<string, readonly number[]>()
     for await (const { key, value } of this.#logs.list({ timeoutMs })) found.set(key, value)
     const changed: number[] = []

@@ -10,6 +10,7 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import { isNewer } from '../../../ports/key-value/link-tags.ts'
 import { pausedLink } from '../../../ports/key-value/restore-markers.ts'
 import { absent } from '../../../ports/key-value/version.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { InvokeOptions, WorkerContext } from '../workload.ts'
 import type { Ends } from './check-linked.ts'
 
@@ -106,9 +107,10 @@ export class Regions {
           ends.set(key, (ends.get(key) ?? [null, null]).with(side, value))
       }
     }
-    for (const [key, [eu, us]] of ends) {
-      if (eu !== us && !(await this.#staysApart(key, isStamped[pairOf(key)]!)))
-        throw new DureError('unavailable', `key ${key} is not replicated yet`)
+    const different = [...ends].filter(([, [eu, us]]) => eu !== us)
+    for (const [key] of different) {
+      if (!(await this.#staysApart(key, isStamped[pairOf(key)]!)))
+        throw new UnfinishedWork({ keys: different.length })
     }
     // Leave no link behind in a cluster that outlives the run.
     const keys = isStamped.flatMap((_, pair) => NAMES.map((_, side) => linkKey(this.#idOf(pair, side))))

@@ -7,9 +7,9 @@ import { outboxTopic } from '../../../blocks/topic/stored-log/outbox-topic.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { Topic } from '../../../blocks/topic/topic.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried } from '../generator/combinators.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkPublished } from './check-published.ts'
 import { FlakyLog, type PublishedEvents } from './flaky-log.ts'
@@ -101,7 +101,7 @@ class Teller {
     const { name } = this.#topic
     const { end } = await this.#waiting.extent(outboxTopic(name), { timeoutMs })
     const { position } = await RelayProgress.read(this.#context.store, name, 0, { timeoutMs })
-    if (position < end[0]!) throw new DureError('unavailable', 'some events are not relayed yet')
+    if (position < end[0]!) throw new UnfinishedWork({ events: end[0]! - position })
     const found = this.#elsewhere.valuesOf(name)
     for await (const { key, value } of this.#changed.list({ timeoutMs })) {
       if (!key.includes('/')) continue

@@ -1,4 +1,5 @@
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import { listProjections } from '../../../blocks/projection/inspect.ts'
 import { Projection } from '../../../blocks/projection/projection.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { Topic } from '../../../blocks/topic/topic.ts'
@@ -8,6 +9,7 @@ import { positionToText } from '../../../ports/event-log/position.ts'
 import { fail, ok } from '../client.ts'
 import { limit, mix, repeat, retried } from '../generator/combinators.ts'
 import type { Generator } from '../generator/generator.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkProjections } from './check-projections.ts'
 
@@ -172,12 +174,22 @@ class Program {
       last = cursor
     }
     if (last === undefined) return found
-    await this.#rows.upTo(last, { waitMs: timeoutMs })
+    await this.#rows.upTo(last, { waitMs: timeoutMs }).catch(async (error: unknown) => {
+      throw (await this.#unapplied(timeoutMs)) ?? error
+    })
     for await (const { key, value } of this.#rows.list({ timeoutMs })) found.set(`row ${key}`, value)
     // Check that the topic has not grown since it was read, because a publish with an unknown outcome can commit late.
     if (positionToText((await this.#log.extent(this.#topic.name)).end) !== last)
       throw new DureError('unavailable', 'the topic has grown while it was read')
     return found
+  }
+
+  /** Counts the events that this release has yet to apply. Returns undefined if it has no checkpoint yet. */
+  async #unapplied(timeoutMs: number): Promise<UnfinishedWork | undefined> {
+    const states = listProjections(this.#context.store, this.#log, { timeoutMs })
+    for await (const { name, version, behind } of states)
+      if (name === this.#rows.name && version === this.release) return new UnfinishedWork({ events: behind })
+    return undefined
   }
 
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext } from '../workload.ts'
 import type { FlakyHttp, Served } from './flaky-http.ts'
 
@@ -117,9 +118,7 @@ export class ReservingProcess {
       if (id.startsWith(this.#place)) decisions.set(id.slice(this.#place.length), state)
     }
     const left = [...decisions.values()].filter((state) => state !== 'done').length
-    if ((left > 0 || this.#http.isBusy) && !isLate(left)) {
-      throw new DureError('unavailable', `${left} reservations have not ended, or requests are in flight`)
-    }
+    if ((left > 0 || this.#http.isBusy) && !isLate(left)) throw new UnfinishedWork({ reservations: left })
     // Read all saga results with one range request. The test network drops some responses, so a long series of single
     // reads would almost never complete.
     const ends = rowKey('dure-reserve', 'end', this.#place)

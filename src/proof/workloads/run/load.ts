@@ -2,6 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { CallEnd, Generator, Request } from '../generator/generator.ts'
 import type { WorkloadClient } from '../workload.ts'
+import { type Backlog, UnfinishedWork } from './backlog.ts'
 import type { EventLog } from './event-log.ts'
 
 export interface LoadOptions {
@@ -27,7 +28,7 @@ export interface LoadWorker {
  * ```ts
  * const load = new Load(runtime, log, { workers: 10, timeoutMs: 5_000, open })
  * await load.run(timeLimit(60_000, stagger(10, plan.load)))
- * await load.run(plan.finalReads)
+ * await load.runFinalReads(plan.finalReads, new Backlog(60_000))
  * ```
  *
  * After a call with an unknown outcome, its worker continues under a new process id with a new client, as if it had
@@ -41,6 +42,7 @@ export class Load {
   #processes: number
   #open = 0
   #isStopped = false
+  #backlog: Backlog | undefined
   /** The functions that wake the waiting workers. */
   readonly #waiting = new Set<() => void>()
 
@@ -58,6 +60,12 @@ export class Load {
   async run(generator: Generator): Promise<void> {
     this.#isStopped = false
     await Promise.all(this.#workers.map((worker) => this.#work(worker, generator)))
+  }
+
+  /** Runs the final reads until they are done, or until the work that they wait for makes no more progress. */
+  runFinalReads(reads: Generator, backlog: Backlog): Promise<void> {
+    this.#backlog = backlog
+    return this.run(backlog.whileProgressing(reads))
   }
 
   /** Starts no further calls. In-flight calls run to completion. */
@@ -100,6 +108,7 @@ export class Load {
       this.#log.add({ ...about, type: answer.type, value: answer.value ?? value, ...error })
       if (answer.type === 'info') this.#replace(worker)
     } catch (error) {
+      if (error instanceof UnfinishedWork) this.#backlog?.record(error, this.#runtime.clock.monotonicMs())
       const failed = error instanceof DureError && error.outcome === 'failed'
       worker.last = failed ? 'fail' : 'info'
       this.#log.add({ ...about, type: worker.last, value, error: describe(error) })

@@ -4,6 +4,7 @@ import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { ClusterUnderTest } from '../../chaos/nemesis/cluster-under-test.ts'
 import type { CheckResult, Verdict } from '../../verify/verdict/verdict.ts'
 import { eachWorker, limit, repeat, retried } from '../generator/combinators.ts'
+import { UnfinishedWork, type WorkLeft } from './backlog.ts'
 import { type RunPlan, runPlan, type TestHooks, type TestRun } from './run-plan.ts'
 
 const reads = () => repeat(() => ({ f: 'read', value: null }))
@@ -26,7 +27,7 @@ const found = (verdict: Verdict): CheckResult => ({
   spent: { steps: 0, memoryBytes: 0 },
 })
 
-/** Ten virtual seconds of reads by two workers. A read succeeds if the store is up at that time. */
+/** Ten virtual seconds of reads by two workers. A read succeeds if `isUp` returns true for that time. */
 async function run(
   isUp: (nowMs: number) => boolean,
   { plan = {}, ...hooks }: TestHooks & { readonly plan?: Partial<RunPlan> } = {},
@@ -56,7 +57,7 @@ async function run(
       (error: unknown) => (outcome = { error }),
     )
   })
-  await world.runAwaiting(() => outcome !== undefined, { withinMs: 200_000 })
+  await world.runAwaiting(() => outcome !== undefined, { withinMs: 1_000_000 })
   if (outcome === undefined || 'error' in outcome) throw new Error('no end', { cause: outcome?.error })
   return { ...outcome, tookMs: world.nowMs }
 }
@@ -113,5 +114,43 @@ describe('a run', () => {
   it('may know by itself why it has no end', async () => {
     const { verdict, summary } = await run(() => true, { plan: { unfinished: () => 'Node 3 said nothing.' } })
     expect([verdict, summary]).toEqual(['unknown', 'Node 3 said nothing.'])
+  })
+})
+
+describe('final reads that wait for a backlog', () => {
+  /** `leftAfter` receives the seconds since the end of the load, and returns undefined once the work is done. */
+  const drain = (leftAfter: (seconds: number) => WorkLeft | undefined) =>
+    run((nowMs) => {
+      const left = nowMs < 10_000 ? undefined : leftAfter(Math.floor(nowMs / 1_000) - 10)
+      if (left !== undefined) throw new UnfinishedWork(left)
+      return true
+    })
+
+  it('continue for as long as it shrinks', async () => {
+    const { verdict, tookMs } = await drain((seconds) =>
+      seconds < 300 ? { sagas: 6 - Math.floor(seconds / 50) } : undefined,
+    )
+    expect(verdict).toBe('valid')
+    expect(tookMs).toBeGreaterThanOrEqual(310_000)
+  })
+
+  it('continue while one kind of work shrinks and another grows', async () => {
+    const { verdict } = await drain((seconds) =>
+      seconds < 300 ? { sagas: 300 - seconds, jobs: seconds } : undefined,
+    )
+    expect(verdict).toBe('valid')
+  })
+
+  it.for<[string, (seconds: number) => number, number]>([
+    ['never changes', () => 5, 0],
+    ['shrinks and then stalls', (seconds) => Math.max(5, 105 - seconds), 100],
+    ['rises and falls forever', (seconds) => 5 + (seconds % 7), 0],
+    ['grows', (seconds) => 5 + seconds, 0],
+    ['is miscounted and falls below 0', (seconds) => 20 - seconds, 20],
+  ])('end a minute after the last progress if it %s', async ([, sagasAfter, progressSeconds]) => {
+    const { verdict, summary, tookMs } = await drain((seconds) => ({ sagas: sagasAfter(seconds) }))
+    expect(verdict).toBe('unknown')
+    expect(summary).toContain(`${UNANSWERED} The last count showed unfinished sagas: `)
+    expect(Math.floor(tookMs / 1_000)).toBe(10 + progressSeconds + 60)
   })
 })

@@ -11,6 +11,7 @@ import type { CheckResult, Verdict } from '../../verify/verdict/verdict.ts'
 import { limit, stagger, timeLimit } from '../generator/combinators.ts'
 import type { Generator } from '../generator/generator.ts'
 import { PREPARE_TIMEOUT_MS, type WorkloadClient, type WorkloadPlan } from '../workload.ts'
+import { Backlog } from './backlog.ts'
 import { EventLog } from './event-log.ts'
 import { Load, type LoadWorker } from './load.ts'
 
@@ -79,7 +80,7 @@ export interface TestRun {
   readonly unfinished: string | undefined
 }
 
-/** The time limit for the preparation, and for the final reads. */
+/** The time limit for the preparation, and for final reads that see no progress. */
 const SETTLE_MS_MAX = 60_000
 const RETRY_MS = 200
 
@@ -128,19 +129,20 @@ export async function runPlan(
   }
   onPhase?.('final reads')
   let finalFrom: number | undefined
+  const backlog = new Backlog(SETTLE_MS_MAX)
   // An interrupted run of an eventually consistent system has no time to converge, so it skips the final reads.
   const isCutShort = plan.settleMs !== undefined && signal?.aborted === true
   if (plan.finalReads !== undefined && !isCutShort) {
     if (plan.settleMs !== undefined) await sleep(runtime, plan.settleMs)
     finalFrom = log.size
-    await load.run(timeLimit(SETTLE_MS_MAX, plan.finalReads))
+    await load.runFinalReads(plan.finalReads, backlog)
   }
   signal?.removeEventListener('abort', stop)
   await load.close()
   onPhase?.('check')
   const result = await plan.check(log.history, options.budget, finalFrom)
   const acknowledged = log.acknowledged
-  const unfinished = plan.unfinished?.() ?? unansweredIn(log.history, finalFrom, plan.atLeast)
+  const unfinished = plan.unfinished?.() ?? unansweredIn(log.history, finalFrom, plan.atLeast, backlog)
   const shown = conclude(result, {
     atLeast: plan.atLeast,
     acknowledged,
@@ -160,6 +162,7 @@ export function unansweredIn(
   { events }: RecordedHistory,
   finalFrom: number | undefined,
   atLeast: RunPlan['atLeast'],
+  backlog: Backlog,
 ): string | undefined {
   if (finalFrom === undefined) return undefined
   const made = new Set<string>()
@@ -171,7 +174,8 @@ export function unansweredIn(
   }
   const isAnswered = answered.size > 0 && [...made].every((f) => answered.has(f) || !(f in atLeast))
   if (made.size === 0 || isAnswered) return undefined
-  return 'The final state is not known: no final read succeeded after the faults were healed.'
+  const unanswered = 'The final state is not known: no final read succeeded after the faults were healed.'
+  return backlog.summary === undefined ? unanswered : `${unanswered} ${backlog.summary}`
 }
 
 /** The calls and faults that a run achieved, and the minimum that it needs in order to pass. */

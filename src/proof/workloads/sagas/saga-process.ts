@@ -8,6 +8,7 @@ import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 
@@ -157,7 +158,7 @@ export class SagaProcess {
       else if (hasEnded) lists.set(id, [])
       else await this.#sagas.get(id).send('number', { value: STOP }, { idempotencyKey: 'stop', timeoutMs })
     }
-    if (left > 0 && !isLate(left)) throw new DureError('unavailable', `${left} sagas have not ended`)
+    if (left > 0 && !isLate(left)) throw new UnfinishedWork({ sagas: left })
     for (const id of lists.keys()) {
       lists.set(id, (await this.#sagas.get(id).result({ waitMs: timeoutMs })) as readonly number[])
     }

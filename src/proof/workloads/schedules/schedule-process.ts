@@ -3,7 +3,7 @@ import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Job } from '../../../blocks/queue/job-handler.ts'
 import { Queue } from '../../../blocks/queue/queue.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
-import { DureError } from '../../../foundation/errors.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext } from '../workload.ts'
 
 export const EVERY_MS = 500
@@ -74,13 +74,15 @@ export class ScheduleProcess {
     const call = { timeoutMs }
     const found = new Map<string, number[]>()
     for await (const { id, nextAt } of schedules.list(call)) {
-      if (nextAt !== undefined && nextAt.getTime() < this.#context.runtime.clock.wallMs() - LAG_MS_MAX)
-        throw new DureError('unavailable', `the schedule ${id} has not caught up yet`)
+      const lagMs = nextAt === undefined ? 0 : this.#context.runtime.clock.wallMs() - nextAt.getTime()
+      if (lagMs > LAG_MS_MAX)
+        throw new UnfinishedWork({ [`occurrences of the schedule ${id}`]: Math.ceil(lagMs / EVERY_MS) })
       await schedules.pause(id, call)
       found.set(id, [(await schedules.get(id, call))!.fired])
     }
     const { waiting, delayed, running } = await this.#queue.count(call)
-    if (waiting + delayed + running > 0) throw new DureError('unavailable', 'some jobs are not done yet')
+    const jobs = waiting + delayed + running
+    if (jobs > 0) throw new UnfinishedWork({ jobs })
     for await (const { key, value } of this.#runs.list(call)) {
       const [id, time] = key.split('/')
       found.get(id!)?.push(...Array<number>(value).fill(new Date(time!).getTime()))

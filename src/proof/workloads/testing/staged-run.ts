@@ -5,6 +5,7 @@ import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import { stagger, timeLimit } from '../generator/combinators.ts'
+import { Backlog } from '../run/backlog.ts'
 import { EventLog } from '../run/event-log.ts'
 import { Load } from '../run/load.ts'
 import type { Workload } from '../workload.ts'
@@ -28,9 +29,9 @@ const WORKERS = 6
 const TIMEOUT_MS = 400
 /** The mean interval between calls, across all workers. */
 const MEAN_MS = 4
-/** Limits the final reads, which may never succeed on a defective store. */
-const FINAL_READS_MS_MAX = 120_000
-const END_MS_MAX = FINAL_READS_MS_MAX + 30_000
+/** Limits final reads that see no progress, because they may never succeed on a defective store. */
+const IDLE_MS_MAX = 120_000
+const END_MS_MAX = IDLE_MS_MAX + 30_000
 
 /**
  * Runs a workload on the reference model behind a simulated network, with one defect or none. Five seconds of virtual
@@ -41,14 +42,19 @@ export async function stagedRun(
   { seed, durationMs = 5_000, meanMs = MEAN_MS, defect }: StagedOptions,
 ): Promise<StagedRun> {
   const world = new Simulation({ seed })
+  const backlog = new Backlog(IDLE_MS_MAX)
   let outcome: StagedRun | { readonly error: unknown } | undefined
   world.spawn('load').startNow((runtime) => {
-    run(workload, runtime, { durationMs, meanMs, defect }).then(
+    run(workload, runtime, backlog, { durationMs, meanMs, defect }).then(
       (run) => (outcome = run),
       (error: unknown) => (outcome = { error }),
     )
   })
-  await world.runAwaiting(() => outcome !== undefined, { withinMs: durationMs + END_MS_MAX })
+  let progress: number
+  do {
+    progress = backlog.progress
+    await world.runAwaiting(() => outcome !== undefined, { withinMs: durationMs + END_MS_MAX })
+  } while (outcome === undefined && backlog.progress > progress)
   if (outcome === undefined) throw new Error(`${workload.name} did not come to an end: seed ${seed}`)
   if ('error' in outcome) throw outcome.error
   return outcome
@@ -57,6 +63,7 @@ export async function stagedRun(
 async function run(
   workload: Workload,
   runtime: Runtime,
+  backlog: Backlog,
   { durationMs, meanMs, defect }: Pick<StagedOptions, 'defect'> & { durationMs: number; meanMs: number },
 ): Promise<StagedRun> {
   const model = new ReferenceModel({
@@ -82,7 +89,7 @@ async function run(
     open: ({ worker, process }) => plan.open({ store: stores[worker]!, runtime, worker, process }),
   })
   await load.run(timeLimit(durationMs, stagger(meanMs, plan.load)))
-  if (plan.finalReads !== undefined) await load.run(timeLimit(FINAL_READS_MS_MAX, plan.finalReads))
+  if (plan.finalReads !== undefined) await load.runFinalReads(plan.finalReads, backlog)
   await load.close()
   // Check with a fresh plan, so that the check can use only the recorded history, and no state left over from the run.
   const judge = workload.plan({ workers: 1, prefix: '' })

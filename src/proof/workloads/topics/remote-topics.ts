@@ -7,6 +7,7 @@ import { Topic } from '../../../blocks/topic/topic.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, mix, repeat, retried } from '../generator/combinators.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
@@ -109,11 +110,14 @@ class Server {
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { clock } = this.#context.runtime
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    do {
-      if (clock.monotonicMs() > deadlineMs)
-        throw new DureError('unavailable', 'some events are not handled yet')
+    for (;;) {
       await this.consume(timeoutMs)
-    } while ((await this.topic.groups())[0]?.events !== 0)
+      const [group] = await this.topic.groups()
+      if (group?.events === 0) break
+      if (clock.monotonicMs() <= deadlineMs) continue
+      if (group === undefined) throw new DureError('unavailable', 'the consumer group does not exist yet')
+      throw new UnfinishedWork({ events: group.events })
+    }
     const found = new Map<string, number[]>()
     const add = (list: string, value: number): void => {
       const name = `${list} ${keyOf(value)}`

@@ -12,9 +12,9 @@ import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-lo
 import { type Subscription, Topic } from '../../../blocks/topic/topic.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { text } from '../../../foundation/bytes.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, mix, repeat, retried } from '../generator/combinators.ts'
+import { UnfinishedWork } from '../run/backlog.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
@@ -208,15 +208,16 @@ class Member {
     const found = new Map<string, number[]>()
     const add = (name: string, value: number): void =>
       void found.set(name, [...(found.get(name) ?? []), value])
+    let left = 0
     for await (const events of this.#log.read(name, { from: start, to: end })) {
       for (const event of events) {
         const { value } = JSON.parse(text(event.data)) as Data
         add(`published ${event.key}`, value)
         if (isBlocked(value) && progress.isDone(event)) add(`skipped ${event.key}`, value)
-        if (!isBlocked(value) && !progress.isDone(event))
-          throw new DureError('unavailable', `event ${value} is not handled yet`)
+        if (!isBlocked(value) && !progress.isDone(event)) left++
       }
     }
+    if (left > 0) throw new UnfinishedWork({ events: left })
     for (const [name, notes] of Object.entries({ changed: this.#changed, handled: this.#handled })) {
       for await (const { key, value } of notes.list({ timeoutMs })) {
         if (key.includes('/')) add(`${name} ${key.split('/')[0]}`, value)
