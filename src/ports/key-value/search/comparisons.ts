@@ -12,7 +12,7 @@ export interface Budget {
 
 export type FieldTest = (field: unknown, budget: Budget) => boolean
 
-const LOWER_CASE_COST = 16
+const FOLD_CASE_COST = 16
 
 /** Gives the dates and bigints of a schema or a codec the types that a condition can name. */
 function comparable(field: unknown): unknown {
@@ -30,17 +30,20 @@ const ordered =
     return isOrdered && typeof found === typeof given && holds(found as typeof given, given)
   }
 
+/** Lower case alone depends on a letter's position, as in `ς` and `σ`. Upper case alone leaves `ẞ` and `ß` different. */
+const foldCase = (text: string): string => text.toLowerCase().toUpperCase()
+
 function contains(given: Literal): FieldTest {
-  const part = String(given).toLowerCase()
+  const part = foldCase(String(given))
   // In the worst case, a search compares the whole part at each position.
-  const cost = LOWER_CASE_COST + part.length
+  const cost = FOLD_CASE_COST + part.length
   return (field, budget) => {
     const found = comparable(field)
     if (typeof found !== 'string' && !Array.isArray(found)) return false
     budget.left -= found.length * cost
     if (budget.left < 0) return false
     return typeof found === 'string'
-      ? found.toLowerCase().includes(part)
+      ? foldCase(found).includes(part)
       : found.some((element) => comparable(element) === given)
   }
 }

@@ -44,3 +44,11 @@ test('a date compares as its JSON string, and a bigint as a number', () => {
   const text = 'at > "2026-02" and at < "2026-04" and stock = 7 and days contains "1970-01-01T00:00:00.000Z"'
   expect(parseCondition(text)(decoded)).toBe(true)
 })
+
+test.each([
+  ['ΠΡΟΣΦΟΡΑ', 'ΠΡΟΣ'],
+  ['ΟΔΟΣ 5', 'οδοσ'],
+  ['Straße', 'STRASSE'],
+  ['GROẞ', 'groß'],
+  ['İstanbul', 'İST'],
+])('%s contains %s', (name, part) => expect(parseCondition(`name contains "${part}"`)({ name })).toBe(true))
