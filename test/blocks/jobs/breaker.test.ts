@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import * as z from 'zod'
 import { DureError } from '../../../src/foundation/errors.ts'
 import { fail, HOUR, MINUTE, range, start } from './helpers.ts'
 
@@ -168,4 +169,29 @@ test('a single job whose write is refused waits for a full disk, but not beyond 
   expect(runs).toBeLessThan(125)
   await dure.advance(5 * MINUTE)
   expect(await reports.count()).toMatchObject({ failed: 1 })
+})
+
+const schema = z.object({ shop: z.string(), total: z.number() })
+const sales = (total: unknown) => range(6).map((shop) => ({ shop: `${shop}`, total }))
+const key = ({ shop }: { readonly shop: string }) => shop
+
+test('events that the schema rejects are retried, and do not open the circuit breaker', async () => {
+  const { dure, logged } = await start()
+  let handled = 0
+  await dure.topic('sales', { key, schema }).subscribe('books', () => void handled++)
+  for (const sale of [...sales('12.50'), ...sales(12.5)]) await dure.topic('sales', { key }).publish(sale)
+  await dure.advance(MINUTE)
+  expect([handled, logged('event-failed').length, logged('resting')]).toEqual([6, 24, []])
+})
+
+test('jobs that the schema rejects are retried, and do not hold back the later jobs of their keys', async () => {
+  const { dure, logged } = await start()
+  const options = { key, perKey: { concurrency: 1 } }
+  const queue = dure.queue('sales', { ...options, schema })
+  let handled = 0
+  await queue.work(() => void handled++, { concurrency: 6 })
+  await dure.queue('sales', options).addMany([...sales('12.50'), ...sales(12.5)])
+  await dure.advance(MINUTE)
+  expect([handled, logged('job-failed').length, logged('resting')]).toEqual([6, 24, []])
+  expect(await queue.count()).toMatchObject({ failed: 6 })
 })

@@ -32,6 +32,8 @@ export interface Attempt extends RunningJob {
   readonly refusal: Refusal | undefined
   confirmed?: Confirmed | undefined
   hasJoinedSql?: boolean
+  /** Whether the job's data is not JSON, or the worker's schema has rejected it. */
+  hasInvalidData?: boolean
   /** The writes of the latest `tx.confirm`, which may not have committed. */
   offered?: { readonly operations: readonly Operation[]; readonly hasResult: boolean }
   progress?: ProgressWriter

@@ -47,7 +47,7 @@ export class Unclaim extends Snooze {}
 export interface FailureRules extends QueueRef {
   readonly policy: Pick<FailurePolicy<never>, 'overriddenBy'>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
-  readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
+  readonly recordFailure?: ((job: StoredJob, error: unknown, isLast: boolean) => boolean) | undefined
   readonly onTrouble?: OnTrouble | undefined
 }
 

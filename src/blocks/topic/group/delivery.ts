@@ -222,7 +222,8 @@ export class Delivery<Data> {
   }
 
   /**
-   * Data that a topic's schema rejects is retried, because a newer release may accept it. An event store has validated its
+   * Data that a topic's schema rejects is retried, because a newer release may accept it. That is no sign of an outage,
+   * so the circuit breaker does not learn of it. An event store has validated its
    * events, so another release can read this one: it waits, and uses no attempt. Data that is not JSON is dead-lettered at
    * once. So is a replay that an event store's schema rejects (the `cause`), which may be a bad correction.
    */
@@ -393,7 +394,9 @@ export class Delivery<Data> {
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.
     if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
-    return this.#afterFailure(error, await this.#policy.requestedAction(error, event))
+    return this.#afterFailure(error, await this.#policy.requestedAction(error, event), (isLast) =>
+      this.#options.failed(this.#entry.event, error, isLast),
+    )
   }
 
   get #policy(): FailurePolicy<Event<Data>> {
@@ -401,12 +404,13 @@ export class Delivery<Data> {
   }
 
   /** Counts a failed attempt. Resolves to the delay until the retry, or undefined if there is none. */
-  async #afterFailure(error: unknown, requested: FailureAction): Promise<number | undefined> {
+  async #afterFailure(
+    error: unknown,
+    requested: FailureAction,
+    recordFailure?: (isLast: boolean) => boolean,
+  ): Promise<number | undefined> {
     const slot = this.#slot
-    const { failed } = this.#options
-    const decision = this.#policy.decide(requested, this.#counts, (isLast) =>
-      failed(this.#entry.event, error, isLast),
-    )
+    const decision = this.#policy.decide(requested, this.#counts, recordFailure)
     this.#counts = decision.counts
     const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
     if (!isSnoozed) this.#firstError ||= errorText(error)
