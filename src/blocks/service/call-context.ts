@@ -7,9 +7,9 @@ import type { DeriveKey } from './derived-keys.ts'
  * function wrapped with `guard`.
  */
 export interface CurrentCall {
-  /** Aborts when the deadline has passed. */
+  /** Aborts when the deadline has passed, or a minute later in a request with an idempotency key. */
   readonly signal: AbortSignal
-  /** The time left until the deadline. A request with an idempotency key has a minute more than its caller waits. */
+  /** How much longer the caller waits for the result. */
   readonly leftMs: number
   /** The idempotency key of the call, if it has one. It is the same on every attempt. */
   readonly idempotencyKey: string | undefined
@@ -39,7 +39,7 @@ const TIMER_ERROR_MS = 2
 
 interface ContextOptions {
   readonly deadlineMs: number
-  /** Whether the deadline is not the caller's own. Such a deadline does not limit nested calls. */
+  /** Whether the deadline does not limit nested calls, because the caller sent none or will ask for the response again. */
   readonly isAssumed?: boolean
   readonly idempotencyKey?: string | undefined
   readonly deriveKey?: DeriveKey | undefined

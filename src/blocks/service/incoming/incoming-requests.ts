@@ -213,7 +213,7 @@ export class IncomingRequests {
   ): void {
     const { runtime } = this.#context
     const call = new CallContext(runtime.clock, { ...deadlineOf(runtime, request), hasEnded })
-    abortAtDeadline(runtime, call, async () => status())()
+    abortAtDeadline(runtime, call, 0, async () => status())()
     call.run(run)
   }
 
@@ -310,7 +310,7 @@ export class IncomingRequests {
       (name) => request.header(name),
       form,
       async (span) => {
-        const onReturned = abortAtDeadline(this.#context.runtime, call, async () => {
+        const onReturned = abortAtDeadline(this.#context.runtime, call, options.graceMs ?? 0, async () => {
           if (!shouldStore) await responder.status()
         })
         try {
@@ -326,12 +326,17 @@ export class IncomingRequests {
 }
 
 /**
- * Aborts `call.signal` if the deadline passes before the response is sent. The timer starts on the first access to the
- * signal, because most handlers never use it.
+ * Aborts `call.signal` if the deadline and `graceMs` pass before the response is sent. The timer starts on the first
+ * access to the signal, because most handlers never use it.
  *
  * Call the returned function after the handler returns. It cancels the timer once `sent()` settles.
  */
-function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<unknown>): () => void {
+function abortAtDeadline(
+  runtime: BlockRuntime,
+  call: CallContext,
+  graceMs: number,
+  sent: () => Promise<unknown>,
+): () => void {
   let hasReturned = false
   let timer: Timer | undefined
   const cancelWhenSent = (): void => {
@@ -339,7 +344,7 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
     if (timer !== undefined) sent().then(cancel, cancel)
   }
   call.onSignal = () => {
-    timer = runtime.timer(call.leftMs, () =>
+    timer = runtime.timer(Math.max(0, call.deadlineMs + graceMs - runtime.clock.monotonicMs()), () =>
       call.abort(new DureError('timeout', 'the deadline of this request has passed')),
     )
     if (hasReturned) cancelWhenSent()
@@ -353,6 +358,8 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
 interface Deadline {
   readonly deadlineMs: number
   readonly isAssumed: boolean
+  /** How long after the deadline the handler's signal aborts. */
+  readonly graceMs?: number
 }
 
 /**
@@ -360,8 +367,9 @@ interface Deadline {
  * not fail because the first attempt has timed out.
  */
 const outlastingCaller = ({ deadlineMs, isAssumed }: Deadline): Deadline => ({
-  deadlineMs: isAssumed ? deadlineMs : deadlineMs + TIMEOUT_MS,
+  deadlineMs,
   isAssumed: true,
+  graceMs: isAssumed ? 0 : TIMEOUT_MS,
 })
 
 function deadlineOf(runtime: BlockRuntime, request: RequestHead): Deadline {
