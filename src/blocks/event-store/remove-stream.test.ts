@@ -21,7 +21,7 @@ async function filled(dure: Dure, length: number): Promise<ReturnType<typeof lis
   return lists
 }
 
-test('remove deletes every row of one stream, and only the event store’s trim deletes the copies of its events', () =>
+test('remove deletes every row of one stream, and trim deletes the copies of its events', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const lists = await filled(dure, 199)
@@ -29,10 +29,6 @@ test('remove deletes every row of one stream, and only the event store’s trim 
     expect([await lists.remove('a'), await lists.remove('a')]).toEqual([true, false])
     expect(await rowsOf(dure)).toEqual([])
     await sleep(2_000)
-    await expect(start().dure.topic('lists').trim({ olderThanMs: 1_000 })).rejects.toMatchObject({
-      code: 'invalid',
-      message: expect.stringContaining("the event store's own trim"),
-    })
     expect(await lists.trim({ olderThanMs: 1_000, upTo: '50' })).toBe(50)
     expect(await lists.trim({ olderThanMs: 1_000 })).toBe(150)
     expect((await listsOf(dure).get('ab')).state).toEqual([7])

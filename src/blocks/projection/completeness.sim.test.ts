@@ -182,3 +182,22 @@ test.for([
   await deploy(1, { before: () => dure.sleep(durationMs) })
   expect(await total()).toBe(count)
 })
+
+test('topic.trim warns on an event store without a projection, and refuses one with a projection', async () => {
+  const logger = recordingLogger()
+  await using dure = await testDure({ logger })
+  const carts = dure.eventStore('carts', { initial: 0, evolve: (count: number) => count + 1 })
+  for (const item of [1, 2, 3]) await carts.decide('ann', () => [item])
+  expect([await dure.topic('carts').trim({ upTo: '1' }), logger.events()]).toEqual([
+    1,
+    ['event-store-trimmed'],
+  ])
+  await dure.projection('sizes', { from: carts, version: 1, handle() {} }).run()
+  await dure.advance(5_000)
+  expect(logger.events()).toEqual(['event-store-trimmed', 'projection-incomplete'])
+  await expect(dure.topic('carts').trim({ upTo: '2' })).rejects.toMatchObject({
+    code: 'invalid',
+    message: expect.stringContaining("the event store's own trim"),
+  })
+  expect(await carts.trim({ upTo: '2' })).toBe(1)
+})

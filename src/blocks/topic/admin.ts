@@ -9,7 +9,7 @@ import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
 import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { PublishedEvent } from './event.ts'
-import { hasStreams, warnOfPublishing } from './event-store-topic.ts'
+import { hasProjection, hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
@@ -140,8 +140,12 @@ export async function readDeadEvent(
   return value && deadEventOf(store, rows, { key, value, version })
 }
 
-export const belongsToEventStore = (store: KeyValueStore, topic: string): Promise<boolean> =>
-  hasStreams(store, topic)
+/** Returns undefined unless the topic belongs to an event store. */
+export const eventStoreOf = async (
+  store: KeyValueStore,
+  topic: string,
+): Promise<{ readonly hasProjection: boolean } | undefined> =>
+  (await hasStreams(store, topic)) ? { hasProjection: await hasProjection(store, topic) } : undefined
 
 /** Warns if publishing to the topic adds to the events of an event store. */
 export async function warnIfEventStore(

@@ -1,13 +1,16 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { logOf } from '../core/monitor.ts'
+import { checkpointsOf } from '../core/rows/projection-checkpoints.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
+import { type TrimOptions, trimTopic } from './trim.ts'
 
 // An event store publishes to the topic of the same name. These rules keep that topic consistent with its streams.
 
@@ -35,6 +38,32 @@ export async function hasStreams(
     if (!hasCode(error, 'forbidden')) throw error
   }
   return false
+}
+
+export async function hasProjection(store: KeyValueStore, topic: string): Promise<boolean> {
+  for await (const _ of checkpointsOf(store, topic)) return true
+  return false
+}
+
+/** Trims the topic of an event store, unless that would keep one of its projections from being rebuilt. */
+export async function trimWithoutProjections(
+  context: TopicContext,
+  topic: string,
+  options: TrimOptions,
+): Promise<number> {
+  if (await hasProjection(context.store, topic))
+    refuseArgument(
+      `the topic ${topic} holds the events from which the projections of the event store ${topic} are rebuilt`,
+      "to remove them anyway, call the event store's own trim",
+    )
+  const removed = await trimTopic(context, topic, options)
+  const where = `topic ${topic}`
+  if (removed > 0)
+    logOf(context).warnOnce(
+      { event: 'event-store-trimmed', where },
+      `${where}: a projection that is added to the event store ${topic} will lack the trimmed events: if you intend that, call the event store's own trim`,
+    )
+  return removed
 }
 
 const isUnused = (end: LogPosition): boolean => end.every((offset) => offset === 0)

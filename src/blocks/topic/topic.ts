@@ -30,7 +30,12 @@ import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { Event, PublishedEvent } from './event.ts'
-import { hasStreams, warnIfEventsAreStored, warnIfReserved } from './event-store-topic.ts'
+import {
+  hasStreams,
+  trimWithoutProjections,
+  warnIfEventsAreStored,
+  warnIfReserved,
+} from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
 import { createGroup } from './group/storage/create-group.ts'
@@ -352,16 +357,12 @@ export class Topic<Data, SchemaInput = never> {
   /**
    * Removes events by age or up to a cursor, and returns how many were removed. Only events that every consumer group
    * has handled are removed. A reader that requests a removed event gets a `compacted` error. Rejects with `invalid` for
-   * the topic of an event store, which has its own `trim`.
+   * the topic of an event store that has a projection: use the event store's own `trim` there.
    */
   async trim(options: TrimOptions): Promise<number> {
     const { store, log } = this.#context
-    if (log instanceof StoredEventLog && (await hasStreams(store, this.name)))
-      refuseArgument(
-        `the topic ${this.name} holds the events from which the projections of the event store ${this.name} are rebuilt`,
-        "to remove them anyway, call the event store's own trim",
-      )
-    return trimTopic(this.#context, this.name, options)
+    const isEventStore = log instanceof StoredEventLog && (await hasStreams(store, this.name))
+    return (isEventStore ? trimWithoutProjections : trimTopic)(this.#context, this.name, options)
   }
 
   /**

@@ -88,12 +88,23 @@ test('events are removed permanently, as far as every group has handled them', a
   await dure.close()
 })
 
-test('the topic of an event store is trimmed only with confirmation', async () => {
-  await using dure = new Dure(new ReferenceStore(model))
-  await dure.eventStore('ledger', { initial: 0, evolve: () => 0 }).decide('a', () => [1])
-  const trim = (...args: readonly string[]) => run('topic', 'trim', 'ledger', '--up-to', '1', ...args)
-  expect(await trim()).toMatchObject({ code: 64, stderr: expect.stringContaining('event store ledger') })
-  expect((await trim('--yes')).stderr).toBe('1 event removed\n')
+test('the topic of an event store with a projection is trimmed only with confirmation', async () => {
+  const own = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+  const store = () => new ReferenceStore(own)
+  await using dure = new Dure(store())
+  const ledger = dure.eventStore('ledger', { initial: 0, evolve: () => 0 })
+  for (const amount of [1, 2]) await ledger.decide('a', () => [amount])
+  const trim = (...args: readonly string[]) =>
+    runInProcess(['--connect', '127.0.0.1:7001', 'topic', 'trim', 'ledger', '--up-to', ...args], { store })
+  expect(await trim('1')).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/1 event removed\n.*will lack/),
+  })
+  const totals = dure.projection('totals', { from: ledger, version: 1, allowTrimmed: true, handle() {} })
+  await totals.run()
+  await totals.upTo('2')
+  expect(await trim('2')).toMatchObject({ code: 64, stderr: expect.stringContaining('event store ledger') })
+  expect((await trim('2', '--yes')).stderr).toBe('1 event removed\n')
 })
 
 test('a topic is removed only with confirmation', async () => {

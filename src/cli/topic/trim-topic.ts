@@ -1,4 +1,4 @@
-import { belongsToEventStore } from '../../blocks/topic/admin.ts'
+import { eventStoreOf } from '../../blocks/topic/admin.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
@@ -20,15 +20,26 @@ export async function trimTopic(
 ): Promise<void> {
   if (olderThan === undefined && upTo === undefined)
     refuseArgument('topic trim needs a limit', 'give --older-than or --up-to')
-  const { removed, groups } = await withTopics(context, options, 'topic trim', async ({ dure, store }) => {
-    const topic = dure.topic(name)
-    const isEventStore = await belongsToEventStore(store, name)
-    const effect = `permanently deletes events from which the projections of the event store ${name} are rebuilt`
-    if (isEventStore) await confirmRemoval(context, { name, effect, yes })
-    const source = isEventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
-    return { removed: await source.trim({ olderThanMs: olderThan, upTo }), groups: await topic.groups() }
-  })
+  const { removed, groups, eventStore } = await withTopics(
+    context,
+    options,
+    'topic trim',
+    async ({ dure, store }) => {
+      const topic = dure.topic(name)
+      const eventStore = await eventStoreOf(store, name)
+      const effect = `permanently deletes events from which the projections of the event store ${name} are rebuilt`
+      if (eventStore?.hasProjection) await confirmRemoval(context, { name, effect, yes })
+      const source = eventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
+      return {
+        removed: await source.trim({ olderThanMs: olderThan, upTo }),
+        groups: await topic.groups(),
+        eventStore,
+      }
+    },
+  )
   say(context, removed === 0 ? 'no event was removed' : `${counted(removed, 'event')} removed`)
+  if (removed > 0 && eventStore?.hasProjection === false)
+    say(context, `a projection that is added to the event store ${name} will lack them`)
   for (const { name: group, events: behind } of groups) {
     if (behind > 0)
       say(

@@ -67,13 +67,18 @@ export async function appliedByAllProjections(
   { start = [], end }: { readonly start?: LogPosition | undefined; readonly end: LogPosition },
 ): Promise<LogPosition> {
   let before = end
+  for await (const { position } of checkpointsOf(store, topic))
+    if (isAtLeast(position, start)) before = earlier(before, position)
+  return before
+}
+
+/** Yields the checkpoints of all projections of a topic, for each of their versions. */
+export async function* checkpointsOf(store: KeyValueStore, topic: string): AsyncGenerator<StoredCheckpoint> {
   for await (const { key, value } of store.range(PROJECTION_CHECKPOINTS)) {
     const kind = text(key).split('\0')[2]
     // A malformed checkpoint that does not mention this topic must not stop its retention.
     if (!kind?.endsWith('checkpoint') || !text(value).includes(topic)) continue
     const checkpoint = readCheckpoint(key, value)
-    if (checkpoint.topic === topic && isAtLeast(checkpoint.position, start))
-      before = earlier(before, checkpoint.position)
+    if (checkpoint.topic === topic) yield checkpoint
   }
-  return before
 }
