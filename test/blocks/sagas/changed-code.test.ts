@@ -236,3 +236,46 @@ test('checkReplay finds a run that waits for two steps, one of which the new cod
   const { problems } = await define((steps) => steps.receive('payment')).checkReplay()
   expect(problems).toMatchObject([{ id: 'a', step: 'approval' }])
 })
+
+const waits: Readonly<Record<string, Edit>> = {
+  sleep: (steps) => steps.sleep('pause', HOUR),
+  receive: (steps) => steps.receive('opened', { waitMs: HOUR }).catch(() => {}),
+}
+
+/** Starts a run that stands at a wait between two mails, and deploys code that has `edit` in place of that wait. */
+async function withoutWait(wait: Edit, edit: Edit) {
+  const { dure, deploy } = await releases()
+  const mails: string[] = []
+  const welcome =
+    (between: Edit): Body =>
+    async (steps) => {
+      await steps.step('welcome', () => mails.push('welcome'))
+      if ((await between(steps)) !== 'return') await steps.step('tips', () => mails.push('tips'))
+    }
+  const run = await (await deploy(welcome(wait))).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  await deploy(welcome(edit))
+  await dure.advance(2 * HOUR)
+  return [await stateOf(run), mails]
+}
+
+test.for(Object.keys(waits))('a run that has gone on past a removed %s can end', async (name) => {
+  expect(await withoutWait(waits[name]!, async () => {})).toEqual(['done', ['welcome', 'tips']])
+})
+
+test('a return in place of the current wait holds the run, because it has not gone on', async () => {
+  expect(await withoutWait(waits.sleep!, async () => 'return')).toEqual(['stuck', ['welcome']])
+})
+
+test('an added step and a return hold a run that has done more than wait after them', async () => {
+  const { dure, deploy, order, run } = await shippedOrder()
+  await deploy(async (steps) => {
+    await steps.step('pay', () => fail(), { undo() {} })
+    await steps.step('notify', () => {})
+  })
+  await dure.advance(2 * HOUR)
+  expect(await stateOf(run)).toBe('stuck')
+  await deploy(order())
+  await dure.advance(5 * MINUTE)
+  expect(await run.result({ waitMs: 0 })).toBe('delivered')
+})

@@ -18,15 +18,18 @@ export class StopPoint {
   /** The steps that were in flight beside those. */
   readonly #beside: ReadonlySet<string>
   /** The recorded steps and patches after the latest one that the function has called, the first last. */
-  readonly #ahead: { readonly name: string; readonly order: number }[]
+  readonly #ahead: (Pick<StepRecord, 'order' | 'isAdded'> & { readonly name: string })[]
   /** Steps without a record that the run was about to begin. */
   readonly #next: ReadonlySet<string>
   /** The latest step, unless the run still waits for it. New code may have removed it. */
   readonly #optional: string | undefined
+  /** The recorded steps that only wait. */
+  readonly #waits: ReadonlySet<string>
   readonly #uncalled = new Set<string>()
   /** The calls of steps that were not recorded when the replay started, until they return. */
   readonly #added = new Set<string>()
   #hasContinued: boolean
+  #hasLeftWaits = false
 
   constructor({ run, steps }: Journal) {
     const own = [...steps].filter(([, { inside }]) => inside === undefined)
@@ -38,6 +41,7 @@ export class StopPoint {
     const interrupted = run.interrupted?.generation === run.generation ? run.interrupted?.step : undefined
     const next = [...(frontier?.next ?? []), ...(interrupted === undefined ? [] : [interrupted])]
     this.#steps = steps
+    this.#waits = new Set(own.filter(([, record]) => isPlainWait(record)).map(([name]) => name))
     this.#awaited = new Set(awaited.map(([name]) => name))
     const beside = new Set(frontier?.beside)
     // A worker that closed during a step has stored no frontier, so any open step may have been in flight.
@@ -46,7 +50,7 @@ export class StopPoint {
       if (end === undefined && kind !== 'sleep') beside.add(order)
     this.#beside = new Set(own.filter(([, { order }]) => beside.has(order)).map(([name]) => name))
     this.#ahead = own
-      .map(([name, { order }]) => ({ name, order }))
+      .map(([name, { order, isAdded }]) => ({ name, order, isAdded }))
       .sort((left, right) => right.order - left.order)
     this.#next = new Set(next.filter((name) => !steps.has(name)))
     for (const [name, { end }] of awaited) if (end === undefined) this.#uncalled.add(name)
@@ -65,6 +69,14 @@ export class StopPoint {
   /** Whether the function may also throw. Until a step that it was waiting for returns, it runs code that has succeeded. */
   get isPassed(): boolean {
     return this.isReached && this.#hasContinued
+  }
+
+  /**
+   * Whether the function has gone on without the sleeps and receives at which the run stood: a step has returned, and only
+   * such waits were left to call. They have had no effect, so the function may return.
+   */
+  get hasLeftWaits(): boolean {
+    return this.#hasLeftWaits
   }
 
   /**
@@ -108,10 +120,19 @@ export class StopPoint {
     const isAwaited = this.#awaited.has(name) || this.#beside.has(name)
     // A timer that began early also ends while an added step runs, which proves nothing.
     if (isAwaited && this.#added.size === 0) this.#uncalled.delete(this.#optional!)
-    this.#hasContinued ||=
-      this.isReached && (isAwaited || wasAdded || !this.#steps.has(name)) && !name.startsWith(PATCH_PREFIX)
+    if (!(isAwaited || wasAdded || !this.#steps.has(name)) || name.startsWith(PATCH_PREFIX)) return
+    this.#hasContinued ||= this.isReached
+    const left = (): string[] => [
+      ...this.#uncalled,
+      ...this.#ahead.flatMap((step) => (step.isAdded ? [] : step.name)),
+    ]
+    this.#hasLeftWaits ||= left().every((step) => this.#waits.has(step))
   }
 }
+
+/** Whether this is a sleep, or a `receive` that has taken no message. */
+const isPlainWait = ({ kind, untilMs, failures, undo, end }: StepRecord): boolean =>
+  kind === 'sleep' || (untilMs !== undefined && (failures ?? undo ?? end) === undefined)
 
 function isCurrent(
   frontier: Frontier | undefined,

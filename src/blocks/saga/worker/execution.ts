@@ -109,7 +109,8 @@ export class Execution implements Steps {
   #changeOf(outcome: Outcome): string | undefined {
     switch (outcome.kind) {
       case 'returned':
-        return this.#continuation === undefined ? 'returns' : 'calls continueAsNew'
+        if (this.#continuation !== undefined) return 'calls continueAsNew'
+        return this.#scheduler.stopPoint.hasLeftWaits ? undefined : 'returns'
       case 'threw':
         return this.isCancellation(outcome.error) ? undefined : `fails (${errorText(outcome.error)})`
       case 'waits': {
