@@ -102,20 +102,24 @@ test.for([
   },
 )
 
-test('a held fan-out keeps its results past every retention, and repeats only the failed job', async () => {
-  await using dure = await open()
-  const queue = dure.queue<number, number>('q', { keepMs: MINUTE })
-  const calls: number[] = []
-  await queue.work(({ data }) => (calls.push(data) === 2 ? bug() : data), once)
-  const { run, result } = await held(dure, (steps) => steps.jobs('jobs', queue, [1, 2]), { keepMs: DAY })
-  await dure.advance(30 * DAY)
-  expect(await queue.replayDeadLetters()).toBe(0)
-  await run.retry()
-  expect([await result(), calls]).toEqual([
-    [1, 2],
-    [1, 2, 2],
-  ])
-})
+test.for([false, true])(
+  'a held fan-out keeps its results past every retention, and repeats only the failed job (replayed: %s)',
+  async (isReplayed) => {
+    await using dure = await open()
+    const queue = dure.queue<number, number>('q', { keepMs: MINUTE })
+    const calls: number[] = []
+    await queue.work(({ data }) => (calls.push(data) === 2 ? bug() : data), once)
+    const { run, result } = await held(dure, (steps) => steps.jobs('jobs', queue, [1, 2]), { keepMs: DAY })
+    await dure.advance(30 * DAY)
+    if (isReplayed) expect(await queue.replayDeadLetters()).toBe(1)
+    await dure.advance(3 * DAY)
+    await run.retry()
+    expect([await result(), calls]).toEqual([
+      [1, 2],
+      [1, 2, 2],
+    ])
+  },
+)
 
 test('a faulty onError holds the run, and skip gives its failed step a result', async () => {
   await using dure = await open()

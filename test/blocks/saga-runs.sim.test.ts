@@ -3,8 +3,7 @@ import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.
 import { enqueueSaga, rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
 import type { Dure } from '../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../src/entries/testing.ts'
-import { text, utf8 } from '../../src/foundation/bytes.ts'
-import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
 import { completeIndex, documentPipeline, idsOf, rowsWith, sagaRunsSuite } from './saga-runs-suite.ts'
 
 const DAY = 86_400_000
@@ -147,10 +146,6 @@ test('a purge finds the dead letters of expired runs, and spares a later run wit
   for (const key of ['SECRET', 'PRIVATE', 'public']) {
     await dure.advance(10 * DAY)
     await (await parent.start({ text: key }, { id: 'p', key })).result()
-    // Only the dead letters of an earlier release, which name no run, outlive it.
-    for await (const row of dure.store.range(prefixRange(utf8('+queue'))))
-      if (text(row.value).includes('"sagaRun"'))
-        await dure.store.put(row.key, utf8(text(row.value).replace(/,"sagaRun":\{.*?\}/, '')))
   }
   expect(await parent.purge({ key: 'SECRET' })).toEqual({ runs: 0, jobs: 1, kept: [] })
   expect(await rowsWith(dure, 'SECRET')).toEqual([])

@@ -8,7 +8,7 @@ import { Creations } from '../transaction/creations.ts'
 import type { Tx } from '../transaction/tx.ts'
 import { addJobs } from './add-jobs.ts'
 import { decodeLetter, pagesOf } from './dead-letter/dead-letter-rows.ts'
-import { resolveDeadLetter, resolveInOrder } from './dead-letter/resolve-dead-letters.ts'
+import { type DiscardOptions, resolveDeadLetter, resolveInOrder } from './dead-letter/resolve-dead-letters.ts'
 import { findDeadLetter, findJob } from './find-job.ts'
 import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX, type JobOptions } from './job-options.ts'
 import { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
@@ -57,10 +57,10 @@ export async function discardDeadLetter(
   context: BlockContext,
   queue: string,
   id: string,
-  options?: CallOptions,
+  { keepKeys, ...call }: DiscardOptions = {},
 ): Promise<boolean> {
-  const row = await findDeadLetter(context, queue, storedKey(id), options)
-  return row !== undefined && resolveDeadLetter(context, queue, row, 'discard', options)
+  const row = await findDeadLetter(context, queue, storedKey(id), call)
+  return row !== undefined && resolveDeadLetter(context, queue, row, 'discard', { ...call, keepKeys })
 }
 
 interface Selection {

@@ -115,3 +115,11 @@ async function finalOf(
   if ((await isAlive(outcome.pending.session)) || (await store.get(key)).version !== version) return undefined
   return { key, callback, outcome: { lost: RESULT_LOST_WITH_WORKER, token: outcome.pending.token } }
 }
+
+const REPLAYED = '\0replayed'
+
+/** The callback of a job whose dead letter was replayed. It is a second outcome, so it gets a row of its own. */
+export const replayedCallback = (callback: string): string =>
+  isReplayed(callback) ? callback : callback + REPLAYED
+
+export const isReplayed = (callback: string): boolean => callback.endsWith(REPLAYED)

@@ -8,10 +8,11 @@ import type { BlockContext } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { listSagas } from './inspect.ts'
-import type { RetrySagaOptions } from './saga-run.ts'
-import { restartSaga, retrySaga } from './storage/retry-saga.ts'
+import type { RestartSagaOptions, RetrySagaOptions } from './saga-run.ts'
+import { checkRepeat, restartSaga, STEPS_IN_DOUBT_MAX, warnOfAssumptions } from './storage/restart-saga.ts'
+import { retrySaga } from './storage/retry-saga.ts'
 
-export interface RetrySagasOptions extends RetrySagaOptions {
+export interface RetrySagasOptions extends RetrySagaOptions, RestartSagaOptions {
   /** `stuck` retries the runs. `undone` restarts those that failed, but neither cancelled runs nor children. */
   readonly state: 'stuck' | 'undone'
   /** Selects only the runs with this key. */
@@ -25,6 +26,7 @@ const optionNames: Names<RetrySagasOptions> = {
   key: true,
   from: true,
   acceptChanges: true,
+  repeat: true,
   limit: true,
   ...callNames,
 }
@@ -37,27 +39,39 @@ export async function retryMany(
 ): Promise<number> {
   refuseDryRun('saga.retryMany', options)
   checkNames('the options of saga.retryMany', options, optionNames)
-  const { state, key, from, acceptChanges, limit, signal, timeoutMs } = options
+  const { state, key, from, acceptChanges, repeat, limit, signal, timeoutMs } = options
   const call = { signal, timeoutMs }
   if (state !== 'stuck' && state !== 'undone')
     refuseArgument(`state is ${described(state)}`, 'use stuck or undone')
   if (state === 'undone' && from !== undefined)
     refuseArgument('a compensated run has no steps to keep', 'leave out `from`')
+  checkRepeat(repeat)
+  if (state === 'stuck' && repeat !== undefined)
+    refuseArgument('only a restart can repeat single steps', 'use the state undone, or `from` for stuck runs')
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
     refuseArgument(`limit is ${described(limit)}`, 'use a positive integer')
   let count = 0
   const refusals: unknown[] = []
+  const assumptions = { kept: new Set<string>(), matched: new Set<string>() }
+  const restart = async (id: string): Promise<boolean> => {
+    const own = await restartSaga(context, saga, id, { ...call, repeat, isBulk: true })
+    for (const step of own?.kept ?? [])
+      if (assumptions.kept.size < STEPS_IN_DOUBT_MAX) assumptions.kept.add(step)
+    for (const step of own?.matched ?? []) assumptions.matched.add(step)
+    return own !== undefined
+  }
   for await (const { id } of listSagas(context, saga, { state, key, ...call })) {
     try {
       const isResumed = await (state === 'stuck'
         ? retrySaga(context, saga, id, { ...call, from, acceptChanges, isBulk: true })
-        : restartSaga(context, saga, id, { ...call, isBulk: true }))
+        : restart(id))
       if (isResumed && ++count === limit) break
     } catch (error) {
       if (!hasCode(error, 'invalid') && !hasCode(error, 'corrupt')) throw error
       refusals.push(error)
     }
   }
+  if (count > 0) warnOfAssumptions(context, `saga ${saga}`, repeat, assumptions)
   if (refusals.length === 0) return count
   const [cause] = refusals
   const message = `${count} of ${count + refusals.length} runs were retried; the first refusal was: ${errorText(cause)}`

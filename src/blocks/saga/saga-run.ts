@@ -23,7 +23,9 @@ import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
 import { deliverIncoming, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
-import { restartSaga, retrySaga } from './storage/retry-saga.ts'
+import type { Repeat } from './storage/remaining-effects.ts'
+import { checkRepeat, restartSaga, warnOfAssumptions } from './storage/restart-saga.ts'
+import { retrySaga } from './storage/retry-saga.ts'
 import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
 import { putStopRequest } from './storage/stop-request.ts'
 import { stopSaga } from './storage/stop-run.ts'
@@ -41,6 +43,15 @@ export interface RetrySagaOptions extends CallOptions {
   readonly from?: string | undefined
   /** Lets changed code fail the run, end it or begin a new wait before it is back where the run had stopped. */
   readonly acceptChanges?: boolean | undefined
+}
+
+export interface RestartSagaOptions extends CallOptions {
+  /**
+   * The steps that start afresh although they were not compensated, because their effects are gone: `'all'`, or their
+   * names. A step of a child is `call/step`. The others keep their keys and confirmed results. Without this option, the
+   * restart warns of them.
+   */
+  readonly repeat?: Repeat | undefined
 }
 
 const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, tx: true, ...callNames }
@@ -238,13 +249,25 @@ export class SagaRun<Result = unknown> {
   }
 
   /**
-   * Starts a compensated saga again, with its stored input. Steps that were compensated get new keys, and the others keep
-   * theirs, also in children and fan-outs. It logs `restart-repeats` if it cannot. Returns false if it is not `undone`.
+   * Starts a compensated saga again, with its stored input. Steps that were compensated or that `repeat` names get new
+   * keys, and the others keep theirs, also in children and fan-outs. It logs `restart-repeats` if it cannot. Returns false
+   * if it is not `undone`.
+   *
+   * ```ts
+   * await signUp.get(id).restart({ repeat: ['credit'] })
+   * ```
    *
    * Errors: `invalid` for a child saga, which its parent repeats.
    */
-  restart(options: CallOptions = {}): Promise<boolean> {
-    return this.#withCall(options, (call) => restartSaga(this.#context, this.#saga, this.id, call))
+  async restart(options: RestartSagaOptions = {}): Promise<boolean> {
+    refuseDryRun('run.restart', options)
+    checkNames('the options', options, { repeat: true, ...callNames }, withoutTx)
+    const { repeat, signal, timeoutMs } = options
+    checkRepeat(repeat)
+    const call = { signal, timeoutMs, identity: this.#identity }
+    const assumptions = await restartSaga(this.#context, this.#saga, this.id, { ...call, repeat })
+    if (assumptions) warnOfAssumptions(this.#context, `saga ${this.#saga}/${this.id}`, repeat, assumptions)
+    return assumptions !== undefined
   }
 
   /**

@@ -67,3 +67,18 @@ test.each([
   expect(await queue.get(first!.id).state()).toMatchObject({ state: 'done' })
   expect(await queue.count()).toMatchObject({ delayed: 2, failed: 0 })
 })
+
+test.for(['all', 'one'])('discarding %s with keepKeys leaves the idempotency key taken', async (how) => {
+  const { dure } = await start()
+  const payouts = dure.queue<number>('payouts')
+  await payouts.work(() => fail(), { attempts: 1 })
+  await payouts.add(100, { idempotencyKey: 'event-7' })
+  await dure.advance(MINUTE)
+  await expect(payouts.discardDeadLetters({ keepKeys: 'yes' as never })).rejects.toThrow('use true or false')
+  if (how === 'all') await payouts.discardDeadLetters({ keepKeys: true })
+  else for await (const letter of payouts.deadLetters()) await letter.discard({ keepKeys: true })
+  expect((await payouts.count()).failed).toBe(0)
+  expect((await payouts.add(100, { idempotencyKey: 'event-7' })).isDuplicate).toBe(true)
+  await dure.advance(25 * 60 * MINUTE)
+  expect((await payouts.add(100, { idempotencyKey: 'event-7' })).isDuplicate).toBe(false)
+})

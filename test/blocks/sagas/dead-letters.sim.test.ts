@@ -1,9 +1,7 @@
 import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
-import { rowKey } from '../../../src/blocks/queue/job-rows.ts'
 import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
-import { text, utf8 } from '../../../src/foundation/bytes.ts'
 
 const MINUTE = 60_000
 const DAY = 86_400_000
@@ -42,7 +40,7 @@ async function trip(
     return all
   }
   const fix = () => void (isBroken = false)
-  return { dure, logger, queue, run, booked, letters, fix, [Symbol.asyncDispose]: () => dure.close() }
+  return { dure, logger, queue, saga, run, booked, letters, fix, [Symbol.asyncDispose]: () => dure.close() }
 }
 
 test('the dead letter of a compensated run is not replayed, and is removed with the run', async () => {
@@ -62,9 +60,10 @@ test('the dead letter of a compensated run is not replayed, and is removed with 
   expect(await letters()).toEqual([])
 })
 
-test('a replay of all dead letters passes over those of a finished run, which can be discarded', async () => {
+test('a replay of all dead letters passes over those of a compensated run, which can be discarded', async () => {
   const seats = Array.from({ length: 12 }, (_, at) => `B${at}`)
   await using app = await trip((book) => book(seats, true), {})
+  await app.run.cancel()
   await app.queue.add('C')
   await app.dure.advance(60 * MINUTE)
   app.fix()
@@ -114,21 +113,18 @@ test.each(['retry', 'retry from', 'restart'])('%s leaves no dead letter', async 
   expect([await app.run.result(), app.booked, await app.letters()]).toEqual([['A', 'B'], ['A', 'B'], []])
 })
 
-test('a run that continues as new keeps only the dead letters of its current journal', async () => {
+test('a run that continues as new leaves the dead letters of its earlier generations', async () => {
   await using app = await trip(async (book, steps) => {
     await book(['B'], true)
     await steps.sleep('a day', DAY)
     return steps.continueAsNew()
   }, {})
   await app.dure.advance(3 * DAY + 60 * MINUTE)
-  expect([(await app.run.state())!.generation, (await app.letters()).length]).toEqual([3, 1])
+  expect([(await app.run.state())!.generation, (await app.letters()).length]).toEqual([3, 4])
 })
 
-test('a dead letter of an earlier release can be replayed, and a retry of its run uses the result', async () => {
+test('the dead letter of a held run can be replayed, and a retry of the run uses the result', async () => {
   await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
-  const key = rowKey('seats', 'dead', (await app.letters())[0]!.id)
-  const stored = text((await app.dure.store.get(key)).value!)
-  await app.dure.store.put(key, utf8(stored.replace(/,"sagaRun":\{.*?\}/, '')))
   app.fix()
   expect(await app.queue.replayDeadLetters()).toBe(1)
   await app.dure.advance(1_000)
@@ -138,4 +134,50 @@ test('a dead letter of an earlier release can be replayed, and a retry of its ru
     ['A', 'B'],
     ['A', 'B'],
   ])
+})
+
+test.for([0, 3 * DAY])('the dead letter of a completed run can be replayed after %i ms', async (afterMs) => {
+  await using app = await trip((book) => book(['B', 'C'], true), { keepMs: DAY })
+  await app.dure.advance(afterMs)
+  app.fix()
+  expect(await app.queue.replayDeadLetters()).toBe(2)
+  await app.dure.advance(MINUTE)
+  expect(app.booked).toEqual(['B', 'C'])
+})
+
+test('the dead letter of a caught failure outlives its run', async () => {
+  await using app = await trip((book) => book(['B']).catch(() => 'skipped'), { keepMs: DAY })
+  await app.dure.advance(3 * DAY)
+  expect([await app.run.state(), (await app.letters()).length]).toEqual([undefined, 1])
+})
+
+test('a compensation cancels a replayed job that has not run yet', async () => {
+  await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
+  await app.queue.pause()
+  app.fix()
+  expect(await app.queue.replayDeadLetters()).toBe(1)
+  await app.run.cancel()
+  await app.dure.advance(MINUTE)
+  await app.queue.resume()
+  await app.dure.advance(MINUTE)
+  expect([(await app.run.state())!.state, app.booked]).toEqual(['undone', []])
+})
+
+test('a replayed job that fails again still belongs to its run', async () => {
+  await using app = await trip((book) => book(['B']), { onError: () => 'stuck' })
+  expect(await app.queue.replayDeadLetters()).toBe(1)
+  await app.dure.advance(MINUTE)
+  await app.run.cancel()
+  await app.dure.advance(MINUTE)
+  expect([await app.queue.replayDeadLetters(), (await app.letters()).length]).toEqual([0, 1])
+})
+
+test('the compensation of a later run with the same id does not affect a dead letter', async () => {
+  await using app = await trip((book) => book(['B'], true), { keepMs: DAY })
+  await app.dure.advance(3 * DAY)
+  const later = await app.saga.start(null, { id: 't-1' })
+  await app.dure.advance(MINUTE)
+  await later.cancel()
+  await app.dure.advance(MINUTE)
+  expect([(await app.letters()).length, await app.queue.replayDeadLetters()]).toEqual([2, 1])
 })

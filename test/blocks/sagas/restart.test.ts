@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Step, Steps } from '../../../src/entries/index.ts'
+import type { RestartSagaOptions, Step, Steps } from '../../../src/entries/index.ts'
 import { fail, MINUTE } from '../jobs/helpers.ts'
 import { type Body, releases, stateOf } from './releases.ts'
 
@@ -15,15 +15,21 @@ async function failing() {
     })
     const run = await saga.start(0, { id: 'a' })
     await dure.advance(MINUTE)
-    const restartTwice = async () => {
+    const restartTwice = async (options?: RestartSagaOptions) => {
       for (const isLast of [false, true]) {
         isSoldOut = !isLast
-        expect(await saga.retryMany({ state: 'undone' })).toBe(1)
+        expect(await saga.retryMany({ state: 'undone', ...options })).toBe(1)
         await dure.advance(MINUTE)
       }
       return run.result({ waitMs: 0 })
     }
-    return { saga, run, restartTwice }
+    const restart = async (options?: RestartSagaOptions) => {
+      isSoldOut = false
+      await run.restart(options)
+      await dure.advance(MINUTE)
+      return run.result({ waitMs: 0 })
+    }
+    return { saga, run, restart, restartTwice }
   }
   const credit = (step: Step, result?: unknown) =>
     dure.transact(async (tx) => {
@@ -93,26 +99,17 @@ test.for([
 )
 
 test.for([
-  ['confirmed jobs', 'its jobs were confirmed'],
-  ['confirmed jobs with results', 'its jobs were confirmed'],
   ['a removed child', 'its child was removed'],
   ['a child with generations', 'its child has continued as new'],
   ['a large result', 'its record is too large to keep'],
 ] as const)('with %s, a bulk restart passes over the run, and a single one warns', async ([what, why]) => {
   const { dure, start, logged, credit } = await failing()
-  const payouts = dure.queue<number>('payouts')
-  await payouts.work((job) =>
-    dure.transact(async (tx) =>
-      what === 'confirmed jobs' ? tx.confirm(job) : tx.confirm(job, { result: 1 }),
-    ),
-  )
   const keepMs = what === 'a removed child' ? 1_000 : 60 * MINUTE
   const child = dure.saga('child', (steps, left: number) => left > 0 && steps.continueAsNew(left - 1), {
     keepMs,
   })
   await child.work()
   const { saga, run } = await start((steps) => {
-    if (what.includes('jobs')) return steps.jobs('pay', payouts, [1])
     if (what.includes('child')) return steps.call('pay', child, Number(what.includes('generations')))
     return steps.step('pay', (step) => credit(step, 'x'.repeat(300_000)))
   })
@@ -121,4 +118,99 @@ test.for([
   expect([await stateOf(run), logged('restart-repeats')]).toEqual(['undone', []])
   expect(await run.restart()).toBe(true)
   expect(JSON.stringify(logged('restart-repeats'))).toContain(message)
+})
+
+/** Starts a run whose fan-out confirms its jobs. Those with the data in `refused` fail in their first run. */
+async function confirmedFanOut(refused: readonly number[] = []) {
+  const app = await failing()
+  const paid: number[] = []
+  const failures = new Set(refused)
+  const payouts = app.dure.queue<number, number>('payouts')
+  await payouts.work(
+    async (job) => {
+      if (failures.delete(job.data)) fail('the bank is down')
+      await app.dure.transact(async (tx) => tx.confirm(job, { result: 10 * job.data }))
+      return paid.push(job.data)
+    },
+    { attempts: 1 },
+  )
+  return { ...app, paid, ...(await app.start((steps) => steps.jobs('pay', payouts, [1, 2, 3]))) }
+}
+
+test.for([[[]], [[3]]])('a bulk restart runs each confirmed job once, if %j failed', async ([refused]) => {
+  const { restartTwice, paid } = await confirmedFanOut(refused)
+  expect([await restartTwice(), paid]).toEqual([
+    [10, 20, 30],
+    [1, 2, 3],
+  ])
+})
+
+test.for([
+  { repeat: undefined, runs: 6, warnings: 1 },
+  { repeat: [], runs: 3, warnings: 0 },
+  { repeat: ['pay'], runs: 6, warnings: 0 },
+])(
+  'after a restart with repeat $repeat, confirmed jobs have run $runs times',
+  async ({ repeat, runs, warnings }) => {
+    const { restart, paid, logged } = await confirmedFanOut()
+    expect(await restart({ repeat })).toEqual([10, 20, 30])
+    expect([paid.length, logged('restart-repeats').length]).toEqual([runs, warnings])
+  },
+)
+
+test.for([
+  { repeat: undefined, points: 200, keys: 2, doubts: ['credit', 'charge', 'call/credit', 'call/charge'] },
+  { repeat: [], points: 200, keys: 2 },
+  { repeat: 'all', points: 400, keys: 4 },
+  { repeat: ['credit'], points: 300, keys: 2 },
+  { repeat: ['call'], points: 300, keys: 3 },
+  { repeat: ['charge', 'call/credit'], points: 300, keys: 3 },
+  { repeat: ['credt'], points: 200, keys: 2, doubts: ['credt'] },
+] as const)('repeat $repeat chooses the steps that start afresh', async (row) => {
+  const { dure, start, credit, total, logged } = await failing()
+  const charges = new Set<string>()
+  const pay = async (steps: Steps) => {
+    await steps.step('room', () => {}, { undo() {} })
+    await steps.race('first', { timer: () => steps.sleep('pause', 1), other: () => steps.receive('go') })
+    await steps.step('credit', (step) => credit(step))
+    await steps.step('charge', ({ key }) => void charges.add(key))
+  }
+  const child = dure.saga('child', pay)
+  await child.work()
+  const { restart } = await start((steps) => pay(steps).then(() => steps.call('call', child, undefined)))
+  await restart({ repeat: row.repeat })
+  expect([await total(), charges.size]).toEqual([row.points, row.keys])
+  expect(logged('restart-in-doubt').map(({ steps }) => steps)).toEqual('doubts' in row ? [row.doubts] : [])
+})
+
+test('a repeated step finds out that its earlier refusal no longer holds', async () => {
+  const { dure, start } = await failing()
+  let stock = 0
+  const { restart } = await start((steps) =>
+    steps.step('take', (step) => dure.transact(async (tx) => tx.confirm(step, { result: stock > 0 }))),
+  )
+  stock = 5
+  expect(await restart({ repeat: ['take'] })).toBe(true)
+})
+
+test('a bulk restart warns once, and with repeat restarts the runs that it would refuse', async () => {
+  const { dure, start, credit, total, logged } = await failing()
+  const { saga } = await start((steps, size) => steps.step('pay', (step) => credit(step, 'x'.repeat(size))))
+  await saga.start(1, { id: 'b' })
+  await saga.start(300_000, { id: 'c' })
+  await dure.advance(MINUTE)
+  await expect(saga.retryMany({ state: 'undone' })).rejects.toThrow('2 of 3 runs were retried')
+  await dure.advance(MINUTE)
+  expect(await saga.retryMany({ state: 'undone', repeat: ['pay'] })).toBe(3)
+  await dure.advance(MINUTE)
+  expect([await total(), logged('restart-in-doubt')]).toMatchObject([600, [{ steps: ['pay'] }]])
+})
+
+test('repeat is refused unless it is all or a list of names, and for stuck runs', async () => {
+  const { saga, run } = await (await failing()).start(() => {})
+  for (const repeat of ['pay', [1], true] as never[]) {
+    await expect(run.restart({ repeat })).rejects.toThrow('an array of step names')
+    await expect(saga.retryMany({ state: 'undone', repeat })).rejects.toThrow('an array of step names')
+  }
+  await expect(saga.retryMany({ state: 'stuck', repeat: 'all' })).rejects.toThrow('only a restart')
 })

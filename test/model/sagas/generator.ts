@@ -136,7 +136,10 @@ export const operation = fc.oneof(
   variant(1, 'retry many', {
     run: reference,
     // `from` and the state `undone` are the operations `retry` and `restart`, whose runs the history must know.
-    options: options<Omit<RetrySagasOptions, keyof RetrySagaOptions | 'state'>>({ key: ['b'], limit: [1] }),
+    options: options<Omit<RetrySagasOptions, keyof RetrySagaOptions | 'state' | 'repeat'>>({
+      key: ['b'],
+      limit: [1],
+    }),
   }),
   variant(2, 'restart', { run: reference }),
   variant(1, 'send', {

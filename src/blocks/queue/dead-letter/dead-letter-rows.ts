@@ -69,7 +69,7 @@ export function deadLetterOf(
     backoffMs: job.backoffMs,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
-    sagaRun: job.callback === undefined || job.isReplayable ? undefined : ownerOf(job.callback),
+    ...(job.callback && !job.isReplayable && { sagaRun: ownerOf(job.callback), callback: job.callback }),
   }
   const letter = putLetter(queue, metadata, job.data, failedAt)
   if (job.debounce === undefined) return [letter]

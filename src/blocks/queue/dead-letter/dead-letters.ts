@@ -7,7 +7,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
 import { type DeadLetterMetadata, decodeLetter, pagesOf } from './dead-letter-rows.ts'
-import { resolveDeadLetter } from './resolve-dead-letters.ts'
+import { type DiscardOptions, resolveDeadLetter } from './resolve-dead-letters.ts'
 
 /** A job that has failed permanently. It is kept until it is replayed or discarded, or for the queue's `keepFailedMs`. */
 export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
@@ -17,8 +17,10 @@ export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   readonly key?: string
   /** The job's name, if it has one. */
   readonly name?: string
-  /** The run whose `steps.jobs` added the job. Only that run can repeat it, so `replay` rejects with `invalid`. */
+  /** The run whose `steps.jobs` added the job. Once that run is compensated, `replay` rejects with `invalid`. */
   readonly sagaRun?: { readonly saga: string; readonly id: string }
+  /** Deletes the dead letter. Returns false if it was already replayed or discarded. */
+  discard(options?: DiscardOptions): Promise<boolean>
 }
 
 /** Selects a page of dead letters, which are sorted by id. */

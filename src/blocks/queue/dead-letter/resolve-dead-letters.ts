@@ -1,6 +1,7 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
+import { described } from '../../../foundation/text/described.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -8,6 +9,7 @@ import type {
   Operation,
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -16,11 +18,13 @@ import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
 import { isOfEarlierJob } from '../find-job.ts'
+import { replayedCallback } from '../job-callback.ts'
 import { displacedId, identityOf, nextMoment } from '../job-id.ts'
 import { enqueue, putLocator, putUnique } from '../job-moves.ts'
 import { rowKey } from '../job-rows.ts'
 import { refuseFilters } from '../refuse-filters.ts'
 import { findKeyOwner } from '../unique-keys.ts'
+import { checkSagaRun } from './check-saga-run.ts'
 import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
 
 /** Dead letters are read again in batches of this size, to bound the memory for their data. */
@@ -30,11 +34,17 @@ const REFUSALS_LOGGED_MAX = 10
 
 type Action = 'replay' | 'discard'
 
+export interface DiscardOptions extends CallOptions {
+  /** Keeps the idempotency keys of the jobs taken, so that adding a job again is still a duplicate. By default they are freed. */
+  readonly keepKeys?: boolean | undefined
+}
+
 interface Resolution {
   readonly context: BlockContext
   readonly queue: string
   readonly action: Action
   readonly call: CallOptions | undefined
+  readonly keepKeys?: boolean | undefined
   readonly onResolved?: (row: StoredRow) => void
   /** Called for a dead letter that cannot be replayed now. By default the reason is logged. */
   readonly onRefused?: (error: DureError, row: StoredRow) => void
@@ -57,7 +67,7 @@ export async function resolveDeadLetters(
   context: BlockContext,
   queue: string,
   action: Action,
-  options: CallOptions = {},
+  options: DiscardOptions = {},
 ): Promise<number> {
   refuseDryRun(`queue.${action}DeadLetters`, options)
   refuseFilters(
@@ -65,16 +75,28 @@ export async function resolveDeadLetters(
     options,
     `select some with queue.deadLetters(), and call ${action}() on each`,
   )
-  checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
-  const call = { signal: options.signal, timeoutMs: options.timeoutMs }
-  const resolution = { context, queue, action, call }
+  const names = { ...callNames, ...(action === 'discard' && { keepKeys: true as const }) }
+  checkOptionNames<object>(context, options, { call: `queue.${action}DeadLetters`, names })
+  const resolution = { context, queue, action, ...parseOptions(options) }
   let refusals = 0
   const onRefused = ({ message }: DureError): void => {
     if (++refusals <= REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, message)
   }
-  const count = await resolveInOrder({ ...resolution, onRefused }, pagesOf(context, queue, {}, call))
+  const count = await resolveInOrder(
+    { ...resolution, onRefused },
+    pagesOf(context, queue, {}, resolution.call),
+  )
   if (refusals > REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, `${refusals} dead letters were not replayed`)
   return count
+}
+
+function parseOptions({ keepKeys, signal, timeoutMs }: DiscardOptions): {
+  call: CallOptions
+  keepKeys?: boolean | undefined
+} {
+  if (keepKeys !== undefined && typeof keepKeys !== 'boolean')
+    refuseArgument(`keepKeys is ${described(keepKeys)}`, 'use true or false')
+  return { call: { signal, timeoutMs }, keepKeys }
 }
 
 /** Resolves these dead letters, and returns how many. Those of one key are replayed in their original order. */
@@ -116,20 +138,22 @@ export async function resolveInOrder(
 
 /**
  * Replays or discards one dead letter. Returns false if its row has changed since it was read, or it is superseded.
- * Throws `not-unique` if a pending job has its unique key, and `invalid` if the job belongs to a saga run.
+ * Throws `not-unique` if a pending job has its unique key, and `invalid` if its saga run is compensated.
  */
 export async function resolveDeadLetter(
   context: BlockContext,
   queue: string,
   row: StoredRow,
   action: Action,
-  call?: CallOptions,
+  options?: DiscardOptions,
 ): Promise<boolean> {
-  refuseDryRun(`deadLetter.${action}`, call)
+  refuseDryRun(`deadLetter.${action}`, options)
   const onRefused = (error: DureError): never => {
     throw error
   }
-  return (await resolveRows({ context, queue, action, call, onRefused }, [row])) === 1
+  return (
+    (await resolveRows({ context, queue, action, ...parseOptions({ ...options }), onRefused }, [row])) === 1
+  )
 }
 
 async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): Promise<number> {
@@ -202,23 +226,20 @@ async function readUnchanged(
 }
 
 async function changeOf(
-  { context, queue, action, call }: Resolution,
+  { context, queue, action, call, keepKeys }: Resolution,
   row: StoredRow,
 ): Promise<Change | DureError> {
   const { store, runtime } = context
   const { metadata, data } = decodeLetter(row)
   const { errors = ['', ''], debounce, uniqueKey, sagaRun } = metadata
   let { id } = metadata
-  // The run may have been compensated, and would never learn of the job's effect.
-  if (action === 'replay' && sagaRun !== undefined)
-    return new DureError(
-      'invalid',
-      `the dead letter ${id} was not replayed, because it belongs to the saga run ${sagaRun.saga}/${sagaRun.id}: retry that run if it is stuck, or discard the dead letter`,
-    )
   // Taken before the first read, so that concurrent calls enqueue in the order of the calls.
   const { atMs, order } = nextMoment(runtime)
   const comparisons: Comparison[] = []
   const operations: Operation[] = [{ kind: 'delete', key: row.key }]
+  const run = action === 'replay' && sagaRun ? await checkSagaRun(store, id, sagaRun, call) : undefined
+  if (run instanceof DureError) return run
+  if (run !== undefined) comparisons.push(run.unchanged)
   if (debounce !== undefined) {
     const key = debounceKey(queue, debounce.key, 'dead')
     const { value, version } = await store.get(key, call)
@@ -233,7 +254,7 @@ async function changeOf(
     if (isOfEarlierJob(row, used, end)) id = displacedId(id, row)
     else {
       comparisons.push({ key, version: used!.version })
-      if (action === 'discard') operations.push({ kind: 'delete', key })
+      if (action === 'discard' && !keepKeys) operations.push({ kind: 'delete', key })
     }
   }
   if (action === 'discard') return { row, comparisons, operations }
@@ -250,7 +271,8 @@ async function changeOf(
     comparisons.push({ key: take.key, version: absent })
     operations.push(take)
   }
-  const kept = { ...metadata, failedAt: undefined, details: undefined, trace: undefined }
+  const callback = run?.exists && metadata.callback ? replayedCallback(metadata.callback) : undefined
+  const kept = { ...metadata, callback, failedAt: undefined, details: undefined, trace: undefined }
   const job = { ...kept, id, dueAt: atMs, order, addedAt: atMs, begun: 0, isMoved: true, errors, data }
   operations.push(
     ...enqueue(queue, debounce ? { ...job, data: new Uint8Array() } : job),

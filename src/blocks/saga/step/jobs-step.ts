@@ -9,6 +9,7 @@ import { checkOptionNames } from '../../core/check-option-names.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
+import { isCompensated } from '../../core/rows/saga-runs.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
 import { handlingNames } from '../../queue/job-options.ts'
@@ -20,6 +21,7 @@ import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { JobsOptions, Step } from '../steps.ts'
+import { cancelReplayedJobs } from '../storage/dead-jobs.ts'
 import { hashOfInputs, keptOf } from '../storage/derived-ids.ts'
 import {
   callbackOf,
@@ -30,6 +32,8 @@ import {
   IndexSet,
   type JobEnd,
   jobIdOf,
+  putConfirmed,
+  putOutcomes,
   putState,
   readOutcomes,
   readState,
@@ -107,8 +111,9 @@ export function jobsStep(
       const { jobs, end = {} } = scheduler.journal.steps.get(name)!
       if (jobs !== undefined)
         await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
+      // Without an `undo`, the effects of the jobs remain, and a restart needs to know which have succeeded.
       if (jobs !== undefined && 'failed' in end)
-        await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), false)
+        await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), undo === undefined)
       const read = (stored: unknown) =>
         resultsOf(scheduler, { jobs }, decode(stored), (_, request) => scheduler.journal.withRetries(request))
       await wrapUndo(scheduler, name, undo, read)?.(step)
@@ -233,8 +238,19 @@ async function addJobs(
   const fields = { jobs, undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   let record = await scheduler.begin(call, existing, fields)
   const succeeded = jobs.retries
-    ? await withStore(scheduler, () => storedOutcomes(context.store, fanOut))
+    ? await withStore(scheduler, () => earlierOutcomes(scheduler, name, jobs))
     : []
+  if (Object.keys(succeeded).length === jobs.count) {
+    const ended = {
+      jobs: { ...jobs, added: jobs.count, outcomes: 'rows' as const },
+      end: {},
+      endedAt: scheduler.nowMs(),
+    }
+    record = scheduler.completions.ranked(call, { ...record, ...ended })
+    await scheduler.write(() => journal.write(name, record))
+    await scheduler.recorded(call, record, 'ended')
+    return record
+  }
   // A job that is added again replaces its dead letter and its earlier outcome.
   const replaced = jobs.retries ? (['dead', 'end'] as const) : []
   const left = created.value.flatMap(({ id, operations }, at) => {
@@ -253,6 +269,22 @@ async function addJobs(
     await scheduler.write(() => journal.write(name, record, operations))
   }
   return record
+}
+
+/** The outcomes of the jobs that need not run again. Those that a restart has kept are stored with the others first. */
+async function earlierOutcomes(
+  { journal, context }: StepScheduler,
+  step: string,
+  jobs: JobsRecord,
+): Promise<JobEnd[]> {
+  const fanOut = fanOutId(journal.claimed, jobs)
+  const { token, ends } = keptOf(journal, 'jobs', step) ?? {}
+  if (ends !== undefined && token === jobs.token)
+    await context.store.commit({
+      comparisons: [journal.claimed.claim],
+      operations: [putOutcomes(fanOut, ends), putConfirmed(fanOut)],
+    })
+  return storedOutcomes(context.store, fanOut)
 }
 
 /** After a restart, jobs that were not compensated get their ids again. An id must not pass to another input. */
@@ -342,10 +374,12 @@ async function cancelJobs(
   signal: AbortSignal,
 ): Promise<void> {
   const fanOut = fanOutOf(scheduler, jobs)
-  await cancelOpenJobs(scheduler.context.store, fanOut, jobs.added, async (id) => {
+  const cancel = async (id: string): Promise<unknown> => {
     signal.throwIfAborted()
     return source.cancel(jobs.queue, id, reason)
-  })
+  }
+  await cancelOpenJobs(scheduler.context.store, fanOut, jobs.added, cancel)
+  if (isCompensated(scheduler.journal.run)) await cancelReplayedJobs(scheduler.context, jobs, cancel)
   await awaitAbortedHandlers(scheduler.context, jobs.queue, jobIdOf(fanOut, ''), signal)
 }
 

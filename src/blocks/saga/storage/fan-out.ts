@@ -8,15 +8,9 @@ import type {
   Operation,
 } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { jobIdPrefix, tokenPrefix } from '../../core/rows/saga-runs.ts'
 import { deleteRows } from './delete-rows.ts'
-import {
-  type Failure,
-  type JobsRecord,
-  type RunRecord,
-  readRecord,
-  rowKey,
-  type StepEnd,
-} from './saga-rows.ts'
+import { type Failure, type JobsRecord, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
 
 // Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
 // outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
@@ -55,10 +49,7 @@ const stateKey = ({ saga, id, token }: FanOutId): Uint8Array => rowKey(saga, 'fa
 const outcomesKey = ({ saga, id, token }: FanOutId, first: string): Uint8Array =>
   rowKey(saga, 'fan', id, `b${token}\0${first}`)
 
-/** The start of all tokens of a run, by which `purge` finds its jobs. Empty if an earlier release started the run. */
-export const tokenPrefix = ({ runId }: RunRecord): string => runId?.padStart(11, '0') ?? ''
-
-export const jobIdPrefix = (token: string): string => `saga-${token}`
+export { jobIdPrefix, tokenPrefix }
 
 /** Each retry of a step has its own token, so that a delayed outcome of an earlier try does not count. */
 export const fanOutId = (
@@ -81,6 +72,12 @@ const outcomesRange = (fanOut: FanOutId): KeyRange => ({
 /** Exists once a job of the step has ended with `tx.confirm`. It outlasts the outcomes, until the journal is deleted. */
 export const confirmedKey = (fanOut: FanOutId): Uint8Array =>
   rowKey(fanOut.saga, 'fan', fanOut.id, `b!${firstToken(fanOut)}`)
+
+export const putConfirmed = (fanOut: FanOutId): Operation => ({
+  kind: 'put',
+  key: confirmedKey(fanOut),
+  value: utf8('{}'),
+})
 
 export const jobIdOf = (fanOut: FanOutId, index: number | ''): string =>
   `${jobIdPrefix(firstToken(fanOut))}-${index}`
@@ -112,9 +109,13 @@ export const putState = (fanOut: FanOutId, state: FanOutState): Operation => ({
 })
 
 /** Returns the write that stores a batch of job outcomes in one row. */
-export const putOutcomes = (fanOut: FanOutId, ends: readonly IndexedEnd[]): Operation => ({
+export const putOutcomes = (
+  fanOut: FanOutId,
+  ends: readonly IndexedEnd[],
+  batch = `${ends[0]![0]}`,
+): Operation => ({
   kind: 'put',
-  key: outcomesKey(fanOut, `${ends[0]![0]}`),
+  key: outcomesKey(fanOut, batch),
   value: utf8(JSON.stringify({ ends })),
 })
 

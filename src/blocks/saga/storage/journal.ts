@@ -238,7 +238,7 @@ export class Journal {
     const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
     const comparisons = [claim, this.#runRow()]
     const { store } = this.#context
-    await this.withRetries(() => discardDeadJobsOfRun(this.#context, saga, id))
+    await this.withRetries(() => discardDeadJobsOfRun(this.#context, { saga, id, run: this.run }))
     const deleteAll = async () =>
       (await deleteFanOuts(store, saga, id, comparisons)) && deleteRows(store, steps, comparisons)
     if (!(await this.withRetries(deleteAll))) throw claimLost(this.claimed)

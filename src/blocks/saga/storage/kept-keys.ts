@@ -8,6 +8,8 @@ export interface KeptJobs {
   readonly inputsHash: string | undefined
   readonly token: string
   readonly retries: number
+  /** The outcomes of confirmed jobs, by index. No id deduplicates such a job, so it is not added again. */
+  readonly ends?: readonly (readonly [index: number, end: object])[] | undefined
 }
 
 /** What a restart passes to `generation`, so that it repeats no effect. Steps are indexed by `hashOf` their name. */

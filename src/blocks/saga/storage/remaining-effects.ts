@@ -1,11 +1,28 @@
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
-import { confirmedKey, fanOutId } from './fan-out.ts'
+import {
+  confirmedKey,
+  type FanOutId,
+  fanOutId,
+  type IndexedEnd,
+  type JobEnd,
+  storedOutcomes,
+} from './fan-out.ts'
 import { readRuns } from './find-runs.ts'
-import type { KeptKeys, KeyVersion } from './kept-keys.ts'
-import { logRange, REPAIR_MARKER, type RunRecord, readStep, type StepRecord, stepOf } from './saga-rows.ts'
+import type { KeptJobs, KeptKeys, KeyVersion } from './kept-keys.ts'
+import {
+  logRange,
+  PATCH_PREFIX,
+  REPAIR_MARKER,
+  type RunRecord,
+  readStep,
+  type StepRecord,
+  stepOf,
+} from './saga-rows.ts'
 import { isChildOf } from './tombstone.ts'
+import { lookUpJobs } from './unreported-jobs.ts'
 
 /** Kept results, job ids and children are stored in the run's state, which must fit into one row. */
 const KEPT_BYTES_MAX = 256 << 10
@@ -45,51 +62,82 @@ function isGone({ undo, jobs, end = {} }: StepRecord): boolean {
   )
 }
 
+/** Whether the record is that of `steps.step`. Waits, races and patches have no effect of their own. */
+const hasHandler = (name: string, { untilMs, failures, occurredAt }: StepRecord): boolean =>
+  (untilMs === undefined || failures !== undefined) &&
+  occurredAt === undefined &&
+  !name.startsWith(PATCH_PREFIX)
+
+/** The steps that start afresh in a restart, although they were not compensated. A step of a child is `call/step`. */
+export type Repeat = 'all' | readonly string[]
+
+interface Choices extends CallOptions {
+  readonly repeat?: Repeat | undefined
+  /** Whether a fan-out with confirmed jobs keeps their results, instead of adding them again. */
+  readonly keepsConfirmedJobs?: boolean | undefined
+}
+
 /** Finds the effects that an ended run and its children have left, for one restart. */
 export class RemainingEffects {
-  /** The steps whose effects the restart may repeat nevertheless, each with the reason. */
-  readonly unprotected: string[] = []
-  readonly #store: KeyValueStore
+  /** The steps that keep their keys or results, because their effects may still exist. */
+  readonly kept: string[] = []
+  /** The steps whose effects the restart may repeat although the caller has not chosen them, each with the reason. */
+  readonly unprotected = new Map<string, string>()
+  /** The names in `repeat` that belong to a recorded step. */
+  readonly matched = new Set<string>()
+  readonly #context: BlockContext
   readonly #call: CallOptions
+  readonly #repeat: 'all' | ReadonlySet<string>
+  readonly #keepsConfirmedJobs: boolean
   #freeBytes = KEPT_BYTES_MAX
 
-  constructor(store: KeyValueStore, { signal, timeoutMs }: CallOptions) {
-    this.#store = store
+  constructor(context: BlockContext, { signal, timeoutMs, repeat, keepsConfirmedJobs = false }: Choices) {
+    this.#context = context
     this.#call = { signal, timeoutMs }
+    this.#repeat = repeat === 'all' ? repeat : new Set(repeat)
+    this.#keepsConfirmedJobs = keepsConfirmedJobs
   }
 
   /** Returns what the run's next generation keeps. For a child, whose step is at `path`, the heir is a new run. */
   async keep(ended: Run, records: ReadonlyMap<string, StepRecord>, path = ''): Promise<KeptKeys> {
     const { generation = 0, keptKeys } = ended.run
-    const before: Omit<KeptKeys, 'generation'> =
-      keptKeys?.generation === generation ? keptKeys : { base: generation, steps: {} }
     const oldId = path === '' ? undefined : ended.id
     const next = oldId === undefined ? generation + 1 : 0
+    if (this.#repeat === 'all') return { generation: next, base: next, steps: {} }
+    const before: Omit<KeptKeys, 'generation'> =
+      keptKeys?.generation === generation ? keptKeys : { base: generation, steps: {} }
     const inherited = (version: KeyVersion): KeyVersion =>
       oldId === undefined ? version : [version[0], version[1] ?? 0, version[2] ?? oldId]
     const steps = Object.fromEntries(
       Object.entries(before.steps).map(([hash, each]) => [hash, inherited(each)]),
     )
     const [ends, jobs, children] = [{ ...before.ends }, { ...before.jobs }, { ...before.children }]
-    for (const name of records.keys()) for (const kept of [ends, jobs, children]) delete kept[hashOf(name)]
+    const repeated = repeatedIn(records, path, this.#repeat)
+    for (const name of repeated) steps[hashOf(name)] = [next]
+    for (const name of [...records.keys(), ...repeated])
+      for (const kept of [ends, jobs, children]) delete kept[hashOf(name)]
     // What remains belongs to steps that this generation has not reached.
     this.#freeBytes -= sizeOf([ends, jobs, children])
-    for (const [name, record] of records) {
+    for (const [name, record] of [...records].sort(([, left], [, right]) => left.order - right.order)) {
       const [hash, step] = [hashOf(name), path + name]
+      if (repeated.has(name)) {
+        this.matched.add(step)
+        continue
+      }
       if (isGone(record)) steps[hash] = [next]
       else if (record.round) steps[hash] = inherited([generation, record.round])
       if (record.child !== undefined) {
         const child = await this.#keepChild(ended, record.child, step)
         if (child !== undefined) children[hash] = child
-      } else if (isGone(record)) continue
-      else if (record.jobs !== undefined) {
-        const { queue, count, inputsHash, token, retries = 0 } = record.jobs
-        const kept = { queue, count, inputsHash, token, retries }
-        if (this.#fits(kept, step)) jobs[hash] = kept
-        if ((await this.#store.get(confirmedKey(fanOutId(ended, record.jobs)), this.#call)).exists)
-          this.unprotected.push(`${step} (its jobs were confirmed)`)
+        continue
+      }
+      if (isGone(record) || !(record.jobs || hasHandler(name, record))) continue
+      if (record.jobs !== undefined) {
+        const kept = await this.#keepJobs(ended, record, step)
+        if (kept !== undefined) jobs[hash] = kept
       } else if (record.hasConfirmation && !('failed' in record.end!) && this.#fits(record.end, step))
         ends[hash] = record.end!
+      if (!this.unprotected.has(step)) this.kept.push(step)
     }
     return {
       generation: next,
@@ -102,16 +150,51 @@ export class RemainingEffects {
     }
   }
 
+  async #keepJobs(run: Run, record: StepRecord, step: string): Promise<KeptJobs | undefined> {
+    const { queue, count, inputsHash, token, retries = 0 } = record.jobs!
+    const ids = { queue, count, inputsHash, token, retries }
+    if (!this.#fits(ids, step)) return undefined
+    const fanOut = fanOutId(run, record.jobs!)
+    if (!(await this.#context.store.get(confirmedKey(fanOut), this.#call)).exists) return ids
+    const ends = this.#keepsConfirmedJobs ? await this.#successesOf(fanOut, record) : []
+    if (ends.length === 0) this.unprotected.set(step, 'its jobs were confirmed')
+    return ends.length > 0 && this.#fits(ends, step) ? { ...ids, ends } : ids
+  }
+
+  async #successesOf(fanOut: FanOutId, { jobs, end }: StepRecord): Promise<IndexedEnd[]> {
+    const stored =
+      jobs!.outcomes === 'journal'
+        ? (end as { readonly result: JobEnd[] }).result
+        : await storedOutcomes(this.#context.store, fanOut)
+    const known: JobEnd[] = []
+    stored.forEach((each, index) => {
+      if (!('failed' in each)) known[index] = each
+    })
+    try {
+      for await (const [index, found] of lookUpJobs(
+        this.#context,
+        { fanOut, jobs: jobs!, known },
+        this.#call,
+      ))
+        if (typeof found === 'object') known[index] = found
+    } catch (error) {
+      // Without a role for the queue, the successes are not all known, and the step is reported as unprotected.
+      if (hasCode(error, 'forbidden')) return []
+      throw error
+    }
+    return known.flatMap((each, index) => [[index, each] as const])
+  }
+
   async #keepChild(
     parent: Run,
     { saga, id }: Omit<Run, 'run'>,
     step: string,
   ): Promise<{ readonly saga: string; readonly kept: KeptKeys } | undefined> {
-    const unprotected = (why: string): undefined => void this.unprotected.push(`${step} (its child ${why})`)
+    const unprotected = (why: string): undefined => void this.unprotected.set(step, `its child ${why}`)
     try {
       // The steps come first, because a run that still exists afterwards had not lost any.
-      const records = await readSteps(this.#store, { saga, id }, this.#call)
-      const { run } = (await readRuns(this.#store, saga, [id], this.#call).next()).value ?? {}
+      const records = await readSteps(this.#context.store, { saga, id }, this.#call)
+      const { run } = (await readRuns(this.#context.store, saga, [id], this.#call).next()).value ?? {}
       if (run === undefined || !isChildOf(parent, run)) return unprotected('was removed')
       if (run.endedAt === undefined) return unprotected('has not ended')
       if (run.generation) return unprotected('has continued as new')
@@ -130,9 +213,21 @@ export class RemainingEffects {
     const sizeBytes = sizeOf(value) + ENTRY_BYTES
     const fits = sizeBytes <= this.#freeBytes
     if (fits) this.#freeBytes -= sizeBytes
-    else this.unprotected.push(`${step} (its record is too large to keep)`)
+    else this.unprotected.set(step, 'its record is too large to keep')
     return fits
   }
+}
+
+/** The names in `repeat` below `path`, and the steps that are nested in those. */
+function repeatedIn(
+  records: ReadonlyMap<string, StepRecord>,
+  path: string,
+  repeat: ReadonlySet<string>,
+): Set<string> {
+  const names = new Set([...repeat].flatMap((step) => (step.startsWith(path) ? step.slice(path.length) : [])))
+  const isRepeated = (name: string | undefined): boolean =>
+    name !== undefined && (names.has(name) || isRepeated(records.get(name)?.inside))
+  return new Set([...names, ...[...records.keys()].filter(isRepeated)])
 }
 
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value))

@@ -50,7 +50,7 @@ export async function removeRun(
     if (marked === undefined) return false
     queueRow = marked
   }
-  if (mayHaveFanOuts) await discardDeadJobsOfRun(context, saga, id)
+  if (mayHaveFanOuts && run !== undefined) await discardDeadJobsOfRun(context, { saga, id, run })
   if (mayHaveFanOuts && !(await deleteFanOuts(store, saga, id, [queueRow]))) return false
   while (steps.length > ROWS_PER_COMMIT) {
     await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })

@@ -6,6 +6,7 @@ import { described } from '../../../foundation/text/described.ts'
 import type { KeyRange, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { isStopped } from '../../core/rows/saga-runs.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 import type { KeptKeys } from './kept-keys.ts'
@@ -24,7 +25,7 @@ const STEP_BYTES_MAX = 384
 export const DATA_BYTES_MAX = 1_000_000
 /** How many of the steps that a run waits for are named in `waitsFor`. */
 export const WAITS_SHOWN_MAX = 5
-export { NEVER }
+export { isStopped, NEVER }
 
 /**
  * `running`: the function has not ended; `undoing`: the steps are being compensated in reverse order; `stuck`: an
@@ -60,7 +61,7 @@ export interface RunRecord {
   /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */
   readonly waitsFor?: readonly string[] | undefined
   /** In a compensation: when the function ended or was cancelled. Earlier releases do not record it. */
-  readonly stoppedAt?: number
+  readonly stoppedAt?: number | undefined
   /** The generation that `run.stop` ended, with the phase `undone`. An earlier release may have restarted it since. */
   readonly stoppedIn?: number
   /** Why the saga is compensated or stopped. */
@@ -296,8 +297,6 @@ export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boo
   error !== undefined &&
   errorDetails === undefined &&
   (scopesUndo ?? /^(it was cancelled|its parent saga)/.test(error))
-
-export const isStopped = ({ stoppedIn, generation = 0 }: RunRecord): boolean => stoppedIn === generation
 
 type StepRecords = ReadonlyMap<string, StepRecord>
 export type Progress = { readonly run: RunRecord; readonly steps: StepRecords }

@@ -1,14 +1,13 @@
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { text } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
-import { type Callback, callbackRange, readCallbacks } from '../../queue/job-callback.ts'
+import { type Callback, callbackRange, isReplayed, readCallbacks } from '../../queue/job-callback.ts'
 import {
   callbackPrefix,
-  confirmedKey,
   type FanOutId,
   type FanOutState,
   type IndexedEnd,
@@ -16,6 +15,7 @@ import {
   type JobEnd,
   jobIdOf,
   parseCallback,
+  putConfirmed,
   putOutcomes,
   putState,
   readState,
@@ -187,8 +187,10 @@ export class JobCollector {
     // Results are kept even if the step fails, so that `run.retry` repeats only the other jobs.
     const kept = ends.filter(([, end]) => next.allSettled || !('failed' in end))
     const outcomes = kept.length === 0 ? [] : [putOutcomes(fanOut, kept)]
-    if (callbacks.some(({ outcome }) => outcome.token !== undefined))
-      outcomes.push({ kind: 'put', key: confirmedKey(fanOut), value: utf8('{}') })
+    const replays = next.allSettled ? [] : replayedSuccesses(callbacks)
+    // A callback can be collected twice, which must not replace a larger batch.
+    if (replays.length > 0) outcomes.push(putOutcomes(fanOut, replays, `replayed ${found.row.version}`))
+    if (callbacks.some(({ outcome }) => outcome.token !== undefined)) outcomes.push(putConfirmed(fanOut))
     const result = await store.commit({
       comparisons: [found.row],
       operations: [putState(fanOut, next), ...outcomes, ...removals],
@@ -264,6 +266,18 @@ function withOutcomes(
     lost,
   }
 }
+
+/** The step has counted these jobs as failed. Their results wait for a retry of the run, which then does not repeat them. */
+const replayedSuccesses = (callbacks: readonly Callback[]): IndexedEnd[] =>
+  callbacks
+    .filter(({ callback }) => isReplayed(callback))
+    .map(
+      ({ callback, outcome }): IndexedEnd => [
+        parseCallback(callback).index,
+        endOf('a replayed job', outcome),
+      ],
+    )
+    .filter(([, end]) => !('failed' in end))
 
 function endOf(
   job: string,

@@ -1,8 +1,6 @@
 import type { BlockContext } from '../../core/block-context.ts'
-import { findJob } from '../../queue/find-job.ts'
-import { decodeOutcome } from '../../queue/job-outcome.ts'
 import { discardDeadJobs } from '../storage/dead-jobs.ts'
-import { closeFanOut, fanOutId, jobIdOf, putOutcomes, readState, storedOutcomes } from '../storage/fan-out.ts'
+import { closeFanOut, fanOutId, putOutcomes, readState, storedOutcomes } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import {
@@ -14,8 +12,7 @@ import {
   nextOrderOf,
   type StepRecord,
 } from '../storage/saga-rows.ts'
-
-const LOOKUPS_AT_ONCE = 32
+import { lookUpJobs } from '../storage/unreported-jobs.ts'
 
 /**
  * Prepares the journal of a retried run: deletes the steps to repeat, which have been compensated, and reopens the
@@ -89,31 +86,20 @@ async function reopenJobs(
 ): Promise<Partial<StepRecord> | undefined> {
   const fanOut = fanOutId(claimed, jobs)
   const { store, runtime } = context
-  const { queue, count, retries = 0 } = jobs
+  const { count, retries = 0 } = jobs
   const found = await readState(store, fanOut)
   if (found !== undefined && found.state.collectedCount < count) return undefined
   // A job that an automatic retry must not repeat may have failed after its step did. The step then stays failed.
   const failed = found?.state.failed
   if (run.holds !== undefined && failed?.isFinal) return { ...record, end: { failed } }
-  const outcomes = await storedOutcomes(store, fanOut)
-  const missing = Array.from({ length: count }, (_, index) => index).filter((index) => !outcomes[index])
-  // A dead letter can be replayed if an earlier release wrote it or replays it. That reports nothing to the saga.
-  const lookUp = async (index: number): Promise<'done' | 'failed' | 'open'> => {
-    const id = jobIdOf(fanOut, index)
-    const { live, end } = await findJob(context, queue, id)
-    const outcome = end && decodeOutcome(queue, id, end.value)
-    if (live !== undefined) return 'open'
-    if (outcome === undefined || outcome.error !== undefined || outcome.isUnstorable) return 'failed'
-    const lost =
-      outcome.pending || outcome.lost ? `the job ${id} is done, but its result is unknown` : undefined
-    await store.commit({ operations: [putOutcomes(fanOut, [[index, { result: outcome.result, lost }]])] })
-    return 'done'
-  }
+  // The dead letters go first, so that none is replayed between the lookup and the job's return to the queue.
+  await discardDeadJobs(context, jobs)
+  const known = await storedOutcomes(store, fanOut)
   let hasFailures = false
-  while (missing.length > 0) {
-    const states = await Promise.all(missing.splice(-LOOKUPS_AT_ONCE).map(lookUp))
-    if (states.includes('open')) return undefined
-    hasFailures ||= states.includes('failed')
+  for await (const [index, end] of lookUpJobs(context, { fanOut, jobs, known })) {
+    if (end === 'open') return undefined
+    if (end === 'failed') hasFailures = true
+    else await store.commit({ operations: [putOutcomes(fanOut, [[index, end]])] })
   }
   await closeFanOut(store, fanOut, true)
   return hasFailures

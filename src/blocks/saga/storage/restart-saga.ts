@@ -1,0 +1,120 @@
+import { described } from '../../../foundation/text/described.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { logOf } from '../../core/monitor.ts'
+import { deliverIncoming } from './incoming.ts'
+import { RemainingEffects, type Repeat, readSteps } from './remaining-effects.ts'
+import { isCancelled, isStopped, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
+import { beingRemoved, type RunCall, updateSaga } from './update-saga.ts'
+
+const STEPS_NAMED_MAX = 5
+/** Bounds the names that are collected from many runs, whose step names may contain their data. */
+export const STEPS_IN_DOUBT_MAX = 1_000
+
+/** What a restart has assumed about the effects of the run's steps. */
+export interface Assumptions {
+  readonly kept: Iterable<string>
+  readonly matched: ReadonlySet<string>
+}
+
+export function checkRepeat(repeat: unknown): void {
+  const isList = Array.isArray(repeat) && repeat.every((step) => typeof step === 'string' && step !== '')
+  if (repeat !== undefined && repeat !== 'all' && !isList)
+    refuseArgument(
+      `repeat is ${described(repeat)}`,
+      "use 'all', or an array of step names, which may be empty",
+    )
+}
+
+function listed(steps: readonly string[]): string {
+  const more = steps.length > STEPS_NAMED_MAX ? ` and ${steps.length - STEPS_NAMED_MAX} more steps` : ''
+  return `${steps.slice(0, STEPS_NAMED_MAX).join(', ')}${more}`
+}
+
+const describeRepeats = (unprotected: ReadonlyMap<string, string>): string =>
+  `may repeat uncompensated effects of ${listed([...unprotected].map(([step, why]) => `${step} (${why})`))}`
+
+/** Warns of the steps that were kept without the caller's consent, and of names in `repeat` that may be misspelled. */
+export function warnOfAssumptions(
+  context: BlockContext,
+  where: string,
+  repeat: Repeat | undefined,
+  { kept, matched }: Assumptions,
+): void {
+  if (repeat === 'all') return
+  const steps = repeat === undefined ? [...kept] : repeat.filter((step) => !matched.has(step))
+  if (steps.length === 0) return
+  const message =
+    repeat === undefined
+      ? `the restart assumes that the effects of ${listed(steps)} still exist, and keeps their keys and confirmed results. If an undo or a catch block may have reversed one, name its step in the option repeat; otherwise pass repeat: []`
+      : `the option repeat names ${listed(steps)}, but no such step had begun: check the spelling, and write a step of a child as call/step`
+  logOf(context).warn({ event: 'restart-in-doubt', where, steps }, `${where}: ${message}`)
+}
+
+const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
+  child !== undefined && 'failed' in end && end.failed.code === 'stopped'
+
+/**
+ * Starts a compensated saga again, as a new generation. Returns undefined if it is not `undone`. If that may repeat an
+ * effect that `repeat` does not name, it warns, or with `isBulk` throws `invalid`.
+ */
+export async function restartSaga(
+  context: BlockContext,
+  saga: string,
+  id: string,
+  { isBulk, repeat, ...call }: RunCall & { readonly isBulk?: boolean; readonly repeat?: Repeat | undefined },
+): Promise<Assumptions | undefined> {
+  // What transactions have sent so far is meant for the generation that has ended.
+  await deliverIncoming(context, saga, { id, signal: call.signal, timeoutMs: call.timeoutMs })
+  const effects = await updateSaga<RemainingEffects | undefined>(
+    context,
+    saga,
+    id,
+    call,
+    async ({ run, isClaimed }) => {
+      const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
+      const parent = run.owner ?? run.parent
+      if (isStopped(run)) return [undefined, undefined]
+      if (phase !== 'undone' || (isBulk && (isCancelled(run) || parent || isClaimed)))
+        return [undefined, undefined]
+      if (parent !== undefined)
+        refuseArgument(`the saga ${saga}/${id} is a child`, `retry or restart ${parent.saga}/${parent.id}`)
+      if (isClaimed) throw beingRemoved(saga, id)
+      const steps = await readSteps(context.store, { saga, id }, call)
+      // A new child would continue the work that an operator has stopped.
+      if (isBulk && [...steps.values()].some(hasStoppedChild)) return [undefined, undefined]
+      // In every release, a single restart without `repeat` has added confirmed jobs again.
+      const keepsConfirmedJobs = isBulk || repeat !== undefined
+      const effects = new RemainingEffects(context, { ...call, repeat, keepsConfirmedJobs })
+      const keptKeys = await effects.keep({ saga, id, run }, steps)
+      if (isBulk && effects.unprotected.size > 0)
+        refuseArgument(
+          `the saga ${saga}/${id} was not restarted, because that ${describeRepeats(effects.unprotected)}`,
+          'check these steps, and name them in `repeat` or restart the run by its id',
+        )
+      const next: RunRecord = {
+        ...rest,
+        phase: 'running',
+        generation: generation + 1,
+        hasStaleSteps: true,
+        stoppedAt: undefined,
+        round: undefined,
+        repair: undefined,
+        repaired: undefined,
+        holds: undefined,
+        listedAs: undefined,
+        keptKeys,
+      }
+      const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
+      return [{ run: next, inbox: { messages: [], keys: [] }, more }, effects]
+    },
+  )
+  if (effects !== undefined && effects.unprotected.size > 0) {
+    const where = `saga ${saga}/${id}`
+    logOf(context).warn(
+      { event: 'restart-repeats', where },
+      `${where}: the restart ${describeRepeats(effects.unprotected)}`,
+    )
+  }
+  return effects
+}
