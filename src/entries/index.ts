@@ -112,15 +112,22 @@ export type { JobHandle } from '../blocks/queue/handle/job-handle.ts'
 export type { JobPhase, JobState } from '../blocks/queue/handle/job-state.ts'
 export type { ListedJob, ListJobsOptions } from '../blocks/queue/handle/list-jobs.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
-export type { Job, QueueWorker, WorkOptions } from '../blocks/queue/job-handler.ts'
+export type { DeliveredJob, Job, JobHandler, QueueWorker, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { JobOptions } from '../blocks/queue/job-options.ts'
 export type { FailedAttempt } from '../blocks/queue/job-rows.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
 export type { PurgedJobs, PurgeOptions } from '../blocks/queue/purge-jobs.ts'
 export { type AddedJob, Queue } from '../blocks/queue/queue.ts'
-export type { AddManyOptions, AddOptions, PerJob, QueueOptions } from '../blocks/queue/queue-options.ts'
+export type {
+  AddManyOptions,
+  AddOptions,
+  PerJob,
+  PerJobOptions,
+  QueueOptions,
+} from '../blocks/queue/queue-options.ts'
 export type { RemoteJobs } from '../blocks/queue/remote/remote-jobs.ts'
 export type {
+  DeliveredRemoteJob,
   JobFailure,
   JobHeartbeat,
   JobSuccess,
@@ -159,6 +166,7 @@ export type {
   AfterStepError,
   JobsOptions,
   ReceiveOptions,
+  SagaSteps,
   Step,
   StepOptions,
   Steps,
@@ -196,7 +204,7 @@ export type {
   ChoreographyState,
   Handling,
 } from '../blocks/topic/choreography.ts'
-export type { Event, PublishedEvent } from '../blocks/topic/event.ts'
+export type { DeliveredEvent, Event, PublishedEvent } from '../blocks/topic/event.ts'
 export type { DeadEvent } from '../blocks/topic/group/storage/dead-letters.ts'
 export type { GroupProcess, GroupState } from '../blocks/topic/inspect.ts'
 export type { PublishOptions } from '../blocks/topic/publisher.ts'

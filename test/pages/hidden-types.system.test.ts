@@ -14,6 +14,8 @@ const ourOwn = [
   'SpanDescriptor',
   // An alias for its type argument.
   'NotInferred',
+  // A plain function type.
+  'ExactHandler',
   // Internal parts of the simulator, behind its exported types.
 
   'Incarnation',

@@ -1,3 +1,4 @@
+import type { ExactHandler } from '../../foundation/added-later.ts'
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
@@ -11,9 +12,11 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
+import type { DeliveredEvent } from '../topic/event.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
-import { Topic } from '../topic/topic.ts'
+import type { SubscribeOptions } from '../topic/subscribe-options.ts'
+import { type Subscription, Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { type TrimOptions, trimTopic } from '../topic/trim.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
@@ -215,7 +218,14 @@ export class EventStore<State, Event, SchemaInput = never> {
   }
 
   /** Runs a handler for each event of all streams; see `Topic.subscribe`. `event.key` is the name of the stream. */
-  subscribe(...args: Parameters<Topic<Event>['subscribe']>): ReturnType<Topic<Event>['subscribe']> {
+  subscribe(
+    group: string,
+    handler: ExactHandler<DeliveredEvent<Event>, unknown>,
+    options?: SubscribeOptions<Event, DeliveredEvent<Event>>,
+  ): Promise<Subscription>
+  /** The signature that `Parameters` and spies see. Its handler can be called with a fake event. */
+  subscribe(...args: Parameters<Topic<Event>['subscribe']>): Promise<Subscription>
+  subscribe(...args: Parameters<Topic<Event>['subscribe']>): Promise<Subscription> {
     return this.#topic.subscribe(...args)
   }
 

@@ -1,3 +1,4 @@
+import type { AddedLater } from '../../foundation/added-later.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -20,16 +21,16 @@ export interface Job<Data> extends Claim {
   /** The job's id. It is the same in every attempt, so it can serve as an idempotency key for external effects. */
   readonly id: string
   /** The name that the job was added with, or else the name of its queue. */
-  readonly name: string
+  readonly name?: AddedLater<string>
   readonly data: Data
   /** The key that the job was added with, if any. */
   readonly key?: string | undefined
   /** The number of this attempt, starting at 1. An attempt whose worker died counts too. */
   readonly attempt: number
   /** Whether the job is dead-lettered if this attempt fails. A job that runs out of attempts has exactly one such attempt. */
-  readonly isLastAttempt: boolean
+  readonly isLastAttempt?: AddedLater<boolean>
   /** When the job was added or replayed, in milliseconds since 1970. */
-  readonly addedAtMs: number
+  readonly addedAtMs?: AddedLater<number>
   /** The latest progress that an earlier attempt reported, so that this one can resume from there. */
   readonly progress?: unknown
   /**
@@ -41,15 +42,23 @@ export interface Job<Data> extends Claim {
   snooze(delayMs: number): never
 }
 
-export type JobHandler<Data, Result> = (job: Job<Data>) => Result | Promise<Result>
-
-/** A worker of a queue. It runs until it is closed. */
-export interface QueueWorker extends Closable {
-  /** Changes the worker's `concurrency`. If more handlers than that are running, they finish. */
-  setConcurrency(concurrency: number): void
+/** A `Job` as a worker delivers it, with the exact types of the members that a fake may omit. */
+export interface DeliveredJob<Data> extends Job<Data> {
+  readonly name: string
+  readonly isLastAttempt: boolean
+  readonly addedAtMs: number
 }
 
-export interface WorkOptions<Data = unknown> {
+/** The handler of `queue.work`. A test can call it with a fake job. */
+export type JobHandler<Data, Result> = (job: Job<Data>) => Result | Promise<Result>
+
+/** A worker of a queue. It runs until it is closed. Any `Closable` fits into an array of these. */
+export interface QueueWorker extends Closable {
+  /** Changes the worker's `concurrency`. If more handlers than that are running, they finish. */
+  setConcurrency?: AddedLater<(concurrency: number) => void>
+}
+
+export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
   /** Maximum number of jobs that run at a time (default 1). */
   readonly concurrency?: number
   /** Maximum attempts before the job is dead-lettered (default 5), unless the job has its own limit. */
@@ -81,8 +90,8 @@ export interface WorkOptions<Data = unknown> {
   readonly cost?: ((data: Data) => number | Promise<number>) | undefined
   /** Called for each failed attempt. It may return `retry` (the default), `dead-letter`, `skip`, `{ retryInMs }` or `{ snoozeMs }`. */
   readonly onError?:
-    | ((error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>)
-    | ((error: unknown, job: Job<Data>) => void)
+    | ((error: unknown, job: FailedJob) => AfterError | Promise<AfterError>)
+    | ((error: unknown, job: FailedJob) => void)
   /**
    * Called for dead letters, when the circuit breaker opens, and for permanent errors of the worker. `webhook(url)`
    * notifies an operator.

@@ -1,3 +1,4 @@
+import type { AddedLater } from '../../foundation/added-later.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
@@ -37,7 +38,18 @@ type JobOptionsOfMany<Data> = {
 }
 
 /** The options of `add`. Each option of a job may be a function of its data, and those that deduplicate must be. */
-export interface AddManyOptions<Data> extends JobOptionsOfMany<Data>, CallOptions {}
+export interface PerJobOptions<Data> extends JobOptionsOfMany<Data>, CallOptions {}
+
+/** The options that were plain values before they could be functions. */
+type FormerlyPlain = 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'
+
+/**
+ * `PerJobOptions`, for programs that also read their options as plain values, as in `options.delayMs ?? 0`. A read has
+ * the type of the first part, and a write must fit both parts.
+ */
+export type AddManyOptions<Data> = {
+  readonly [Name in FormerlyPlain]?: AddedLater<JobOptions[Name] | PerJob<Data, Name>>
+} & { readonly idempotencyKey?: (data: Data) => AddedLater<string | undefined> } & PerJobOptions<Data>
 
 const addNames = { ...jobNames, ...callNames, tx: true } as const
 const RECENT_NAMES = ['name', 'attempts', 'backoffMs', 'uniqueKey']
@@ -92,7 +104,7 @@ export function warnOfNameAsData(
 /** Returns the function that computes the options of each job of `addMany`. */
 export function optionsOfEach<Data>(
   context: BlockContext,
-  options: AddManyOptions<Data>,
+  options: PerJobOptions<Data>,
 ): (data: Data) => JobOptions {
   const shared: Record<string, unknown> = {}
   const computed: [name: string, (data: Data) => unknown][] = []

@@ -36,7 +36,7 @@ import { type PurgedRuns, purgeSaga } from './purge.ts'
 import { type RetrySagasOptions, retryMany } from './retry-many.ts'
 import { SagaRun } from './saga-run.ts'
 import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
-import type { Steps } from './steps.ts'
+import type { SagaSteps } from './steps.ts'
 import { checkSagaId, endedQueueOf, identityOf, queueOf, readRun, rowKey } from './storage/saga-rows.ts'
 import { warnIfReplacing } from './taken-id.ts'
 import type { OnSagaError, SagaCode, SagaDefinition } from './worker/saga-definition.ts'
@@ -186,7 +186,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     context: BlockContext,
     session: ClaimSession,
     name: string,
-    body: (steps: Steps, input: Input) => Result | Promise<Result>,
+    body: (steps: SagaSteps, input: Input) => Result | Promise<Result>,
     options: SagaOptions<Input> = {},
   ) {
     checkResourceName('saga', name)

@@ -1,3 +1,4 @@
+import type { AddedLater } from '../../foundation/added-later.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { BackoffMs, RetryLater } from '../core/failure-policy.ts'
@@ -200,5 +201,10 @@ export interface Steps {
    * In a loop, only the iterations that a run had reached before the change are false. Remove the call once no run needs
    * the old code; `saga.checkReplay()` tells you when.
    */
+  patched?: AddedLater<(name: string) => Promise<boolean>>
+}
+
+/** The `Steps` that a worker passes to a saga function, with the exact type of the method that a fake may omit. */
+export interface SagaSteps extends Steps {
   patched(name: string): Promise<boolean>
 }

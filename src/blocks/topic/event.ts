@@ -1,3 +1,4 @@
+import type { AddedLater } from '../../foundation/added-later.ts'
 import type { Claim } from '../core/claim/claim.ts'
 
 /** An event as it is read from a topic. */
@@ -22,5 +23,10 @@ export interface Event<Data> extends PublishedEvent<Data>, Claim {
   /** The number of this attempt, starting at 1. */
   readonly attempt: number
   /** Whether the event is dead-lettered if this attempt fails. An event that runs out of attempts has exactly one such attempt. */
+  readonly isLastAttempt?: AddedLater<boolean>
+}
+
+/** An `Event` as a consumer delivers it, with the exact type of the member that a fake may omit. */
+export interface DeliveredEvent<Data> extends Event<Data> {
   readonly isLastAttempt: boolean
 }

@@ -1,3 +1,4 @@
+import type { ExactHandler } from '../../foundation/added-later.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -29,7 +30,7 @@ import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import { resumeAt, warnOfCursor } from './cursor.ts'
-import type { Event, PublishedEvent } from './event.ts'
+import type { DeliveredEvent, Event, PublishedEvent } from './event.ts'
 import {
   hasStreams,
   trimWithoutProjections,
@@ -217,6 +218,17 @@ export class Topic<Data, SchemaInput = never> {
    * divide its events by key. The consumer runs until the subscription is disposed, which waits for the handlers in
    * flight. Rejects with `forbidden` if the user lacks the required role.
    */
+  subscribe(
+    group: string,
+    handler: ExactHandler<DeliveredEvent<Data>, unknown>,
+    options?: SubscribeOptions<Data, DeliveredEvent<Data>>,
+  ): Promise<Subscription>
+  /** The signature that `Parameters` and spies see. Its handler can be called with a fake event. */
+  subscribe(
+    group: string,
+    handler: (event: Event<Data>) => unknown,
+    options?: SubscribeOptions<Data>,
+  ): Promise<Subscription>
   async subscribe(
     group: string,
     handler: (event: Event<Data>) => unknown,

@@ -16,7 +16,7 @@ import { encodePosition, type Holder, withoutLabel } from '../job-rows.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
-import type { RemoteJob } from './remote-types.ts'
+import type { DeliveredRemoteJob } from './remote-types.ts'
 
 /** The remote worker that is to receive jobs: how to decode them, and the lease options that it requested. */
 export interface Recipient<Data = unknown> {
@@ -27,7 +27,7 @@ export interface Recipient<Data = unknown> {
 /** A job that is ready to run. */
 export interface Offer {
   readonly claimed: ClaimedJob
-  readonly job: Omit<RemoteJob<unknown>, 'token'>
+  readonly job: Omit<DeliveredRemoteJob<unknown>, 'token'>
 }
 
 interface Dependencies {

@@ -23,12 +23,12 @@ import { type HeldJob, type Refusal, readHeld, refusalOf } from './held-jobs.ts'
 import { dispatcherOf } from './job-dispatcher.ts'
 import { remoteRules } from './remote-failures.ts'
 import {
+  type DeliveredRemoteJob,
   type JobFailure,
   type JobHeartbeat,
   type JobSuccess,
   type JobTicket,
   type RemoteClaimOptions,
-  type RemoteJob,
   remoteLimits,
   type TicketResult,
 } from './remote-types.ts'
@@ -70,7 +70,7 @@ export class RemoteJobs<Data, Result> {
    * Claims up to `max` jobs. Returns none if no job is due within `waitMs`. If the call is aborted, no job is charged
    * an attempt.
    */
-  async claim(options: RemoteClaimOptions = {}): Promise<readonly RemoteJob<Data>[]> {
+  async claim(options: RemoteClaimOptions = {}): Promise<readonly DeliveredRemoteJob<Data>[]> {
     const reader = this.#reader
     const { context, queue } = reader
     checkOptionNames(context, options, { call: 'queue.remote.claim', names: claimNames })
@@ -90,7 +90,7 @@ export class RemoteJobs<Data, Result> {
     if (this.#perKey !== undefined)
       await storeLimits(context, { queue, where: `queue ${queue}` }, this.#perKey)
     const request = { reader, lease: { leaseMs, attempts, backoffMs }, max, waitMs, signal, timeoutMs }
-    return (await dispatcherOf(context, queue, perSecond).poll(request)) as RemoteJob<Data>[]
+    return (await dispatcherOf(context, queue, perSecond).poll(request)) as DeliveredRemoteJob<Data>[]
   }
 
   /**

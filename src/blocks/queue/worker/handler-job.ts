@@ -5,7 +5,7 @@ import { checkDelay } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { isExhausted, isLastAttempt } from '../claim/prepare-job.ts'
-import type { Job } from '../job-handler.ts'
+import type { DeliveredJob } from '../job-handler.ts'
 import {
   type Confirmed,
   confirmation,
@@ -125,10 +125,10 @@ const SIGNAL: PropertyDescriptor = {
 export function handlerJob<Data>(
   attempt: Attempt,
   settings: JobSettings,
-): Job<Data> & { data: Data; progress: unknown } {
+): DeliveredJob<Data> & { data: Data; progress: unknown } {
   const { claimed } = attempt
   const claim = new JobClaim(attempt, settings)
-  const job: Omit<Job<Data>, 'signal'> = {
+  const job: Omit<DeliveredJob<Data>, 'signal'> = {
     token: claimed.version,
     id: claimed.id,
     name: claimed.name ?? settings.ref.queue,
@@ -143,7 +143,7 @@ export function handlerJob<Data>(
   }
   // The claim is not enumerable, so that a copy such as `{ ...job }` is not accepted as one.
   Object.defineProperty(job, internal, { value: claim })
-  return Object.defineProperty(job, 'signal', SIGNAL) as Job<Data> & { progress: unknown }
+  return Object.defineProperty(job, 'signal', SIGNAL) as DeliveredJob<Data> & { progress: unknown }
 }
 
 /** The claimed job with the progress that its handler has last reported. */

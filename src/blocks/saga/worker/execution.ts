@@ -19,7 +19,7 @@ import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
 import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
-import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
+import type { JobsOptions, ReceiveOptions, SagaSteps, Step, StepOptions, Winner } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, type RunRecord, rootOf } from '../storage/saga-rows.ts'
 
@@ -40,7 +40,7 @@ const NEXT_STEPS_MAX = 8
  * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
  * executed. A step that is waiting when the saga is suspended never returns: the next run calls it again.
  */
-export class Execution implements Steps {
+export class Execution implements SagaSteps {
   readonly id: string
   /** The steps that had not returned when the function threw. */
   interruptedSteps: ReadonlySet<string> = new Set()
@@ -77,7 +77,7 @@ export class Execution implements Steps {
    * Runs the saga function. Resolves when it has ended and nothing is in flight, or when all that it can do is wait for
    * a timer or a message.
    */
-  async run(body: (steps: Steps) => unknown): Promise<Outcome> {
+  async run(body: (steps: SagaSteps) => unknown): Promise<Outcome> {
     if (!this.#scheduler.isReplayOnly) this.#scheduler.checkCancellation()
     void this.#scheduler.calls
       .runBody(() => body(this))
@@ -313,7 +313,7 @@ export class Execution implements Steps {
     )
   }
 
-  sleepUntil(name: string, time: Parameters<Steps['sleepUntil']>[1]): Promise<void> {
+  sleepUntil(name: string, time: Parameters<SagaSteps['sleepUntil']>[1]): Promise<void> {
     return this.#scheduler.track(name, (call) =>
       sleepStep(this.#scheduler, call, () => ({ untilMs: timeOf(time) })),
     )

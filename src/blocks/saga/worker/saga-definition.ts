@@ -3,7 +3,7 @@ import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { PerKey } from '../../queue/keys/key-limits.ts'
 import type { ErrorClass } from '../attempt/undo-on.ts'
 import type { ExecutionOptions } from '../execution/execution-options.ts'
-import type { Steps } from '../steps.ts'
+import type { SagaSteps } from '../steps.ts'
 
 /** Decides what happens to a run whose function has thrown. */
 export type OnSagaError = (error: unknown) => AfterSagaError | Promise<AfterSagaError>
@@ -14,7 +14,7 @@ export interface SagaCode {
   readonly name: string
   readonly version: number
   readonly schema: StandardSchema<unknown> | undefined
-  readonly body: (steps: Steps, input: unknown) => unknown
+  readonly body: (steps: SagaSteps, input: unknown) => unknown
   readonly encodeInput: ExecutionOptions['encodeInput']
   readonly onError: OnSagaError | undefined
   readonly undoOn: readonly ErrorClass[] | undefined

@@ -20,7 +20,7 @@ import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
-import type { Event } from '../event.ts'
+import type { DeliveredEvent, Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
 import { detached } from './event-buffer.ts'
@@ -280,7 +280,7 @@ export class Delivery<Data> {
     return 0
   }
 
-  #createEvent(data: Data, attempt: Attempt): Event<Data> {
+  #createEvent(data: Data, attempt: Attempt): DeliveredEvent<Data> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event

@@ -10,7 +10,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { type Closable, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
-import type { Event } from '../event.ts'
+import type { DeliveredEvent } from '../event.ts'
 import { logOfConsumer } from '../event-store-topic.ts'
 import { type GroupRows, slotOf } from '../group/storage/group-rows.ts'
 import type { SubscribeOptions } from '../subscribe-options.ts'
@@ -70,7 +70,7 @@ export interface Poll extends CallOptions {
  * has taken the event and the delivery has been acked, has failed or has expired.
  */
 interface Offer {
-  readonly event: Event<unknown>
+  readonly event: DeliveredEvent<unknown>
   readonly end: (outcome: DeliveryOutcome) => void
   hasEnded: boolean
   receipt?: string | undefined
@@ -400,7 +400,7 @@ export class RemoteMember {
     for (const poll of this.#waiting) poll.abort()
   }
 
-  async #handle(event: Event<unknown>): Promise<void> {
+  async #handle(event: DeliveredEvent<unknown>): Promise<void> {
     const confirmation = confirmationOf(event, this.#context.store)
     // From now on, another process may commit the consumer's ack at any time. So record an in-flight confirmation of
     // the event, as `tx.confirm` does before it commits.

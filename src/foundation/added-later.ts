@@ -1,0 +1,20 @@
+/**
+ * The type of a member that was added to an interface after programs could construct that interface. Declare the member
+ * as optional: `name?: AddedLater<string>`.
+ *
+ * Dure always sets such a member, to a value of the type in the brackets. A required member would break a test's fake that
+ * omits it, and a plain optional one would break a handler that uses it without a check. Only `any` permits both.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: see above
+export type AddedLater<_Actual> = any
+
+/**
+ * The handler `(argument: Argument) => Result`, whose argument has exact types in place of `AddedLater`.
+ *
+ * The property makes TypeScript compare this type in both directions when it is a method's parameter. A subclass or a fake
+ * can therefore implement the method with a handler of `Job`, although the method declares one of `DeliveredJob`.
+ */
+export interface ExactHandler<Argument, Result> {
+  (argument: Argument): Result
+  readonly length?: number
+}
