@@ -13,7 +13,6 @@ const KINDS = ['plain', 'bulk', 'keyed', 'staged', 'confirmed', 'saga'] as const
 type Kind = (typeof KINDS)[number]
 type Version = 'old' | 'new'
 
-const RELEASED_REVISION = 7
 /** Large enough for the engine's path for large commits. */
 const BULK_SIZE = 150
 const KEYS = 3
@@ -114,10 +113,13 @@ function application(dure: Dure, version: Version, pool: pg.Pool, ledger: Ledger
 const numberOf = (id: string): number => Number(id.split('/')[1])
 const keyOf = (id: string): string => `key-${numberOf(id) % KEYS}`
 
-test.runIf(requirePostgres())(
-  'a store of d0fd73ef is migrated under load, old and new clients share it, and all work runs once',
+test.runIf(requirePostgres()).for([
+  ['d0fd73ef', 7],
+  ['e9567fdc', 8],
+] as const)(
+  'a store of %s is migrated under load, old and new clients share it, and all work runs once',
   { timeout: 240_000 },
-  async () => {
+  async ([commit, releasedRevision]) => {
     await using cleanup = new AsyncDisposableStack()
     const server = cleanup.use(new PostgresServer())
     await server.start()
@@ -127,7 +129,7 @@ test.runIf(requirePostgres())(
     // Starting the server has created today's schema.
     await pool.query('drop schema dure cascade; create table effects (kind text, id text)')
     const ledger = new Ledger()
-    const release = openRelease('d0fd73ef')
+    const release = openRelease(commit)
     const engine = (await release.loadPostgres()).postgres({ url: server.url })
     const old = application(cleanup.use(await (await release.load()).open({ engine })), 'old', pool, ledger)
 
@@ -135,7 +137,7 @@ test.runIf(requirePostgres())(
     await using producers = new AsyncDisposableStack()
     producers.use(old.produce())
     await ledger.expectRuns(['old'], 'old')
-    expect(await column(`select ${revisionSql('dure')}`)).toEqual([RELEASED_REVISION])
+    expect(await column(`select ${revisionSql('dure')}`)).toEqual([releasedRevision])
 
     const dure = cleanup.use(await open({ engine: postgres({ url: server.url }) }))
     await dure.cursor({ timeoutMs: 60_000 })

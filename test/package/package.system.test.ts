@@ -349,7 +349,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('formats', { declaration: true })
   })
 
-  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef'])(
+  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc'])(
     'compiles and runs the programs written for release %s',
     async (commit) => {
       const programs = join(root, 'test/promises/programs', commit)

@@ -4,6 +4,7 @@ import { EMPTY, latch } from '../blocks/queue-suite.ts'
 import { eventually, waitMs } from './eventually.ts'
 import { mixedBlobsAndRepairs } from './mixed-blobs-and-repairs.ts'
 import { mixedKeys } from './mixed-keys.ts'
+import { mixedNamesAndStops } from './mixed-names-and-stops.ts'
 import type { Commit } from './release/release.ts'
 
 const JOBS = 200
@@ -19,7 +20,9 @@ export async function mixedWorkers(commit: Commit, released: Dure, today: Dure):
     return
   }
   await mixedKeys(released, today)
-  if (commit !== '3f3a729') await mixedBlobsAndRepairs(released, today)
+  if (commit === '3f3a729') return
+  await mixedBlobsAndRepairs(released, today)
+  if (commit !== 'd0fd73ef') await mixedNamesAndStops(released, today)
 }
 
 /** Without a fault, no handler may be called twice. */

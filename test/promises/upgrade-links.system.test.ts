@@ -5,12 +5,12 @@ import { fill, link, type Region, startRegion, valuesOf } from '../processes/lin
 import { eventually } from './eventually.ts'
 import { openRelease } from './release/release.ts'
 
-const RELEASED_PROTOCOL_VERSION = 12
+const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13 }
 const WRITES_PER_STEP = 20
 const SLOW = { timeoutMs: 30_000 }
 
-async function startReleased(name: string, nodeCount: number) {
-  const { program } = openRelease('d0fd73ef')
+async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name: string, nodeCount: number) {
+  const { program } = openRelease(commit)
   const upgraded = new Set<number>()
   const region = await startRegion(name, {
     nodeCount,
@@ -21,7 +21,7 @@ async function startReleased(name: string, nodeCount: number) {
     eventually(() =>
       Promise.all(cluster.nodes.map(async (node) => (await cluster.status(node)).protocol_version)),
     ).toEqual(cluster.nodes.map(() => version))
-  await uses(RELEASED_PROTOCOL_VERSION)
+  await uses(PROTOCOL_VERSIONS[commit])
   return {
     ...region,
     async startUpgraded(node: number) {
@@ -35,65 +35,70 @@ async function startReleased(name: string, nodeCount: number) {
 const tagVersion = async ({ dure }: Region, key: string) =>
   (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
 
-test('two linked clusters of d0fd73ef are upgraded node by node under load, and lose no write or deletion', {
-  timeout: 600_000,
-}, async () => {
-  await using eu = await startReleased('eu', 3)
-  await using us = await startReleased('us', 3)
-  expect(await link('create', eu, us)).toContain('until all members of eu run 0.5.0')
+test.for(['d0fd73ef', 'e9567fdc'] as const)(
+  'two linked clusters of %s are upgraded node by node under load, and lose no write or deletion',
+  {
+    timeout: 600_000,
+  },
+  async (commit) => {
+    await using eu = await startReleased(commit, 'eu', 3)
+    await using us = await startReleased(commit, 'us', 3)
+    const created = await link('create', eu, us)
+    expect(created.includes('until all members of eu run 0.5.0')).toBe(commit === 'd0fd73ef')
 
-  const expected = new Map<string, string | undefined>()
-  const writing = new AbortController()
-  const writers = Promise.all(
-    [eu, us].map(async ({ name, items }) => {
-      for (let i = 0; !writing.signal.aborted; i++) {
-        await items.put(`${name} ${i}`, name, SLOW)
-        expected.set(`${name} ${i}`, name)
-        if (i % 3 === 2) {
-          await items.delete(`${name} ${i - 2}`, SLOW)
-          expected.set(`${name} ${i - 2}`, undefined)
+    const expected = new Map<string, string | undefined>()
+    const writing = new AbortController()
+    const writers = Promise.all(
+      [eu, us].map(async ({ name, items }) => {
+        for (let i = 0; !writing.signal.aborted; i++) {
+          await items.put(`${name} ${i}`, name, SLOW)
+          expected.set(`${name} ${i}`, name)
+          if (i % 3 === 2) {
+            await items.delete(`${name} ${i - 2}`, SLOW)
+            expected.set(`${name} ${i - 2}`, undefined)
+          }
+          await sleep(50)
         }
+      }),
+    )
+    /** Both clusters write one key while the link is paused. Afterwards, both must have the later value. */
+    const conflict = async (key: string, earlier: Region, later: Region) => {
+      const before = expected.size
+      await link('pause', eu, us)
+      for (const region of [earlier, later]) {
+        await region.items.put(key, region.name, SLOW)
+        // Until its last node is upgraded, a cluster of `d0fd73ef` stamps a write only when its link sees it.
+        await eventually(async () => (await tagVersion(region, key)) > 0).toEqual(true)
         await sleep(50)
       }
-    }),
-  )
-  /** Both clusters write one key while the link is paused. Afterwards, both must have the later value. */
-  const conflict = async (key: string, earlier: Region, later: Region) => {
-    const before = expected.size
-    await link('pause', eu, us)
-    for (const region of [earlier, later]) {
-      await region.items.put(key, region.name, SLOW)
-      // Until its last node is upgraded, a cluster stamps a write only when its link sees it.
-      await eventually(async () => (await tagVersion(region, key)) > 0).toEqual(true)
-      await sleep(50)
+      await link('resume', eu, us)
+      expected.set(key, later.name)
+      for (const region of [eu, us]) await eventually(() => valuesOf(region, [key])).toEqual([later.name])
+      await Promise.race([writers, eventually(() => expected.size - before > WRITES_PER_STEP).toEqual(true)])
     }
-    await link('resume', eu, us)
-    expected.set(key, later.name)
-    for (const region of [eu, us]) await eventually(() => valuesOf(region, [key])).toEqual([later.name])
-    await Promise.race([writers, eventually(() => expected.size - before > WRITES_PER_STEP).toEqual(true)])
-  }
 
-  try {
-    for (const region of [eu, us]) {
-      for (const node of region.cluster.nodes) {
-        await region.cluster.stop(node)
-        await region.startUpgraded(node)
-        const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
-        await conflict(`after node ${node} of ${region.name}`, earlier, later)
+    try {
+      for (const region of [eu, us]) {
+        for (const node of region.cluster.nodes) {
+          await region.cluster.stop(node)
+          await region.startUpgraded(node)
+          const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
+          await conflict(`after node ${node} of ${region.name}`, earlier, later)
+        }
       }
+    } finally {
+      writing.abort()
+      await writers
     }
-  } finally {
-    writing.abort()
-    await writers
-  }
-  for (const region of [eu, us]) {
-    await eventually(() => valuesOf(region, [...expected.keys()])).toEqual([...expected.values()])
-  }
-})
+    for (const region of [eu, us]) {
+      await eventually(() => valuesOf(region, [...expected.keys()])).toEqual([...expected.values()])
+    }
+  },
+)
 
 test('the writes that d0fd73ef had not stamped yet are replicated after the upgrade, and undo no later write', async () => {
-  await using eu = await startReleased('eu', 1)
-  await using us = await startReleased('us', 1)
+  await using eu = await startReleased('d0fd73ef', 'eu', 1)
+  await using us = await startReleased('d0fd73ef', 'us', 1)
   await link('create', eu, us)
   await fill(eu, ['deleted'], 'eu')
   await eventually(() => valuesOf(us, ['deleted'])).toEqual(['eu'])

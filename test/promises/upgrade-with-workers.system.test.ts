@@ -12,6 +12,7 @@ const BACKLOG_MAX = 100
 test.for([
   ['df238f8', 9],
   ['d0fd73ef', 12],
+  ['e9567fdc', 13],
 ] as const)(
   'three nodes of %s are upgraded one by one while workers run jobs, and each job is completed once',
   async ([commit, protocolVersion]) => {

@@ -3,3 +3,6 @@ export const hasOffice = (commit: string): boolean => commit !== 'df238f8'
 
 /** Whether the data of a release contains the application of `studio.ts`, and linked clusters. */
 export const hasStudio = (commit: string): boolean => hasOffice(commit) && commit !== '3f3a729'
+
+/** Whether the data of a release contains the application of `depot.ts`. */
+export const hasDepot = (commit: string): boolean => hasStudio(commit) && commit !== 'd0fd73ef'

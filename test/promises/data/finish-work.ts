@@ -1,5 +1,6 @@
 import type { KeyValueStore } from '../../../src/entries/index.ts'
-import { hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasOffice, hasStudio } from './applications.ts'
+import { finishDepot } from './finish-depot.ts'
 import { finishOffice } from './finish-office.ts'
 import { finishShop } from './finish-shop.ts'
 import { finishStudio, type StudioOptions } from './finish-studio.ts'
@@ -15,5 +16,7 @@ export async function finishWork(
     hasStudio(commit) ? finishStudio(store, options) : undefined,
     finishShop(store, options),
   ])
-  await Promise.all([office?.close(), studio?.close()])
+  // Its many runs would delay the calls of the others on a busy machine.
+  const depot = hasDepot(commit) ? await finishDepot(store) : undefined
+  await Promise.all([office?.close(), studio?.close(), depot?.close()])
 }

@@ -11,13 +11,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import type { KeyValueStore } from '../../../src/entries/index.ts'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
 import { PostgresServer } from '../../engines/postgres-server.ts'
 import { packDirectory } from '../packed-directory.ts'
 import { checkOut } from '../release/check-out.ts'
 import { entryPath, nodeProgramPath } from '../release/release.ts'
-import { hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasOffice, hasStudio } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
+import { writeDepot } from './write-depot.ts'
 import { writeLinks } from './write-links.ts'
 import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
@@ -109,8 +111,22 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
   const clock = { ...nodeTime.clock, wallMs: () => Date.now() + shiftMs }
   // The default name contains the host name.
   const runtime = { ...nodeTime, name: 'shop', clock }
+  const writeShortWaits = hasDepot(commit!)
+    ? await writeDepot(() => new Dure(keptOpen(store), runtime))
+    : undefined
   if (hasStudio(commit!)) await writeStudio(new Dure(store, runtime), { isCluster: 'connect' in target })
   if (hasOffice(commit!)) await writeOffice({ Dure, participant, runtime }, store)
   await writeShop(new Dure(store, runtime), { canSplit: !('url' in target) })
+  await writeShortWaits?.()
   process.kill(process.pid, 'SIGKILL')
+}
+
+/** A view of a store that stays open when its client is closed. */
+function keptOpen(store: KeyValueStore): KeyValueStore {
+  return new Proxy(store, {
+    get(target, name) {
+      const value = name === 'close' ? async () => {} : Reflect.get(target, name)
+      return typeof value === 'function' ? value.bind(target) : value
+    },
+  })
 }

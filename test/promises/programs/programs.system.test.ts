@@ -61,6 +61,8 @@ describe.concurrent('programs written for later releases do what they did', {
     ['features', new URL('./3f3a729/features.ts', import.meta.url)],
     ['blobs-and-repairs', new URL('./d0fd73ef/blobs-and-repairs.ts', import.meta.url)],
     ['schema-types', new URL('./d0fd73ef/schema-types.ts', import.meta.url)],
+    ['jobs-and-data', new URL('./e9567fdc/jobs-and-data.ts', import.meta.url)],
+    ['held-and-patched-sagas', new URL('./e9567fdc/held-and-patched-sagas.ts', import.meta.url)],
   ] as const)('%s', async ([, program]) => {
     expect(await run(program)).toBe(released(program))
   })

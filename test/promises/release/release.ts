@@ -5,12 +5,12 @@ import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from '../packed-directory.ts'
 
 /** The released commits, oldest first. */
-export const releases = ['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef'] as const
+export const releases = ['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc'] as const
 /** The releases that have queues, topics, sagas and the PostgreSQL engine. */
 export const releasesWithBlocks = releases.slice(1)
 /** The releases that also have job keys, stored schedules, reservations and indexes. */
 export const releasesWithKeys = releases.slice(2)
-export type Commit = (typeof releases)[number] | 'e9567fdc'
+export type Commit = (typeof releases)[number]
 
 /** The program and the library of an earlier release. */
 export interface Release {

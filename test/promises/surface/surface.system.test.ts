@@ -23,7 +23,7 @@ const gone = (before: readonly string[], today: readonly string[]): string[] => 
 const isSentence = (name: string): boolean => /\.(about|description) '/.test(name)
 
 /** Fields of the internal class `Monitor`, which constructors name, but which no program could create or obtain. */
-const INTERNAL = new Set(['Blobs(1).monitor.publishes', 'Cache(1).context.monitor.publishes'])
+const INTERNAL = /^(Blobs\(1\)|Cache\(1\)\.context)\.monitor\./
 
 describe.for(releases)('release %s', (commit) => {
   /** Written by `write-surface.ts` and never edited. Everything that it lists must keep working. */
@@ -39,7 +39,7 @@ describe.for(releases)('release %s', (commit) => {
     const before = released('names')
     const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
     const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported, before)
-    expect(gone(before, today).filter((name) => !isSentence(name) && !INTERNAL.has(name))).toEqual([])
+    expect(gone(before, today).filter((name) => !isSentence(name) && !INTERNAL.test(name))).toEqual([])
   })
 
   test('every command is there, with its options and their choices, and needs no more arguments', async () => {
