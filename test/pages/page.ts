@@ -3,17 +3,17 @@ import { globSync } from 'node:fs'
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
-const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
 
 export const readPage = (path: string): Promise<string> => readFile(join(root, path), 'utf8')
 
 /** The Markdown files in a folder and below it, relative to the root. docs/source holds a template of the site, not pages. */
-export const listPages = (folder: string): string[] =>
-  globSync(`${folder}/**/*.md`, { cwd: root, exclude: ['**/node_modules', 'docs/source'] })
+export const listPages = (folder: string, checkout = root): string[] =>
+  globSync(`${folder}/**/*.md`, { cwd: checkout, exclude: ['**/node_modules', 'docs/source'] })
     .map((path) => path.replaceAll('\\', '/'))
     .toSorted()
 
@@ -28,25 +28,86 @@ export const codeBlocks = (page: string): CodeBlock[] =>
     code: code!,
   }))
 
+export const isScript = ({ language }: CodeBlock): boolean => language === 'ts' || language === 'js'
+
+/** The TypeScript and JavaScript blocks of a page, as one program. */
+export const programOf = (page: string): string =>
+  codeBlocks(page)
+    .filter(isScript)
+    .map(({ code }) => code)
+    .join('\n')
+
 /** The expected output, taken from comments such as `console.log(value) // { balance: 90 }`. */
 export const toldOutput = (code: string): string =>
   [...code.matchAll(/console\.log\(.*\) +\/\/ (.+)$/gm)].map(([, told]) => `${told}\n`).join('')
 
-/**
- * Runs a page's program as a reader would, in a directory that contains only packages. `dure` resolves to this
- * checkout.
- */
-export async function runProgram(name: string, code: string): Promise<string> {
+export interface RunOptions {
+  /** The checkout whose sources are `dure`; this one by default. */
+  readonly checkout?: string
+  /** A module that is loaded before the program. */
+  readonly preload?: URL
+  readonly timeoutMs?: number
+}
+
+/** Runs a page's program as a reader would, in a directory that contains only packages. */
+export async function runProgram(
+  name: string,
+  code: string,
+  { checkout = root, preload, timeoutMs = 240_000 }: RunOptions = {},
+): Promise<string> {
+  const importSources = pathToFileURL(join(checkout, 'test/promises/programs/import-sources.ts'))
+  const imports = [importSources, ...(preload ? [preload] : [])].flatMap(({ href }) => ['--import', href])
+  return inProject({ [name]: code }, async (directory) => {
+    const { stdout } = await execute(process.execPath, [...imports, name], {
+      cwd: directory,
+      env: { ...process.env, NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/compiled') },
+      timeout: timeoutMs,
+      // A program may handle SIGTERM, and then exit as if it had succeeded.
+      killSignal: 'SIGKILL',
+    })
+    return stdout
+  })
+}
+
+/** Type-checks programs, given by file name, against the sources of a checkout. Returns the compiler's errors. */
+export function compilePrograms(
+  programs: Readonly<Record<string, string>>,
+  checkout = root,
+): Promise<string> {
+  const entries = [join(checkout, 'src/entries/*.ts')]
+  const compilerOptions = {
+    paths: { dure: [join(checkout, 'src/entries/index.ts')], 'dure/*': entries, 'dure/engines/*': entries },
+    typeRoots: [join(root, 'node_modules/@types')],
+    noUnusedLocals: false,
+    noUnusedParameters: false,
+  }
+  const files = Object.keys(programs)
+  const settings = { extends: join(root, 'tsconfig.json'), compilerOptions, files, include: [] }
+  const project = { 'package.json': '{"type":"module"}', 'tsconfig.json': JSON.stringify(settings) }
+  return inProject({ ...programs, ...project }, (cwd) =>
+    execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', '.'], {
+      cwd,
+      maxBuffer: 1 << 26,
+    }).then(
+      ({ stdout }) => stdout,
+      (error) => {
+        // A compiler that crashed or was killed has not found the programs to be correct.
+        if (typeof error.code !== 'number' || !/error TS\d+/.test(error.stdout)) throw error
+        return error.stdout
+      },
+    ),
+  )
+}
+
+async function inProject<Result>(
+  files: Readonly<Record<string, string>>,
+  use: (directory: string) => Promise<Result>,
+): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'dure-page-'))
   try {
     await symlink(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
-    await writeFile(join(directory, name), code)
-    const { stdout } = await execute(process.execPath, ['--import', importSources, name], {
-      cwd: directory,
-      env: { ...process.env, NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/compiled') },
-      timeout: 240_000,
-    })
-    return stdout
+    for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text)
+    return await use(directory)
   } finally {
     await rm(directory, { recursive: true, force: true })
   }

@@ -301,6 +301,7 @@ export const programs: readonly string[] = [
   'test/mutants/run.ts',
   'test/promises/data/write-blocks-data.ts',
   'test/promises/data/write-data.ts',
+  'test/promises/docs/write-docs.ts',
   'test/promises/release/pack-release.ts',
   'test/promises/surface/write-surface.ts',
   'test/promises/types/d0fd73ef.ts',

@@ -1,0 +1,32 @@
+import { listPages, programOf, readPage } from './page.ts'
+
+const readProgram = async (path: string) => ({ path, text: await readPage(path) })
+
+/** The reference pages that have code. The code of each is one program. */
+export const reference = (await Promise.all(listPages('docs/reference').map(readProgram))).filter(
+  ({ text }) => programOf(text) !== '',
+)
+/** Guides whose code is one program. */
+const guides = await Promise.all(
+  [
+    'docs/operating/dashboard.md',
+    'docs/guides/indexes.md',
+    'docs/guides/blobs.md',
+    'docs/guides/caching.md',
+    'docs/learn/placement.md',
+    'docs/learn/time.md',
+    'docs/learn/crdt.md',
+    'docs/learn/overload.md',
+    'docs/guides/sagas.md',
+    'docs/guides/reservations.md',
+    'docs/guides/services.md',
+    'docs/operating/traces.md',
+    'docs/guides/event-sourcing.md',
+    'docs/guides/databases.md',
+    'docs/guides/two-databases.md',
+    'docs/guides/shards.md',
+  ].map(readProgram),
+)
+
+/** The pages whose code `api-page.system.test.ts` compiles and runs. */
+export const programPages = [...reference, ...guides]
