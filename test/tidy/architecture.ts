@@ -131,6 +131,8 @@ export const operatorTools = {
     'src/blocks/*/inspect.ts',
     'src/blocks/*/admin.ts',
     'src/sql/*/inspect.ts',
+    // It only reads, but imports `inspect.ts` and so cannot be part of it.
+    'src/blocks/saga/steps-in-doubt.ts',
     // Public classes, their options and their argument checks.
     'src/blocks/blob/blob-types.ts',
     'src/blocks/queue/remote/remote-types.ts',

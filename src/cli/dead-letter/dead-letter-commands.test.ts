@@ -1,23 +1,13 @@
 import { expect, test } from 'vitest'
 import { testDure } from '../../entries/testing.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { runInProcess } from '../testing/run-in-process.ts'
+import { commandOn } from '../testing/command-on.ts'
 
 const LONG = `${'folder/'.repeat(500)}a.png`
 
 async function setUp() {
   const dure = await testDure({ logger: { warn() {}, error() {} } })
   const media = dure.queue('media')
-  // A command closes its store when it ends.
-  const store = new Proxy<KeyValueStore>(dure.store, {
-    get(target, name) {
-      const value = Reflect.get(target, name)
-      if (name === 'close' || name === Symbol.asyncDispose) return async () => {}
-      return typeof value === 'function' ? value.bind(target) : value
-    },
-  })
-  const run = (...args: readonly string[]) =>
-    runInProcess(['--connect', '127.0.0.1:7001', ...args], { store: () => store })
+  const run = (...args: readonly string[]) => commandOn(dure.store, args)
   const failAll = async (): Promise<void> => {
     const jobs = await media.remote.claim({ max: 10 })
     await media.remote.fail(
@@ -85,3 +75,22 @@ test.for([
   expect(await run('dead-letter', action, 'media', displaced)).toMatchObject({ code: 0, stderr })
   expect(await media.count()).toMatchObject({ failed: 0 })
 })
+
+test.for([
+  [['discard', 'media', 'ann'], 'ann'],
+  [['discard', 'media', LONG], LONG],
+  [['discard-all', 'media'], 'ann'],
+] as const)(
+  'discarding frees an idempotency key, unless --keep-keys is given (case %#)',
+  async ([args, key]) => {
+    await using world = await setUp()
+    const { media, run, failAll } = world
+    const add = async () => (await media.add(1, { idempotencyKey: key })).isDuplicate
+    await add()
+    for (const flags of [[], ['--keep-keys']]) {
+      await failAll()
+      expect((await run('dead-letter', ...args, ...flags)).stderr).toBe('1 removed\n')
+      expect(await add()).toBe(flags.length > 0)
+    }
+  },
+)

@@ -5,6 +5,8 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { listDeadLetters, TABLE_ROWS } from './list-dead-letters.ts'
 import { resolveDeadLetters } from './resolve-dead-letters.ts'
 
+const KEEP_KEYS = 'leave the idempotency keys of jobs taken, so that they are not added again'
+
 export function addDeadLetterCommands(program: Command, context: CommandContext): void {
   const deadLetter = withExamples(program.command('dead-letter'), [
     ['dure dead-letter list mails', 'lists the jobs that have failed permanently, with their errors'],
@@ -36,12 +38,14 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
   deadLetter
     .command('discard <name> <id>')
     .description('permanently delete the dead letters with this id or key')
+    .option('--keep-keys', KEEP_KEYS)
     .action((name, id, _own, command) =>
       resolveDeadLetters(context, 'discard', name, id, command.optsWithGlobals()),
     )
   deadLetter
     .command('discard-all <name>')
     .description('permanently delete all dead letters of a queue or a consumer group')
+    .option('--keep-keys', KEEP_KEYS)
     .action((name, _own, command) =>
       resolveDeadLetters(context, 'discard', name, undefined, command.optsWithGlobals()),
     )

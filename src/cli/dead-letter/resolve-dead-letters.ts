@@ -17,9 +17,10 @@ export async function resolveDeadLetters(
   action: 'replay' | 'discard',
   name: string,
   id: string | undefined,
-  options: GlobalOptions & { readonly name?: string },
+  options: GlobalOptions & { readonly name?: string; readonly keepKeys?: boolean },
 ): Promise<void> {
   const call = { timeoutMs: options.timeoutMs }
+  const discarding = { ...call, keepKeys: options.keepKeys }
   let count = 0
   let refusals = 0
   const refuse = ({ message }: Error): void => {
@@ -33,8 +34,8 @@ export async function resolveDeadLetters(
       const blocks = dure[internal].context
       if (action === 'discard')
         return one === undefined
-          ? queue.discardDeadLetters(call)
-          : Number(await discardDeadLetter(blocks, name, one, call))
+          ? queue.discardDeadLetters(discarding)
+          : Number(await discardDeadLetter(blocks, name, one, discarding))
       const selection = { ids: one === undefined ? undefined : [one], name: options.name }
       const { replayed, refused } = await replaySelected(blocks, name, selection, call)
       for (const error of refused.values()) refuse(error)
@@ -47,7 +48,7 @@ export async function resolveDeadLetters(
       isListed = true
       if (options.name !== undefined && letter.name !== options.name) continue
       try {
-        if (await letter[action](call)) count++
+        if (await (action === 'discard' ? letter.discard(discarding) : letter.replay(call))) count++
       } catch (error) {
         if (!hasCode(error, 'not-unique') && !hasCode(error, 'invalid')) throw error
         refuse(error as Error)

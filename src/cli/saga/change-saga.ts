@@ -1,5 +1,7 @@
 import { Dure } from '../../app/dure.ts'
+import { Monitor } from '../../blocks/core/monitor.ts'
 import { SagaRun } from '../../blocks/saga/saga-run.ts'
+import { stepsInDoubt } from '../../blocks/saga/steps-in-doubt.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -7,7 +9,9 @@ import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
+import { chooseRepeat, type RepeatFlags } from './choose-repeat.ts'
 import { withFlags } from './format-saga.ts'
+import { withRestartWarnings } from './restart-warnings.ts'
 import type { SagaName } from './saga-name.ts'
 
 type RetryOptions = GlobalOptions & { readonly from?: string; readonly acceptChanges?: boolean }
@@ -23,36 +27,62 @@ export function retrySaga(context: CommandContext, name: SagaName, options: Retr
 
 function rethrowWithFlags(error: unknown): never {
   if (!(error instanceof DureError && error.code === 'invalid')) throw error
-  throw new DureError(error.code, withFlags(error.message), { outcome: error.outcome })
+  throw new DureError(error.code, printable(withFlags(error.message)), { outcome: error.outcome })
 }
 
 /** Implements `dure saga retry-all`. */
 export async function retryAll(
   context: CommandContext,
   name: string,
-  options: RetryOptions & {
-    readonly state: 'stuck' | 'undone'
-    readonly key?: string
-    readonly limit?: number
-  },
+  options: RetryOptions &
+    RepeatFlags & {
+      readonly state: 'stuck' | 'undone'
+      readonly key?: string
+      readonly limit?: number
+    },
 ): Promise<void> {
-  const { state, key, from, acceptChanges, limit, timeoutMs } = options
-  const signal = context.shell.interrupted
-  const retried = await withStore(context, options, 'saga retry-all', (store) =>
-    new Dure(store)
-      .saga(name, () => undefined)
-      .retryMany({ state, key, from, acceptChanges, limit, timeoutMs, signal }),
-  ).catch(rethrowWithFlags)
+  const { state, key, from, acceptChanges, limit, timeoutMs, json } = options
+  const selection = { key, limit, timeoutMs, signal: context.shell.interrupted }
+  const retried = await withStore(context, options, 'saga retry-all', async (store) => {
+    const find = () => stepsInDoubt({ store, runtime: nodeTime }, name, selection)
+    // A restart with `--from` is refused, so an answer would be wasted.
+    const isRestart = state === 'undone' && from === undefined
+    const question = { subject: `the failed runs of ${name}`, isBulk: true, find }
+    const choice = await chooseRepeat(context, options, isRestart ? question : undefined)
+    if (choice === undefined) return undefined
+    return withRestartWarnings(context, { ...choice, json }, (logger) =>
+      new Dure(store, nodeTime, { logger })
+        .saga(name, () => undefined)
+        .retryMany({ state, from, acceptChanges, ...choice, ...selection }),
+    )
+  }).catch(rethrowWithFlags)
+  if (retried === undefined) return
   if (options.json) return writeJson(context, { retried })
   say(context, `${state === 'stuck' ? 'resumed' : 'restarted'} ${counted(retried, 'run')} of ${name}`)
 }
 
 /** Implements `dure saga restart`. */
-export const restartSaga = (context: CommandContext, name: SagaName, options: GlobalOptions): Promise<void> =>
-  change(context, name, options, 'restart', (run, call) => run.restart(call), {
-    yes: 'was restarted',
-    no: 'is not undone',
+export async function restartSaga(
+  context: CommandContext,
+  name: SagaName,
+  options: GlobalOptions & RepeatFlags,
+): Promise<void> {
+  const { saga, id } = name
+  const { timeoutMs, json } = options
+  const isChanged = await withStore(context, options, 'saga restart', async (store) => {
+    const blocks = { store, runtime: nodeTime }
+    const find = () => stepsInDoubt(blocks, saga, { id, timeoutMs, signal: context.shell.interrupted })
+    const choice = await chooseRepeat(context, options, { subject: `${saga}/${id}`, isBulk: false, find })
+    if (choice === undefined) return undefined
+    return withRestartWarnings(context, { ...choice, json }, (logger) =>
+      new SagaRun({ ...blocks, monitor: new Monitor(logger) }, saga, id, true).restart({
+        ...choice,
+        timeoutMs,
+      }),
+    )
   })
+  if (isChanged !== undefined) report(context, name, isChanged, { yes: 'was restarted', no: 'is not undone' })
+}
 
 /** Implements `dure saga undo`. */
 export const undoSaga = (
@@ -90,18 +120,28 @@ export function skipStep(
   })
 }
 
+/** What follows the run's name in the message, if the run was changed and if it was not. */
+interface Outcomes {
+  readonly yes: string
+  readonly no: string
+}
+
 async function change(
   context: CommandContext,
   { saga, id }: SagaName,
   options: GlobalOptions,
   verb: string,
   run: (run: SagaRun, call: { readonly timeoutMs: number }) => Promise<boolean>,
-  told: { readonly yes: string; readonly no: string },
+  told: Outcomes,
 ): Promise<void> {
   const { timeoutMs } = options
   const isChanged = await withStore(context, options, `saga ${verb}`, (store) =>
     run(new SagaRun({ store, runtime: nodeTime }, saga, id, true), { timeoutMs }),
   )
+  report(context, { saga, id }, isChanged, told)
+}
+
+function report(context: CommandContext, { saga, id }: SagaName, isChanged: boolean, told: Outcomes): void {
   const name = printable(`${saga}/${id}`)
   if (isChanged) return say(context, `${name} ${told.yes}`)
   say(context, `${name} ${told.no}: dure saga show ${name} shows its state`)

@@ -45,6 +45,14 @@ export const withFlags = (message: string): string =>
     .replace('or cancel the run', 'or use dure saga undo')
     .replace('retry({ acceptChanges: true })', 'dure saga retry --accept-changes')
     .replace(/(without|leave out) `from`/, '$1 --from')
+    .replace(
+      'name them in `repeat` or restart the run by its id',
+      'name each with --repeat STEP, or use dure saga restart',
+    )
+    .replace(
+      'use the state undone, or `from` for stuck runs',
+      '--repeat, --repeat-all and --repeat-none need --state undone; for stuck runs, use --from STEP',
+    )
 
 export const shortened = (error = ''): string =>
   error.length > ERROR_CHARACTERS_MAX ? `${error.slice(0, ERROR_CHARACTERS_MAX - 1)}…` : error

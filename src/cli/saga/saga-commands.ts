@@ -5,6 +5,7 @@ import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { purge } from '../purge.ts'
 import { restartSaga, retryAll, retrySaga, skipStep, stopSaga, undoSaga } from './change-saga.ts'
+import { withRepeatFlags } from './choose-repeat.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
@@ -16,6 +17,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     ['dure saga show trip/o-17', 'show its steps, waits and retries'],
     ['dure saga retry trip/o-17', 'resume a stuck saga'],
     ['dure saga retry-all trip --key acme', 'resume all stuck sagas of one key'],
+    ['dure saga restart trip/o-17 --repeat credit', 'start a compensated saga again, and credit again'],
     ['dure saga skip trip/o-17 pay --result 7', 'complete a step that keeps failing'],
     ['dure saga undo trip/o-17', 'cancel it and compensate its steps'],
     ['dure saga stop trip/o-17', 'end it, and compensate nothing'],
@@ -44,7 +46,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))
-  saga
+  const retryAllCommand = saga
     .command('retry-all <saga>')
     .description('resume all stuck sagas of one name, or restart its failed ones')
     .addOption(
@@ -57,8 +59,8 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000))
     .action((name, _own, command) => retryAll(context, name, command.optsWithGlobals()))
-  saga
-    .command('restart')
+  withRepeatFlags(retryAllCommand)
+  withRepeatFlags(saga.command('restart'))
     .argument('<saga/id>', '', sagaName)
     .description('start a compensated saga again, with the same input')
     .action((name, _own, command) => restartSaga(context, name, command.optsWithGlobals()))

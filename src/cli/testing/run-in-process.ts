@@ -21,6 +21,7 @@ export async function runInProcess(
   args: readonly string[],
   {
     stdin = '',
+    isTerminal = false,
     env = {},
     interrupted = new AbortController().signal,
     store,
@@ -29,7 +30,9 @@ export async function runInProcess(
       return store()
     },
   }: {
-    readonly stdin?: string | Uint8Array
+    readonly stdin?: string | Uint8Array | Readable
+    /** Whether stdin and stderr claim to be a terminal. */
+    readonly isTerminal?: boolean
     readonly env?: NodeJS.ProcessEnv
     readonly interrupted?: AbortSignal
     readonly store?: () => KeyValueStore
@@ -38,12 +41,13 @@ export async function runInProcess(
 ): Promise<Ran> {
   const [stdout, stderr] = [new PassThrough({ encoding: 'utf8' }), new PassThrough({ encoding: 'utf8' })]
   const texts = [stdout, stderr].map(async (stream) => (await stream.toArray()).join(''))
+  const terminal = isTerminal ? { isTTY: true } : {}
   const code = await runCommandLine(
     args,
     {
-      stdin: Readable.from([Buffer.from(stdin)]),
+      stdin: Object.assign(stdin instanceof Readable ? stdin : Readable.from([Buffer.from(stdin)]), terminal),
       stdout,
-      stderr,
+      stderr: Object.assign(stderr, terminal),
       env,
       interrupted,
       killed: new AbortController().signal,

@@ -39,6 +39,8 @@ const AUDITED_FIELDS = [
   'id',
   'step',
   'from',
+  'repeat',
+  'keep_keys',
   'limit',
 ]
 

@@ -132,3 +132,23 @@ test('a dead letter whose id was reused is read and retried by its displaced id'
   expect(await send(`POST ${JOBS}/${id}/retry`)).toEqual({ changed: true })
   expect(await media.count()).toMatchObject({ waiting: 2, failed: 0 })
 })
+
+test.for([
+  ['jobs/a/discard', {}],
+  ['bulk', { action: 'discard', ids: ['a'] }],
+  ['bulk', { action: 'discard', state: 'dead' }],
+] as const)('%s with %j frees an idempotency key, unless keep_keys is set', async ([path, body]) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const payouts = dure.queue('payouts')
+  const add = async () => (await payouts.add(1, { idempotencyKey: 'a' })).isDuplicate
+  await add()
+  for (const keep_keys of [undefined, true]) {
+    const [job] = await payouts.remote.claim({ max: 1 })
+    await payouts.remote.fail([{ id: 'a', token: job!.token, error: 'down', action: 'dead-letter' }])
+    await call(`POST /v1/queues/payouts/${path}`, { ...body, keep_keys })
+    expect([(await payouts.count()).failed, await add()]).toEqual([0, keep_keys === true])
+  }
+  const retry = { action: 'retry', state: 'dead', keep_keys: true }
+  expect((await call('POST /v1/queues/payouts/bulk', retry)).status).toBe(400)
+})

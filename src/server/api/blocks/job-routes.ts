@@ -39,12 +39,16 @@ const reason = z
   .max(2_000)
   .optional()
   .meta({ description: 'Stored as the error of a cancelled job.' })
+const keepKeys = z.boolean().optional().meta({
+  description: 'Leaves the idempotency key of a discarded job taken, until a day after its failure.',
+})
 const action = z.enum(['cancel', 'retry', 'discard'])
 
 const bulkRequest = z
   .strictObject({
     action,
     reason,
+    keep_keys: keepKeys,
     ids: z.array(jobId).min(1).max(BULK_JOBS_MAX).optional(),
     state: z
       .enum(['waiting', 'delayed', 'running', 'failed', 'dead'])
@@ -61,6 +65,7 @@ const bulkRequest = z
     ({ ids, key, name, cursor }) => ids === undefined || (key ?? name ?? cursor) === undefined,
     'key, name and cursor need state, not ids',
   )
+  .refine(({ action, keep_keys }) => action === 'discard' || !keep_keys, 'keep_keys needs the action discard')
 
 const bulkResult = z.object({
   results: z.array(changed.extend({ id: z.string(), error: problemSchema.optional() })),
@@ -77,16 +82,21 @@ interface Change {
   readonly queue: string
   readonly id: string
   readonly reason?: string | undefined
+  readonly keep_keys?: boolean | undefined
 }
 
-function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: CallOptions): Promise<boolean> {
+function changeJob(
+  dure: Dure,
+  { action, queue, id, reason, keep_keys }: Change,
+  call: CallOptions,
+): Promise<boolean> {
   switch (action) {
     case 'cancel':
       return jobHandleOf(contextOf(dure), queue, id).cancel(reason, call)
     case 'retry':
       return jobHandleOf(contextOf(dure), queue, id).retry(call)
     case 'discard':
-      return discardDeadLetter(contextOf(dure), queue, id, call)
+      return discardDeadLetter(contextOf(dure), queue, id, { keepKeys: keep_keys, ...call })
   }
 }
 
@@ -121,6 +131,7 @@ const actionRoute = (name: Change['action'], summary: string): Route =>
     access: name === 'cancel' ? 'write' : 'operate',
     params: jobParams,
     ...(name === 'cancel' && { body: z.strictObject({ reason }) }),
+    ...(name === 'discard' && { body: z.strictObject({ keep_keys: keepKeys }) }),
     response: changed,
     ...(name === 'retry' && { problems: [409] }),
     handle: async ({ dure, params, body, call }) => ({
@@ -224,7 +235,7 @@ export const jobRoutes: readonly Route[] = [
     'retry',
     'Enqueues a dead letter again unless a pending job has its unique key, or makes a delayed job due now.',
   ),
-  actionRoute('discard', 'Deletes a dead letter.'),
+  actionRoute('discard', 'Deletes a dead letter, and frees its idempotency key unless `keep_keys` is set.'),
   route({
     operationId: 'changeJobs',
     method: 'POST',
@@ -236,7 +247,7 @@ export const jobRoutes: readonly Route[] = [
     body: bulkRequest,
     response: bulkResult,
     async handle({ dure, params: { queue }, body, call }) {
-      const { action, reason, state, key, name, cursor } = body
+      const { action, reason, keep_keys, state, key, name, cursor } = body
       const selection = {
         state: state === 'failed' ? 'dead' : state,
         key,
@@ -259,7 +270,7 @@ export const jobRoutes: readonly Route[] = [
       if (isOrdered && state)
         return { results: [...ordered.keys()].sort().map((id) => ordered.get(id)!), next: null }
       const change = (id: string) =>
-        ordered.get(id) ?? changeOneOfMany(dure, { action, queue, id, reason }, call)
+        ordered.get(id) ?? changeOneOfMany(dure, { action, queue, id, reason, keep_keys }, call)
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []

@@ -1,9 +1,13 @@
 import * as z from 'zod'
-import { changed, purgeRequest } from '../schemas.ts'
+import type { Dure } from '../../../app/dure.ts'
+import { type RestartSelection, stepsInDoubt } from '../../../blocks/saga/steps-in-doubt.ts'
+import { changed, purgeRequest, queryNumber } from '../schemas.ts'
+import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
 import { remoteSaga, runKey, runParams, runState, sagaParams } from './saga-routes.ts'
 
 const operation = { method: 'POST', tag: 'sagas', access: 'operate' } as const
+const reading = { method: 'GET', tag: 'sagas', access: 'read' } as const
 const stepName = z.string().min(1).max(1_000)
 const from = stepName
   .optional()
@@ -12,6 +16,39 @@ const acceptChanges = z.boolean().optional().meta({
   description:
     'Lets changed code fail a run, end it or begin a new wait before it is back where it had stopped.',
 })
+const repeat = z
+  .union(
+    [z.literal('all'), z.array(z.string().min(1))],
+    'use "all", or an array of step names, which may be empty',
+  )
+  .optional()
+const REPEAT =
+  'The uncompensated steps that start afresh, with a new key and without their earlier result. A step of a child is `call/step`.'
+
+/** Bounds the work of one request. */
+const EXAMINED_RUNS_MAX = 1_000
+
+const doubts = z.object({
+  steps: z.array(
+    z.object({
+      name: z.string().meta({ description: 'The name that `repeat` takes.' }),
+      unprotected_reason: z.string().optional().meta({
+        description:
+          'Why a restart cannot keep what the step has done. Unless `repeat` names the step, a bulk restart refuses the run, and a single one may repeat the effect.',
+      }),
+    }),
+  ),
+  is_complete: z.boolean().meta({
+    description:
+      'False if steps may be missing, because there are more than 1,000 names or compensated runs.',
+  }),
+})
+export type StepsInDoubt = z.output<typeof doubts>
+
+async function readDoubts(dure: Dure, saga: string, selection: RestartSelection): Promise<StepsInDoubt> {
+  const { steps, isComplete } = await stepsInDoubt(contextOf(dure), saga, selection)
+  return { steps: steps.map((step) => snakeCased(step)), is_complete: isComplete }
+}
 
 /** The routes with which an operator repairs and deletes runs. */
 export const sagaOperatorRoutes: readonly Route[] = [
@@ -48,10 +85,45 @@ export const sagaOperatorRoutes: readonly Route[] = [
     path: '/v1/sagas/{saga}/runs/{id}/restart',
     summary: 'Starts a compensated run again, with the same id, input, key and version.',
     params: runParams,
-    response: changed,
-    handle: async ({ dure, params, call }) => ({
-      changed: await remoteSaga(dure, params.saga).get(params.id).restart(call),
+    body: z.strictObject({
+      repeat: repeat.meta({
+        description: `${REPEAT} Without this field, unlike with \`[]\`, the confirmed jobs of a fan-out are added again.`,
+      }),
     }),
+    response: changed,
+    handle: async ({ dure, params, body, call }) => ({
+      changed: await remoteSaga(dure, params.saga)
+        .get(params.id)
+        .restart({ ...body, ...call }),
+    }),
+  }),
+  route({
+    ...reading,
+    operationId: 'listSagaRunStepsInDoubt',
+    path: '/v1/sagas/{saga}/runs/{id}/steps-in-doubt',
+    summary: 'Lists the uncompensated steps of a compensated run, from which to choose `repeat`.',
+    description: 'The list is empty if the run does not exist, or cannot be restarted.',
+    params: runParams,
+    response: doubts,
+    handle: ({ dure, params: { saga, id }, call }) => readDoubts(dure, saga, { id, ...call }),
+  }),
+  route({
+    ...reading,
+    operationId: 'listSagaStepsInDoubt',
+    path: '/v1/sagas/{saga}/steps-in-doubt',
+    summary: 'Lists the uncompensated steps of the runs that a bulk restart selects, each name once.',
+    params: sagaParams,
+    query: z.strictObject({
+      key: runKey,
+      limit: queryNumber(
+        1,
+        Number.MAX_SAFE_INTEGER,
+        'The `limit` of the restart (default: all runs).',
+      ).optional(),
+    }),
+    response: doubts,
+    handle: ({ dure, params, query, call }) =>
+      readDoubts(dure, params.saga, { ...query, examinedMax: EXAMINED_RUNS_MAX, ...call }),
   }),
   route({
     ...operation,
@@ -65,6 +137,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
       key: runKey,
       from,
       accept_changes: acceptChanges,
+      repeat: repeat.meta({ description: `${REPEAT} Only with the state \`undone\`.` }),
       limit: z.int().min(1).optional().meta({ description: 'Maximum number of runs (default: all).' }),
     }),
     response: z.object({ retried: z.int() }),

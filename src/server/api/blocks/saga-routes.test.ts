@@ -148,3 +148,40 @@ test.each(['/a/retry', ''])('a run is stopped, and changed code is accepted (rou
   else await call(`POST ${RUNS}${path}`, { accept_changes: true })
   await state('a').toBe('done')
 })
+
+test('the steps in doubt are listed, and a restart repeats the chosen ones', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const keys = new Set<string>()
+  const child = dure.saga('child', () => 1, { keepMs: 1_000 })
+  const trip = dure.saga('trip', async (steps) => {
+    await steps.step('credit', ({ key }) => void keys.add(key))
+    if (steps.id === 'b') await steps.call('pay', child, undefined)
+    throw new Error('rain')
+  })
+  for (const saga of [child, trip]) await saga.work({ onTrouble() {} })
+  for (const id of ['a', 'b']) await trip.start(undefined, { id, key: id })
+  await dure.advance(60_000)
+  const credit = { steps: [{ name: 'credit' }], is_complete: true }
+  expect((await call(`GET ${RUNS}/a/steps-in-doubt`)).body).toEqual(credit)
+  expect((await call(`GET ${RUNS}/c/steps-in-doubt`)).body.steps).toEqual([])
+  for (const query of ['key=a', 'limit=1'])
+    expect((await call(`GET /v1/sagas/trip/steps-in-doubt?${query}`)).body).toEqual(credit)
+  expect((await call('GET /v1/sagas/trip/steps-in-doubt')).body.steps).toEqual([
+    { name: 'credit' },
+    { name: 'pay', unprotected_reason: 'its child was removed' },
+  ])
+
+  const newKeys = async (path: string, body?: object) => {
+    const before = keys.size
+    const { status } = await call(`POST /v1/sagas/trip/${path}`, body)
+    await dure.advance(60_000)
+    return [status, keys.size - before]
+  }
+  expect(await newKeys('runs/a/restart')).toEqual([200, 0])
+  expect(await newKeys('runs/a/restart', { repeat: ['credit'] })).toEqual([200, 1])
+  expect(await newKeys('runs/a/restart', { repeat: 'credit' })).toEqual([400, 0])
+  expect(await newKeys('retry', { state: 'undone', repeat: ['pay'] })).toEqual([200, 0])
+  expect(await newKeys('retry', { state: 'undone', repeat: 'all' })).toEqual([200, 2])
+  expect(await newKeys('retry', { state: 'stuck', repeat: [] })).toEqual([400, 0])
+})

@@ -30,8 +30,10 @@ export const actionsOf = ({ state, is_dead_letter }: Job): readonly Action[] =>
 
 /** Maps a button's action to the API's. The API has no `promote`: retrying a delayed job makes it due at once. */
 const apiAction = (action: Action): BulkRequest['action'] => (action === 'promote' ? 'retry' : action)
-const reasonOf = (fields: FormData): string | undefined =>
-  (fields.get('reason') as string | null) || undefined
+const optionsIn = (fields: FormData): Pick<BulkRequest, 'reason' | 'keep_keys'> => ({
+  reason: (fields.get('reason') as string | null) || undefined,
+  keep_keys: fields.has('keep') || undefined,
+})
 
 function confirmation(action: Action, what: string): Confirmation {
   const { actions, changes } = queueText.value
@@ -42,12 +44,23 @@ function confirmation(action: Action, what: string): Confirmation {
     // Use a longer label for cancelling a job, because a button that says only "Cancel" would seem to close the dialog.
     verb: action === 'cancel' ? changes.confirmCancel : verb,
     isDestructive: action === 'cancel' || action === 'discard',
-    fields: action === 'cancel' && (
-      <label>
-        {changes.reason}
-        <input name="reason" maxLength={REASON_CHARACTERS_MAX} />
-      </label>
-    ),
+    fields:
+      action === 'cancel' ? (
+        <label>
+          {changes.reason}
+          <input name="reason" maxLength={REASON_CHARACTERS_MAX} />
+        </label>
+      ) : (
+        action === 'discard' && (
+          <label class="choice">
+            <input type="checkbox" name="keep" />
+            <span>
+              {changes.keepKeys}
+              <small class="hint">{changes.keepKeysHint}</small>
+            </span>
+          </label>
+        )
+      ),
   }
 }
 
@@ -63,7 +76,7 @@ export function JobActions({ queue, job, onDiscarded }: JobActionsProps) {
   const what = changes.job(job.id)
   const run = async (action: Action, fields: FormData): Promise<string> => {
     const path = apiPath`/v1/queues/${queue}/jobs/${job.id}/${apiAction(action)}`
-    const { changed } = await send<Changed>('POST', path, { reason: reasonOf(fields) }).catch((error) => {
+    const { changed } = await send<Changed>('POST', path, optionsIn(fields)).catch((error) => {
       throw error instanceof RequestError && error.code === 'not-unique'
         ? new Error(changes.notUnique)
         : error
@@ -100,7 +113,7 @@ export function SelectionActions({ queue, jobs, onDone }: SelectionActionsProps)
   const button = (action: Action) => {
     const ids = jobs.filter((job) => actionsOf(job).includes(action)).map(({ id }) => id)
     const run = async (fields: FormData): Promise<string> => {
-      const request = { action: apiAction(action), ids, reason: reasonOf(fields) }
+      const request = { action: apiAction(action), ids, ...optionsIn(fields) }
       const report = await changeJobs({ queue, request, done: actions[action].done, onProgress: () => true })
       onDone()
       return report
@@ -139,7 +152,7 @@ export function StateActions({ queue, state, filter: { name, key } }: StateActio
       return progress.isShown
     }
     const run = (form: FormData): Promise<string> => {
-      const request = { action: apiAction(action), state, name, key, reason: reasonOf(form) }
+      const request = { action: apiAction(action), state, name, key, ...optionsIn(form) }
       return changeJobs({ queue, request, done: actions[action].done, onProgress }).finally(() => {
         progress.jobs.value = undefined
       })

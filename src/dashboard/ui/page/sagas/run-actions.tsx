@@ -2,6 +2,7 @@ import type { RunDetails, RunStep } from '../../../../server/api/blocks/saga-rou
 import type { Changed } from '../../../../server/api/schemas.ts'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
+import { RepeatField, repeatIn } from './repeat-field.tsx'
 import { awaitsCode, isCompensating, isCompensationFailing, isPatch, sagaText } from './saga-state.tsx'
 
 async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
@@ -84,13 +85,19 @@ export function RetryAllButton({ saga, filter }: RetryAllProps) {
   const { scope, [filter.state]: text } = sagaText.value.retryAll
   const title = text.title(filter.key === undefined ? saga : scope(saga, filter.key))
   const run = async (fields: FormData): Promise<string> => {
-    const body = { ...filter, ...acceptedIn(fields) }
+    const body = { ...filter, ...acceptedIn(fields), ...repeatIn(fields) }
     return text.done(
       (await send<{ retried: number }>('POST', apiPath`/v1/sagas/${saga}/retry`, body)).retried,
     )
   }
+  const fields =
+    filter.state === 'stuck' ? (
+      <AcceptField />
+    ) : (
+      <RepeatField path={apiPath`/v1/sagas/${saga}/steps-in-doubt`} query={{ key: filter.key }} isBulk />
+    )
   return (
-    <ChangeButton confirm={{ ...text, title, fields: filter.state === 'stuck' && <AcceptField /> }} run={run}>
+    <ChangeButton confirm={{ ...text, title, fields }} run={run}>
       {text.verb}
     </ChangeButton>
   )
@@ -123,8 +130,12 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
       )}
       {run.state === 'undone' && run.parent === undefined && (
         <ChangeButton
-          confirm={{ ...restart, title: restart.title(run.id) }}
-          run={() => change(run, 'restart').then(() => restart.done(run.id))}
+          confirm={{
+            ...restart,
+            title: restart.title(run.id),
+            fields: <RepeatField path={apiPath`/v1/sagas/${run.saga}/runs/${run.id}/steps-in-doubt`} />,
+          }}
+          run={(fields) => change(run, 'restart', repeatIn(fields)).then(() => restart.done(run.id))}
         >
           {restart.verb}
         </ChangeButton>

@@ -16,14 +16,17 @@ export const apiPath = (parts: TemplateStringsArray, ...parameters: readonly str
 /** The timeout of an API request. The server's own timeout is shorter, so that its error message arrives first. */
 const TIMEOUT_MS = 15_000
 
+/** Reads a route once. */
+export const load = <Result>(path: string, query: Query): Promise<Result> =>
+  get<Result>(path, query, { cache: 'no-store', timeoutMs: TIMEOUT_MS })
+
 /**
  * Polls a route while the tab is visible, and again after each change that the user makes. `Result` is a type from
  * `src/server/api`. Render the result with `Loaded`.
  */
 export function useApi<Result>(path: string, query: Query = {}, intervalMs?: number): Polled<Result> {
   const url = urlOf(path, query)
-  const load = () => get<Result>(path, query, { cache: 'no-store', timeoutMs: TIMEOUT_MS })
-  const polled = usePolled(url, load, { intervalMs, revision: changes.value })
+  const polled = usePolled(url, () => load<Result>(path, query), { intervalMs, revision: changes.value })
   // Hide the result of the previous URL, so that its rows and their buttons do not appear under the new page's title.
   return polled.question === url ? polled : { found: undefined, error: undefined }
 }

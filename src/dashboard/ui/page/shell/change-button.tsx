@@ -33,7 +33,18 @@ interface ChangeButtonProps {
 
 const asked = signal<(Confirmation & { readonly run: Run }) | undefined>(undefined)
 const notice = signal<{ readonly text: string; readonly isError: boolean } | undefined>(undefined)
+const isSubmitDisabled = signal(false)
 const NOTICE_MS = 6_000
+
+/** Lets a field of the dialog disable the confirming button, for example while it loads its choices. */
+export function useDisabledSubmit(isDisabled: boolean): void {
+  useLayoutEffect(() => {
+    isSubmitDisabled.value = isDisabled
+    return () => {
+      isSubmitDisabled.value = false
+    }
+  }, [isDisabled])
+}
 
 /** A button that makes a change, after a confirmation if `confirm` is given. A read-only console omits it. */
 export function ChangeButton({ run, confirm, label, isPrimary, disabled, children }: ChangeButtonProps) {
@@ -144,7 +155,11 @@ function Dialog({ title, detail, verb, isDestructive, fields, run }: Confirmatio
           <button type="button" onClick={() => dialog.current!.close()}>
             {shellText.value.goBack}
           </button>
-          <button type="submit" class={isDestructive ? 'primary destructive' : 'primary'} disabled={isBusy}>
+          <button
+            type="submit"
+            class={isDestructive ? 'primary destructive' : 'primary'}
+            disabled={isBusy || isSubmitDisabled.value}
+          >
             {verb}
           </button>
         </div>

@@ -124,6 +124,9 @@ export const queueMessages = sectionMessages(
         `all ${state.toLowerCase()} jobs${name === undefined ? '' : ` named ${name}`}${key === undefined ? '' : ` with the key ${key}`}`,
       allPages: 'This applies to all pages, and to jobs that reach this state while it runs.',
       reason: 'Reason (optional)',
+      keepKeys: 'Keep idempotency keys',
+      keepKeysHint:
+        'A job with such a key cannot be added again until a day after the failure. Select this if you have done the work by hand.',
       confirmCancel: 'Confirm cancellation',
       notChanged: 'Nothing was changed, because the job is no longer in that state.',
       notUnique:
@@ -260,6 +263,9 @@ export const queueMessages = sectionMessages(
         `${key === undefined ? '' : `${key} 키의 `}${name === undefined ? '' : `이름이 ${name}인 `}모든 ${state} 작업을`,
       allPages: '모든 페이지의 작업과, 처리하는 동안 이 상태가 되는 작업에도 적용됩니다.',
       reason: '사유 (선택)',
+      keepKeys: '멱등성 키 유지',
+      keepKeysHint:
+        '실패 후 하루 동안은 멱등성 키가 같은 작업이 다시 추가되지 않습니다. 작업을 직접 처리했다면 선택하세요.',
       confirmCancel: '작업 취소',
       notChanged: '작업의 상태가 이미 바뀌어 아무것도 변경하지 않았습니다.',
       notUnique:

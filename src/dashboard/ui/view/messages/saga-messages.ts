@@ -1,4 +1,4 @@
-import { counted } from '../../../../foundation/text/counted.ts'
+import { counted, formatCount } from '../../../../foundation/text/counted.ts'
 import { sectionMessages } from './section-messages.ts'
 
 export const sagaMessages = sectionMessages(
@@ -86,6 +86,23 @@ export const sagaMessages = sectionMessages(
       title: (id: string) => `Restart ${id}?`,
       detail: 'The run starts again from its first step, with the same input. Fix the cause first.',
       done: (id: string) => `Restarted ${id}.`,
+    },
+    repeat: {
+      loading: 'Looking for steps that were not compensated…',
+      notLoaded: (error: string) =>
+        `Could not list the steps that were not compensated: ${error}. You can still restart without choosing any.`,
+      title: 'Which steps should start afresh?',
+      detail:
+        'These steps were not compensated. Select those whose effect is gone, for example because the undo of another step removed it. The others keep their idempotency keys and confirmed results.',
+      filter: 'Filter steps',
+      all: 'All steps',
+      matching: (count: number) => counted(count, 'matching step'),
+      chosen: (chosen: number, count: number) => `${formatCount(chosen)} of ${formatCount(count)} selected`,
+      unprotected: 'Cannot be kept',
+      repeatedAnyway: 'A step that cannot be kept may repeat its effect even if you do not select it.',
+      refused: 'A run with a step that cannot be kept is restarted only if you select that step.',
+      incomplete:
+        'There are too many runs or steps to list. Only “All steps” includes those that are missing here.',
     },
     retryAll: {
       scope: (saga: string, key: string) => `${saga} with the key ${key}`,
@@ -213,6 +230,23 @@ export const sagaMessages = sectionMessages(
       title: (id) => `${id}을(를) 다시 시작할까요?`,
       detail: '같은 입력으로 첫 단계부터 다시 실행합니다. 먼저 원인을 해결하세요.',
       done: (id) => `${id}을(를) 다시 시작했습니다.`,
+    },
+    repeat: {
+      loading: '보상되지 않은 단계를 찾는 중…',
+      notLoaded: (error) =>
+        `보상되지 않은 단계를 불러오지 못했습니다: ${error}. 단계를 선택하지 않고 다시 시작할 수는 있습니다.`,
+      title: '어느 단계를 새로 실행할까요?',
+      detail:
+        '아래 단계는 보상되지 않았습니다. 다른 단계의 보상 등으로 효과가 사라진 단계를 선택하세요. 나머지는 멱등성 키와 확정된 결과를 유지합니다.',
+      filter: '단계 필터',
+      all: '모든 단계',
+      matching: (count) => `일치하는 단계 ${formatCount(count)}개`,
+      chosen: (chosen, count) => `${formatCount(count)}개 중 ${formatCount(chosen)}개 선택`,
+      unprotected: '유지 불가',
+      repeatedAnyway: '유지할 수 없는 단계는 선택하지 않아도 효과가 반복될 수 있습니다.',
+      refused: '유지할 수 없는 단계가 있는 실행은 그 단계를 선택해야 다시 시작됩니다.',
+      incomplete:
+        '실행이나 단계가 너무 많아 일부만 표시합니다. 표시되지 않은 단계는 “모든 단계”를 선택해야 포함됩니다.',
     },
     retryAll: {
       scope: (saga, key) => `${saga}(키 ${key})`,
