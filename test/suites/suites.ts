@@ -123,6 +123,14 @@ const model = (range: string): Suite => ({
   isBackground: true,
 })
 
+/** The model's scenarios on the previous release and on today's code. The `sim` suite runs the first 10 seeds. */
+const behaviour = (range: string): Suite => ({
+  name: 'behaviour',
+  paths: ['test/promises/behaviour/behaviour.sim.test.ts'],
+  env: { DURE_SEED: range },
+  isBackground: true,
+})
+
 const mutants: Suite = {
   name: 'mutants',
   paths: ['test/mutants/blocks', 'test/mutants/keyspaces', 'test/mutants/model', 'test/mutants/runtime'],
@@ -187,7 +195,16 @@ const routedClients: Suite = {
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` and `sim` run most of these files with seed 1.
-  ci: [installation, embeddedPostgres, system, sim, model('21-120'), seeds('2', 100), bruteForce(10_000)],
+  ci: [
+    installation,
+    embeddedPostgres,
+    system,
+    sim,
+    model('21-120'),
+    behaviour('11-50'),
+    seeds('2', 100),
+    bruteForce(10_000),
+  ],
   long: [
     chaos,
     deployment,
@@ -202,6 +219,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     millionRows,
     mutants,
     model('1-2000'),
+    behaviour('1-1000'),
     seeds('1-6', 500),
     bruteForce(100_000),
   ],

@@ -26,12 +26,12 @@ export interface Environment extends AsyncDisposable {
 }
 
 /** The store and the clock of `testDure`, for any number of processes. */
-export function virtualEnvironment(): Environment {
-  const world = new TestWorld({ realWaitMs: 0 })
+export function virtualEnvironment({ seed = 1, iterationsMax = ITERATIONS_MAX } = {}): Environment {
+  const world = new TestWorld({ seed, realWaitMs: 0 })
   let iterations = 0
   const run = (durationMs: number, isDone: () => boolean): Promise<boolean> =>
     world.runUntil(world.clock.nowMs + durationMs, () => {
-      if (++iterations < ITERATIONS_MAX) return isDone()
+      if (++iterations < iterationsMax) return isDone()
       throw new Violation(
         'cost follows the work',
         `the processes are still busy at ${new Date().toISOString()}`,

@@ -24,6 +24,8 @@ export interface Application<Operation = unknown> {
   /** Does what work still needs from an operator, and returns the unfinished work. Repeated until there is none. */
   finish(): Promise<readonly string[]>
   check(): Promise<void>
+  /** The final states, by name, for the comparison of releases. They must not contain generated ids, times or messages. */
+  finalStates?(): Promise<Record<string, unknown>>
   /** Deletes what Dure keeps until the user deletes it. */
   cleanUp(): Promise<void>
 }

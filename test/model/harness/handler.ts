@@ -2,7 +2,7 @@ import type { Dure } from '../../../src/app/dure.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { wrappedCall } from './around.ts'
 import type { Choices } from './draw.ts'
-import type { Process, World } from './world.ts'
+import type { Call, Process, Told, World } from './world.ts'
 
 export const DEFAULT_GRACE_MS = 30_000
 
@@ -21,22 +21,10 @@ export const behaviours: Choices<Behaviour> = {
   failures: [1, 2, 6],
 }
 
-/** What a handler is told about its job, event or step. */
-export interface Told {
-  readonly id?: string
-  readonly name?: string | undefined
-  readonly attempt?: number
-  readonly isLastAttempt?: boolean
-}
-
-/** One call of a handler. What has not happened is at infinity. */
-export interface Attempt {
-  readonly name: string
+/** A call with the details that guarantees need. What has not happened is at infinity. */
+export interface Attempt extends Call {
   readonly process: Process
-  readonly told: Told
-  /** `start` and `end` are line numbers of the trace. */
-  readonly start: number
-  readonly startMs: number
+  /** The line of the trace at which it ended. */
   end: number
   endMs: number
   abortMs: number
@@ -46,7 +34,6 @@ export interface Attempt {
   shutDown?: number
   /** Whether it called `job.snooze`. */
   isSnoozed?: boolean
-  outcome?: 'returns' | 'throws' | 'is killed'
 }
 
 /** A job, an event or a step. */
@@ -63,7 +50,14 @@ export async function handle<Result>(
   world: World,
   process: Process,
   { name, behaviour, attempts }: Work,
-  { signal, id, name: toldName, attempt: ordinal, isLastAttempt }: Told & { readonly signal: AbortSignal },
+  {
+    signal,
+    id,
+    key,
+    name: toldName,
+    attempt: ordinal,
+    isLastAttempt,
+  }: Told & { readonly signal: AbortSignal },
   effect: (attempt: Attempt) => Result | Promise<Result>,
 ): Promise<Result> {
   if (process.state === 'gone') return never()
@@ -71,14 +65,17 @@ export async function handle<Result>(
   const attempt: Attempt = {
     name,
     process,
-    told: { id, name: toldName, attempt: ordinal, isLastAttempt },
-    start: world.log(`${name} starts${isLastAttempt ? ' its last attempt' : ''} on ${process.name}`),
+    told: { id, key, name: toldName, attempt: ordinal, isLastAttempt },
+    start: world.log(
+      `${name} starts${isLastAttempt ? ' its last attempt' : ''} on ${process.name}${key ? ` with the key ${key}` : ''}`,
+    ),
     startMs: Date.now(),
     end: Infinity,
     endMs: Infinity,
     abortMs: signal.aborted ? Date.now() : Infinity,
   }
   const number = attempts.push(attempt)
+  world.calls.push(attempt)
   const aborted = (): void => {
     const line = world.log(`${name} is aborted`)
     if (process.state === 'closing') attempt.shutDown = line
@@ -161,6 +158,7 @@ export interface Reply {
 
 export function follow(world: World, name: string, result: Promise<unknown>): Reply {
   const reply: Reply = {}
+  world.replies.push({ name, reply })
   result.then(
     (value) => {
       reply.value = value

@@ -8,7 +8,7 @@ import type { Environment } from './environment.ts'
 import type { Application, Feature } from './feature.ts'
 import type { Disturbance, Scenario } from './scenario.ts'
 import { Violation } from './verify.ts'
-import { type Process, type Release, World } from './world.ts'
+import { type Comparison, type Process, type Release, World } from './world.ts'
 
 const OBSERVE_EVERY_MS = 500
 /** Longer than all the delays and retention periods that a scenario can add up. */
@@ -29,13 +29,27 @@ export class ScenarioRun {
   #isStopped = false
   #cursor: string | undefined
 
-  constructor(environment: Environment, features: Readonly<Record<string, Feature>>) {
-    this.world = new World(environment)
+  constructor(
+    environment: Environment,
+    features: Readonly<Record<string, Feature>>,
+    comparison?: Comparison,
+  ) {
+    this.world = new World(environment, comparison)
     this.#environment = environment
     this.#features = features
   }
 
-  async run({ workers, setups, operations, around }: Scenario): Promise<void> {
+  async run(scenario: Scenario): Promise<void> {
+    const { world } = this
+    await this.play(scenario)
+    if (world.unwrapped.length > 0)
+      throw new Violation('every handler runs inside around', world.unwrapped.join(', '))
+    await this.#each((application) => application.check())
+    if (this.#environment.isVirtual) await this.#checkRetention()
+  }
+
+  /** Applies the operations, and lets all work end. */
+  async play({ workers, setups, operations, around }: Scenario): Promise<void> {
     const { world } = this
     world.around = around && aroundOf(around)
     world.observer = (await world.spawn('observer')).dure
@@ -44,17 +58,21 @@ export class ScenarioRun {
       this.#applications.set(name, feature.create(world, setups[name]))
     for (let index = 0; index < workers; index++) await this.#start(index, 'original')
     for (const operation of operations) {
-      world.log(`> ${show(operation)}`)
+      world.logOperation(show(operation))
       this.#isStopped = false
       if ('kind' in operation) await this.#disturb(operation)
       else await this.#environment.complete(this.#applications.get(operation[0])!.apply(operation[1]))
-      await this.#advance(0)
+      await this.#advance(Math.min(world.comparison?.pauseMs() ?? 0, this.#waitMsMax))
     }
     await this.#finish()
-    if (world.unwrapped.length > 0)
-      throw new Violation('every handler runs inside around', world.unwrapped.join(', '))
-    await this.#each((application) => application.check())
-    if (this.#environment.isVirtual) await this.#checkRetention()
+  }
+
+  async finalStates(): Promise<Record<string, unknown>> {
+    return Object.assign({}, ...(await this.#each(async (application) => application.finalStates?.())))
+  }
+
+  get #waitMsMax(): number {
+    return Math.min(...[...this.#applications.values()].map(({ waitMsMax = Infinity }) => waitMsMax))
   }
 
   async #disturb(disturbance: Disturbance): Promise<void> {
@@ -120,8 +138,7 @@ export class ScenarioRun {
   async #wait(durationMs: number): Promise<void> {
     const startMs = Date.now()
     for (const stepMs of this.#stepsOf(this.world.shortened(durationMs))) {
-      const limitsMs = [...this.#applications.values()].map(({ waitMsMax = Infinity }) => waitMsMax)
-      const leftMs = startMs + Math.min(...limitsMs) - Date.now()
+      const leftMs = startMs + this.#waitMsMax - Date.now()
       if (leftMs <= 0) return
       await this.#advance(Math.min(stepMs, leftMs))
     }
@@ -151,7 +168,7 @@ export class ScenarioRun {
     const { world } = this
     this.#isStopped = false
     const release = world.finalRelease
-    world.log(`> the faults end, and all workers get the ${release} release`)
+    world.logOperation(`the faults end, and all workers get the ${release} release`)
     for (const [worker, process] of world.workers.entries()) {
       process.requestsUntilCrash = Infinity
       if (process.release !== release)

@@ -19,9 +19,38 @@ export interface Process {
   readonly onExit: Set<() => void>
 }
 
+/** What a handler is told about its job, event or step. */
+export interface Told {
+  readonly id?: string
+  readonly key?: string | undefined
+  readonly name?: string | undefined
+  readonly attempt?: number
+  readonly isLastAttempt?: boolean
+}
+
+/** One call of a handler. */
+export interface Call {
+  readonly name: string
+  readonly told: Told
+  /** The line of the trace at which it started. */
+  readonly start: number
+  readonly startMs: number
+  outcome?: 'returns' | 'throws' | 'is killed'
+}
+
+/** How a scenario runs when releases are compared. */
+export interface Comparison {
+  /** The class of the release under test. */
+  readonly Dure: typeof Dure
+  /** The time that passes after an operation. */
+  pauseMs(): number
+}
+
 /** The processes of one scenario, and the faults that have happened to them. */
 export class World {
   readonly environment: Environment
+  /** If it is set, applications may use only the public API, because the rows may be those of another release. */
+  readonly comparison: Comparison | undefined
   readonly workers: Process[] = []
   /** They never crash, so the outcome of each operation is known. */
   readonly producers: Dure[] = []
@@ -33,6 +62,11 @@ export class World {
   readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
   readonly releases = new Set<Release>()
   readonly trace: string[] = []
+  /** When each operation began, and then the final phase. */
+  readonly operations: { readonly line: number; readonly atMs: number }[] = []
+  readonly calls: Call[] = []
+  /** Every call of `result()`. */
+  readonly replies: { readonly name: string; readonly reply: object }[] = []
   around: Around | undefined
   /** The handlers that ran outside `around`. */
   readonly unwrapped: string[] = []
@@ -42,8 +76,9 @@ export class World {
   readonly #allOffsetsMs = [0]
   readonly #startMs = Date.now()
 
-  constructor(environment: Environment) {
+  constructor(environment: Environment, comparison?: Comparison) {
     this.environment = environment
+    this.comparison = comparison
   }
 
   /** The largest difference between two clocks so far. */
@@ -59,6 +94,10 @@ export class World {
   /** Adds a line to the trace. Returns its number, which also orders the events of one millisecond. */
   log(line: string): number {
     return this.trace.push(`${this.timeOf(Date.now()).padStart(12)}  ${line}`)
+  }
+
+  logOperation(description: string): void {
+    this.operations.push({ line: this.log(`> ${description}`), atMs: Date.now() })
   }
 
   /** Formats a time as seconds since the start. */
@@ -87,7 +126,7 @@ export class World {
     }
     const log = (_fields: unknown, message: string): void => void this.log(`${name} logs: ${message}`)
     const fetch: BlockRuntime['fetch'] = (...request) => this.fetch!(runtime, ...request)
-    const dure = new Dure(
+    const dure = new (this.comparison?.Dure ?? Dure)(
       store,
       { ...runtime, clock, fetch },
       { logger: { warn: log, error: log }, around: this.around },

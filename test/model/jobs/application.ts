@@ -4,10 +4,12 @@ import type { Job as ClaimedJob, QueueWorker } from '../../../src/blocks/queue/j
 import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { AddedJob, Queue } from '../../../src/blocks/queue/queue.ts'
+import type { QueueOptions } from '../../../src/blocks/queue/queue-options.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, isPending, readEffects } from '../harness/handler.ts'
+import { InvalidData } from '../harness/invalid-data.ts'
 import { Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
@@ -31,6 +33,7 @@ const holderOf = ({ options: { uniqueKey } }: Job, pending: readonly Job[]): Job
 /** Uses one queue, and records its history. The changed release raises `perKey.concurrency`. */
 class JobsApplication implements Application<Operation> {
   readonly #world: World
+  readonly #invalid: InvalidData
   readonly #history: History
   readonly #queue: Queue<number, string>
   readonly #workers = new Map<Process, QueueWorker>()
@@ -41,6 +44,7 @@ class JobsApplication implements Application<Operation> {
 
   constructor(world: World, setup: Setup) {
     this.#world = world
+    this.#invalid = new InvalidData(setup)
     this.#history = {
       world,
       setup,
@@ -66,7 +70,7 @@ class JobsApplication implements Application<Operation> {
       history.limitRaised = Math.min(history.limitRaised, this.#world.log('perKey.concurrency is raised'))
     }
     this.#keyLimit = perKey.concurrency ?? Infinity
-    const queue = this.#queueOf(process.dure, perKey)
+    const queue = this.#queueOf(process.dure, { perKey, ...this.#invalid.workerOptions })
     const limiter =
       quota &&
       process.dure.limiter('quota', { ...quota.limiter, perMs: this.#world.shortened(quota.limiter.perMs) })
@@ -142,9 +146,10 @@ class JobsApplication implements Application<Operation> {
       history.listings.push({ atMs: Date.now(), listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
-      const rows = history.setup.quota
-        ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
-        : []
+      const rows =
+        history.setup.quota && !this.#world.comparison
+          ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
+          : []
       const ids = rows.map((row) => decodeLive(row).job.id)
       this.#claimed = [...this.#open.keys()].filter(({ id }) => ids.includes(id!))
       const letters = await collect(this.#queue.deadLetters())
@@ -197,6 +202,21 @@ class JobsApplication implements Application<Operation> {
       verify({ ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees }, this.#history)
   }
 
+  async finalStates(): Promise<Record<string, unknown>> {
+    const { jobs, deadLetters } = this.#history
+    const states = jobs.map((job) => [
+      job.name,
+      {
+        duplicateOf: job.duplicateOf?.name,
+        mergedInto: job.mergedInto?.name,
+        wasCancelled: job.cancelled !== undefined,
+        wasDeadLetter: job.deadLettered !== undefined,
+        isDeadLetter: deadLetters.includes(job),
+      },
+    ])
+    return Object.fromEntries(states)
+  }
+
   async cleanUp(): Promise<void> {
     const others = (await collect(this.#queue.list())).filter(({ key }) => key !== 'a')
     const { kept } = await this.#queue.purge({ key: 'a' })
@@ -212,8 +232,9 @@ class JobsApplication implements Application<Operation> {
     await this.#queue.discardDeadLetters()
   }
 
-  #queueOf(dure: Dure, perKey = this.#history.setup.perKey): Queue<number, string> {
-    return dure.queue('jobs', { ...this.#history.setup.queue, perKey })
+  #queueOf(dure: Dure, own: QueueOptions<number> = {}): Queue<number, string> {
+    const { queue, perKey } = this.#history.setup
+    return dure.queue('jobs', { ...queue, perKey, ...own })
   }
 
   #handle(process: Process, batch: readonly ClaimedJob<number>[]): Promise<string>[] {
@@ -256,6 +277,7 @@ class JobsApplication implements Application<Operation> {
       this.#record(add, optionsAt(add, options, at), at),
     )
     const numbers = jobs.map(({ number }) => number)
+    for (const number of numbers) this.#invalid.record(add, number)
     const many = optionsOfMany(add, jobs)
     // A transaction does not report duplicates, so it is used only where they can be predicted.
     const isPredictable = !options.uniqueKey || (world.environment.isVirtual && world.skewMs === 0)
@@ -265,7 +287,7 @@ class JobsApplication implements Application<Operation> {
         if (!job.duplicateOf) pending.push(job)
       }
       await dure.transact((tx) => queue.addMany(numbers, { ...many, tx }))
-    } else if (add.call.startsWith('addMany')) {
+    } else if (add.call === 'addMany' || add.call === 'addMany with functions') {
       const added = await queue.addMany(numbers, many)
       for (const [at, job] of jobs.entries()) this.#accept(job, added[at]!, pending)
     } else for (const job of jobs) this.#accept(job, await queue.add(job.number, job.options), pending)

@@ -24,6 +24,7 @@ import {
   variant,
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
+import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
 
 export interface JobBehaviour extends Behaviour {
   /** Commits an effect and its result with `tx.confirm`. */
@@ -139,7 +140,7 @@ export const operation = fc.oneof(
   variant(14, 'add', {
     producer,
     call: fc.constantFrom('add', 'add', 'addMany', 'addMany with functions', 'tx'),
-    count: fc.constantFrom(1, 1, 1, 2, 2, 5, 14),
+    count: fc.constantFrom<number>(1, 1, 1, 2, 2, 5, 14),
     own: fc.oneof({ weight: 8, arbitrary: sometimes(jobKind, 2) }, failingKind),
   }),
   variant(4, 'cancel', { job: reference, prefersRunning: fc.boolean() }),
@@ -151,5 +152,5 @@ export const operation = fc.oneof(
   variant(2, 'resume', {}),
 )
 
-export type Setup = Drawn<typeof setup>
-export type Operation = Drawn<typeof operation>
+export type Setup = Drawn<typeof setup> & SetupWithSchema
+export type Operation = Drawn<typeof operation> & OperationWithData

@@ -24,7 +24,7 @@ export class Service {
   charge(run: Run, { signal, durationMs = 0, declines, ...request }: Request): Promise<void> {
     const { step, key, cycle } = request
     this.#history.attempts.push({ run: { ...run }, step })
-    return this.#call(`${run.id}/${step} with ${key}`, signal, durationMs, () => {
+    return this.#call(`${run.id}/${step}`, { signal, key }, durationMs, () => {
       if (run.charges.some((each) => each.key === key)) return
       if (declines || run.declinesAt === positionOf(step)) throw new Declined(`<${step}> is declined`)
       const charge = { ...request, isReversed: false }
@@ -35,15 +35,20 @@ export class Service {
   }
 
   reverse(run: Run, name: string, signal: AbortSignal, matches: (charge: Charge) => boolean): Promise<void> {
-    return this.#call(`${run.id}/${name}`, signal, 0, () => {
+    return this.#call(`${run.id}/${name}`, { signal }, 0, () => {
       for (const charge of run.charges.filter(matches)) charge.isReversed = true
     })
   }
 
   /** In an outage with effects, only the responses are lost. */
-  #call(name: string, signal: AbortSignal, durationMs: number, effect: () => void): Promise<void> {
+  #call(
+    name: string,
+    told: { signal: AbortSignal; key?: string },
+    durationMs: number,
+    effect: () => void,
+  ): Promise<void> {
     const work = { name, behaviour: { durationMs, obeysSignal: true }, attempts: [] }
-    return handle(this.#history.world, this.#process, work, { signal }, () => {
+    return handle(this.#history.world, this.#process, work, told, () => {
       const { untilMs, hasEffects } = this.#history.outage
       const isDown = Date.now() < untilMs
       if (!isDown || hasEffects) effect()

@@ -5,6 +5,7 @@ import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY_MS } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { addEffect, handle, readEffects } from '../harness/handler.ts'
+import { InvalidData } from '../harness/invalid-data.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, setup } from './generator.ts'
@@ -21,6 +22,7 @@ export const topics: Feature<Setup, Operation> = {
 /** Uses one topic with its consumer groups. The data of an event is its number. */
 class TopicsApplication implements Application<Operation> {
   readonly #world: World
+  readonly #invalid: InvalidData
   readonly #setup: Setup
   readonly #topic: Topic<number>
   readonly #groups: (Setup['groups'][number] & { readonly name: string; readonly deliveries: Delivery[] })[]
@@ -30,6 +32,7 @@ class TopicsApplication implements Application<Operation> {
 
   constructor(world: World, setup: Setup) {
     this.#world = world
+    this.#invalid = new InvalidData(setup)
     this.#setup = setup
     this.#topic = this.#topicOf(world.observer)
     this.#groups = setup.groups.map((group, at) => ({ ...group, name: `group-${at}`, deliveries: [] }))
@@ -37,8 +40,9 @@ class TopicsApplication implements Application<Operation> {
 
   async start(process: Process): Promise<void> {
     const { dure } = process
+    const topic = dure.topic('events', { ...this.#setup.topic, ...this.#invalid.workerOptions })
     for (const { name, deliveries, confirms, options } of this.#groups) {
-      await this.#topicOf(dure).subscribe(
+      await topic.subscribe(
         name,
         (event) =>
           handle(this.#world, process, deliveries[event.data]!, event, async (attempt) => {
@@ -55,7 +59,10 @@ class TopicsApplication implements Application<Operation> {
 
   async apply(operation: Operation): Promise<void> {
     if (operation.kind === 'publish') {
-      for (let count = 0; count < operation.count; count++) await this.#publish(operation)
+      for (let count = 0; count < operation.count; count++) {
+        this.#invalid.record(operation, this.#published)
+        await this.#publish(operation)
+      }
       return
     }
     for (const { name, deliveries } of this.#groups) {
@@ -82,6 +89,14 @@ class TopicsApplication implements Application<Operation> {
         group.deliveries[data]!.isDeadLetter = true
       verify(guarantees, { ...group, effects, world: this.#world })
     }
+  }
+
+  async finalStates(): Promise<Record<string, unknown>> {
+    const states: Record<string, unknown> = {}
+    for (const { name, deliveries } of this.#groups)
+      for await (const { data } of this.#topic.deadLetters(name))
+        states[deliveries[data]!.name] = 'a dead letter'
+    return states
   }
 
   async cleanUp(): Promise<void> {

@@ -19,6 +19,7 @@ import {
   variant,
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
+import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
 import { oneKey, threeKeys } from '../jobs/generator.ts'
 
 const group = record({
@@ -48,7 +49,7 @@ export const setup = record({
 export const operation = fc.oneof(
   variant(5, 'publish', {
     producer,
-    count: fc.constantFrom(1, 1, 4),
+    count: fc.constantFrom<number>(1, 1, 4),
     isInTransaction: fc.boolean(),
     options: options<Omit<PublishOptions, keyof CallOptions>>({ idempotencyKey: ['x', 'y'] }, 4),
     behaviour: options<Behaviour>(behaviours, 3),
@@ -56,5 +57,5 @@ export const operation = fc.oneof(
   variant(1, 'replay', {}),
 )
 
-export type Setup = Drawn<typeof setup>
-export type Operation = Drawn<typeof operation>
+export type Setup = Drawn<typeof setup> & SetupWithSchema
+export type Operation = Drawn<typeof operation> & OperationWithData
