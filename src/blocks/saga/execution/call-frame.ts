@@ -87,3 +87,7 @@ export const hasLost = (branch: Branch | undefined): boolean => lostBranch(branc
  */
 export const isRacing = (branch: Branch | undefined): boolean =>
   withOuter(branch).some(({ race }) => race.winner === undefined) && !hasLost(branch)
+
+/** The steps that a running handler calls must continue while the worker shuts down, because it waits for that handler. */
+export const isInRunningHandler = (handler: HandlerCall | undefined): boolean =>
+  handler?.isOver === false && !handler.signal.aborted

@@ -33,32 +33,19 @@ type Ended =
   | { readonly kind: 'returned'; readonly result: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
 
-interface WaitOptions {
-  /** Whether this wait is the backoff before a step's retry. The saga does not end before that retry has run. */
-  readonly isRetry?: boolean
-  /** The wait ends early when a message arrives. */
-  readonly isForMessage?: boolean
-  /** Returns true once the wait is obsolete, because its branch of a `steps.race` has lost. */
-  readonly isOver?: () => boolean
-  /**
-   * Whether this step was called by another step's handler that is still running. If so, the wait still resolves after
-   * `stop`, so that the outer handler can finish.
-   */
-  readonly isNested?: () => boolean
-}
-
 /** A step that cannot continue before `untilMs`, unless a message arrives. */
 export interface Waiting {
   readonly name: string
   readonly untilMs: number
+  /** Whether the step waits for an attempt. The run does not end before that. */
   readonly isRetry?: boolean
 }
 
 interface Dependencies {
   /** The state of the locks that the saga function holds around its steps; see `BodyLocks`. */
   readonly locks: { readonly isBusy: boolean; readonly waitingStep: string | undefined }
-  /** Returns the steps that are waiting inside a `steps.race` that has no winner yet. */
-  readonly raceWaits: () => readonly Waiting[]
+  /** Returns the steps that cannot continue now. */
+  readonly waits: () => readonly Waiting[]
   /**
    * Returns true if no step is running but the saga function is about to continue, so the saga must not be suspended
    * yet. Call `settleIfHeld` when this turns false.
@@ -75,18 +62,10 @@ interface Dependencies {
   readonly onIdle: () => void
 }
 
-interface Wait extends WaitOptions {
-  readonly name: string
-  readonly untilMs: number
-  readonly timer: Timer
-  readonly end: () => void
-}
-
 /** Tracks the work in flight in one run of a saga function, to detect when the function has ended or can only wait. */
 export class InFlight {
   readonly #runtime: BlockRuntime
   readonly #dependencies: Dependencies
-  readonly #waits = new Map<string, Wait>()
   readonly #stopping = new AbortController()
   readonly #outcome = withResolvers<Outcome>()
   #ended: Ended | undefined
@@ -131,17 +110,10 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // Fast path: if nothing is pending, end the run now instead of waiting for the 1 ms timer that `settle` has just
-    // set. That timer is needed only to let overdue waits resolve before the run ends.
+    // If nothing is pending, the run ends without the 1 ms timer that `settle` has just set.
     this.#runtime.soon?.(() => {
-      const { locks, raceWaits } = this.#dependencies
-      if (
-        this.#busy === 0 &&
-        this.#waits.size === 0 &&
-        raceWaits().length === 0 &&
-        !locks.isBusy &&
-        !this.#holdsForBranches()
-      )
+      const { locks, waits } = this.#dependencies
+      if (this.#busy === 0 && waits().length === 0 && !locks.isBusy && !this.#holdsForBranches())
         this.#finish(this.#ended!)
     })
   }
@@ -152,15 +124,6 @@ export class InFlight {
     this.#ended = { kind: 'threw', error }
     this.#stopping.abort(error)
     this.settle()
-  }
-
-  endWait(name: string): void {
-    this.#waits.get(name)?.end()
-  }
-
-  /** Wakes the steps that wait for a message, so that they check the inbox again. */
-  onMessage(): void {
-    for (const { isForMessage, end } of [...this.#waits.values()]) if (isForMessage) end()
   }
 
   async track<Value>(work: () => Promise<Value>): Promise<Value> {
@@ -177,25 +140,6 @@ export class InFlight {
       this.#idleSinceMs = this.#runtime.clock.monotonicMs()
       this.settle()
     }
-  }
-
-  /** Resolves at `untilMs`. Never settles if the saga is suspended first. */
-  until(name: string, untilMs: number, options: WaitOptions = {}): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        // Leave the promise pending in two cases: the run has stopped (the next run resumes the wait), or the step's
-        // race branch has lost.
-        if ((this.isOver && !options.isNested?.()) || options.isOver?.()) return
-        this.#waits.get(name)?.timer.cancel()
-        this.#waits.delete(name)
-        resolve()
-        // The end of a sleep writes nothing, and the waits that remain may be too long to stay in memory.
-        this.settle()
-      }
-      const timer = this.#runtime.timer(Math.max(0, untilMs - this.#runtime.clock.wallMs()), end)
-      this.#waits.set(name, { ...options, name, untilMs, timer, end })
-      this.settle()
-    })
   }
 
   /** Schedules a check whether the run is over, after all promise callbacks that are ready have run. */
@@ -227,12 +171,9 @@ export class InFlight {
     this.#dependencies.onIdle()
     if ((this.#ended !== undefined || !this.#isStopped) && this.#holdsForBranches()) return
     if (this.#ended?.kind === 'threw') return this.#finish(this.#ended)
-    const { locks, raceWaits } = this.#dependencies
+    const { locks } = this.#dependencies
     const nowMs = this.#runtime.clock.wallMs()
-    const waits: Waiting[] = [
-      ...[...this.#waits.values()].filter(({ isOver }) => !isOver?.()),
-      ...raceWaits(),
-    ]
+    const waits = this.#dependencies.waits()
     const names = waits.map(({ name }) => name)
     const untilMs = Math.min(...waits.map((wait) => wait.untilMs))
     const hasRetry = waits.some(({ isRetry }) => isRetry)
@@ -243,13 +184,6 @@ export class InFlight {
       )
     this.#isHeld = !isDone && this.#dependencies.isActive()
     if (this.#isHeld) return
-    // Resolve the waits that are already due. If the saga were suspended for them, it would be woken and replayed
-    // immediately.
-    const due = isDone
-      ? []
-      : [...this.#waits.values()].filter((wait) => wait.untilMs <= nowMs && !wait.isOver?.())
-    for (const { end } of due) end()
-    if (due.length > 0) return this.settle()
     const locked = isDone || waits.length === 0 ? undefined : locks.waitingStep
     if (locked !== undefined && untilMs - nowMs > LOCKED_WAIT_MS_MAX) return this.threw(waitsInLock(locked))
     if (locked !== undefined || locks.isBusy) return
@@ -259,7 +193,6 @@ export class InFlight {
   }
 
   #finish(outcome: Outcome): void {
-    for (const { timer } of this.#waits.values()) timer.cancel()
     this.#holdTimer?.cancel()
     if (outcome.kind === 'lost') this.#stopping.abort(outcome.error)
     // Steps that the function calls from now on are left to the next run, which may be in another process.

@@ -1,4 +1,4 @@
-import type { Message } from '../storage/inbox.ts'
+import type { Inbox, Message } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 
@@ -23,6 +23,8 @@ const RETURNED_POSITION = -1e9
 /** A refused message is offered again after a quarter of its age, but not sooner than this. */
 const REOFFER_MS_MIN = 60_000
 
+type Entry = Delivery & { readonly source: Message }
+
 /** Decides whether a step wants to see a message that a schema has refused before. */
 type Reconsiders = (message: Message) => boolean
 
@@ -36,6 +38,7 @@ export class Mailbox {
   readonly #nowMs: () => number
   /** The names of the steps that received a message in a branch of `steps.race` that has not won (yet). */
   readonly #provisional = new Set<string>()
+  #index: { readonly inbox: Inbox; readonly byName: ReadonlyMap<string, readonly Entry[]> } | undefined
   /** When to offer the messages that this run has refused to another worker's schema. */
   reofferAtMs: number = NEVER
 
@@ -106,20 +109,30 @@ export class Mailbox {
   }
 
   #inInbox(name: string, reconsiders: Reconsiders | undefined): Delivery | undefined {
-    const { messages } = this.#journal.inbox
-    const position = messages.findIndex(
-      (each) => each.name === name && (!each.isRefused || reconsiders?.(each)),
-    )
-    const source = messages[position]
-    if (source === undefined) return undefined
-    // A message that was stored without a send time counts as sent when the saga started, so it is never too late.
-    let sentAtMs = Math.min(source.sentAt ?? this.#journal.run.startedAt, this.#nowMs())
-    // Correct for clock skew by capping the send time at that of any message that arrived later. Skip internal messages
-    // (names that start with `\0`), such as the end of a child saga, because they can arrive long after their send
-    // time.
-    for (const later of messages.slice(position + 1)) {
-      if (!later.name.startsWith('\0')) sentAtMs = Math.min(sentAtMs, later.sentAt ?? sentAtMs)
-    }
-    return { data: source.data, sentAtMs, position, source }
+    const { inbox, run } = this.#journal
+    if (this.#index?.inbox !== inbox) this.#index = { inbox, byName: indexOf(inbox, run.startedAt) }
+    const found = this.#index.byName
+      .get(name)
+      ?.find(({ source }) => !source.isRefused || reconsiders?.(source))
+    return found && { ...found, sentAtMs: Math.min(found.sentAtMs, this.#nowMs()) }
   }
+}
+
+/** Groups the messages by name, the oldest first. */
+function indexOf({ messages }: Inbox, startedAt: number): Map<string, Entry[]> {
+  const byName = new Map<string, Entry[]>()
+  let laterMs = Number.POSITIVE_INFINITY
+  for (let position = messages.length - 1; position >= 0; position--) {
+    const source = messages[position]!
+    const { name, data, sentAt } = source
+    // A message that was stored without a send time counts as sent when the saga started, so it is never too late. The
+    // time is capped at that of any message that arrived later, which corrects for clock skew.
+    const sentAtMs = Math.min(sentAt ?? startedAt, laterMs)
+    // Internal messages, such as the end of a child saga, can arrive long after their send time.
+    if (!name.startsWith('\0')) laterMs = Math.min(laterMs, sentAt ?? laterMs)
+    if (!byName.has(name)) byName.set(name, [])
+    byName.get(name)!.push({ data, sentAtMs, position, source })
+  }
+  for (const entries of byName.values()) entries.reverse()
+  return byName
 }

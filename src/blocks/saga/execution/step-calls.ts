@@ -11,7 +11,7 @@ import { BodyLocks, type LockEvents } from './body-locks.ts'
 import { BranchActivity } from './branch-activity.ts'
 import { type CallFrame, frames, hasLost, type PendingCall } from './call-frame.ts'
 import { allowLateAwaits, awaitedLater } from './late-awaits.ts'
-import { nextIteration } from './race-timeline.ts'
+import { nextIteration } from './next-iteration.ts'
 
 /** How long compensation waits for the `catch` and `finally` blocks of a cancelled function. */
 const UNWIND_MS = 5_000

@@ -1,4 +1,5 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -16,15 +17,16 @@ import {
   type StepEnd,
   type StepRecord,
 } from '../storage/saga-rows.ts'
-import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
-import { CompletionOrder, rankOf } from './completion-order.ts'
+import { type EventTime, timerEventTime, type Waiter } from './agenda.ts'
+import { hasLost, isInRunningHandler, type PendingCall, withOuter } from './call-frame.ts'
 import type { ExecutionOptions, Residency } from './execution-options.ts'
-import { InFlight, never } from './in-flight.ts'
+import { InFlight, never, type Waiting } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
-import { type EventTime, nextIteration, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
+import { nextIteration } from './next-iteration.ts'
 import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
 import { StepCalls } from './step-calls.ts'
 import { StopPoint } from './stop-point.ts'
+import { Timelines } from './timelines.ts'
 
 const STEPS_MAX = 10_000
 const STEPS_WARNING = 8_000
@@ -56,8 +58,9 @@ export class StepScheduler {
   readonly #isReplayed = withResolvers<void>()
   readonly inFlight: InFlight
   readonly calls: StepCalls
-  readonly timeline: RaceTimeline
-  readonly completions: CompletionOrder
+  readonly timelines: Timelines
+  /** The calls that wait for no event, but for a later execution or for the stop point. */
+  readonly #parked = new Map<PendingCall, Waiting & { readonly release: () => void }>()
   readonly mailbox: Mailbox
   readonly #isRetried: ExecutionOptions['isRetried']
   /**
@@ -124,11 +127,11 @@ export class StepScheduler {
     this.inFlight = new InFlight(context.runtime, {
       locks: this.calls.locks,
       onIdle: () => this.#checkReplayed(),
-      raceWaits: () => this.timeline.waits,
-      isActive: () =>
-        this.completions.isBusy ||
-        this.timeline.isHeld ||
-        (!this.stopPoint.isReached && this.calls.isDecoding),
+      waits: () => [
+        ...this.timelines.waits,
+        ...[...this.#parked].flatMap(([{ frame }, waiting]) => (hasLost(frame.branch) ? [] : waiting)),
+      ],
+      isActive: () => this.timelines.isBusy || (!this.stopPoint.isReached && this.calls.isDecoding),
       staysInMemory: (waits) => this.deferred.size === 0 && residency?.stay(waits) === true,
       activeUntilMs: (hasEnded) => {
         const { branches } = this.calls
@@ -138,15 +141,12 @@ export class StepScheduler {
           : 0
       },
     })
-    this.timeline = new RaceTimeline(context.runtime, this.inFlight, {
-      readInbox: () => this.onMessage(),
-      hasCompletions: () => this.completions.isBusy,
+    this.timelines = new Timelines(journal.steps, (name) => this.compensations.has(name), {
+      runtime: context.runtime,
+      inFlight: this.inFlight,
       branches: this.calls.branches,
-    })
-    this.completions = new CompletionOrder(context.runtime, this.inFlight, {
-      steps: journal.steps,
-      isCalled: (name) => this.compensations.has(name),
-      onEmpty: () => this.#recheck(),
+      readInbox: () => this.onMessage(),
+      onDelivered: () => this.#recheck(),
     })
     this.mailbox = new Mailbox(journal, () => this.nowMs())
     this.#order = nextOrderOf(journal.steps)
@@ -190,7 +190,7 @@ export class StepScheduler {
   async onMessage(): Promise<void> {
     await this.inFlight.track(() => this.journal.withRetries(() => this.journal.readInbox()))
     if (this.#replayed === undefined) this.checkCancellation()
-    this.wakeReceivers()
+    this.timelines.advance()
   }
 
   track<Result>(name: string, run: (call: PendingCall) => Promise<Result>, isRace = false): Promise<Result> {
@@ -202,15 +202,16 @@ export class StepScheduler {
       // A race branch that runs non-step code pauses the other branches. By calling a step it stops doing so, so check
       // whether the others can continue.
       this.#recheck()
-      if (handler === undefined) return run(call).finally(() => this.completions.turn(call))
+      const ordered = (): Promise<Result> => this.timelines.of(call).order(call, () => run(call))
+      if (handler === undefined) return ordered()
       const before = this.#nested.get(name)
       const outer = before?.call.frame.handler
       const again = (): Promise<Result> => {
         this.compensations.delete(name)
-        return run(call)
+        return ordered()
       }
       const result =
-        outer !== handler && outer?.step === handler.step ? before!.settled.then(again) : run(call)
+        outer !== handler && outer?.step === handler.step ? before!.settled.then(again) : ordered()
       this.#nested.set(name, { call, settled: Promise.allSettled([result]) })
       return result
     })
@@ -319,7 +320,10 @@ export class StepScheduler {
     existing: StepRecord | undefined,
     fields: Partial<StepRecord> = {},
   ): Promise<StepRecord> {
-    if (this.#replayed !== undefined) return never()
+    if (this.#replayed !== undefined) {
+      this.timelines.of(call).withdraw(call)
+      return never()
+    }
     // The record of a race or a patch has its end already, and has no effect.
     const isNew = existing === undefined && fields.end === undefined && call.frame.handler === undefined
     const isForbidden = fields.untilMs !== undefined || this.stopPoint.isStrict
@@ -344,7 +348,7 @@ export class StepScheduler {
     if (this.isDryRun) return record
     await this.mayBegin(call)
     if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {
-      await this.write(() => this.journal.write(call.name, record))
+      await this.write(call, () => this.journal.write(call.name, record))
     }
     return record
   }
@@ -358,11 +362,22 @@ export class StepScheduler {
 
   #waitForever(call: PendingCall): Promise<void> {
     this.calls.throwIfInterrupted(call)
-    return this.inFlight.until(call.name, NEVER, { isOver: () => hasLost(call.frame.branch) })
+    return this.#park(call, { untilMs: NEVER })
+  }
+
+  #park(call: PendingCall, waiting: Omit<Waiting, 'name'>): Promise<void> {
+    this.timelines.of(call).withdraw(call)
+    this.inFlight.settle()
+    return new Promise((release) => this.#parked.set(call, { ...waiting, name: call.name, release }))
   }
 
   #releaseDeferred(): void {
-    if (this.stopPoint.isReached) for (const { name } of this.deferred.keys()) this.inFlight.endWait(name)
+    if (!this.stopPoint.isReached || this.inFlight.isOver) return
+    for (const call of this.deferred.keys()) {
+      if (hasLost(call.frame.branch)) continue
+      this.#parked.get(call)?.release()
+      this.#parked.delete(call)
+    }
   }
 
   /**
@@ -372,10 +387,9 @@ export class StepScheduler {
   async mayBegin(call: PendingCall): Promise<void> {
     this.calls.throwIfInterrupted(call)
     const resuming = this.#residency?.resume()
-    if (resuming !== undefined) await this.inFlight.track(() => resuming)
-    if (hasLost(call.frame.branch)) return never()
-    if (this.inFlight.isOver && !isNested(call))
-      await this.inFlight.until(call.name, this.nowMs(), { isRetry: true })
+    if (resuming !== undefined) await this.write(call, () => resuming)
+    if (hasLost(call.frame.branch) || (this.inFlight.isOver && !isInRunningHandler(call.frame.handler)))
+      await this.#park(call, { untilMs: this.nowMs(), isRetry: true })
   }
 
   /** The result of a step that an earlier run recorded. */
@@ -384,8 +398,8 @@ export class StepScheduler {
     record: StepRecord,
     schema?: StandardSchema<Result>,
   ): Promise<Result> {
-    this.completions.expect(call, record)
-    return this.decode(call, await this.recorded(call, record), schema)
+    this.timelines.of(call).replay(call, record, { isRanked: !record.isConfirmed })
+    return this.decode(call, record.end!, schema)
   }
 
   decode<Result>(call: PendingCall, end: StepEnd, schema?: StandardSchema<Result>): Promise<Result> {
@@ -398,81 +412,43 @@ export class StepScheduler {
   }
 
   /**
-   * Returns the stored outcome of a step. If the step is in a branch of an undecided `steps.race`, it first waits until
-   * the earlier events of all branches have been delivered.
-   */
-  async recorded(
-    { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
-    record: StepRecord,
-    kind: Waiter['kind'] = 'recorded',
-  ): Promise<StepEnd> {
-    const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = record
-    if (!this.#isRacing(branch)) return end!
-    // Cap the stored time at now, because the clock of the worker that recorded the step may have been ahead.
-    const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.nowMs())
-    await this.timeline.turn({
-      name,
-      branch,
-      kind,
-      eventTime: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER, rank: rankOf(record) }),
-    })
-    return end!
-  }
-
-  /**
-   * Waits until the step's deadline, `untilMs`. If the step waits for a message, `next` looks for one, and its arrival
-   * ends the wait early.
+   * Waits until the step's deadline, `untilMs`, is the next event. If the step waits for a message, `next` looks for one,
+   * and its arrival ends the wait early.
    */
   until(
     call: PendingCall,
-    { untilMs, lagMs }: StepRecord,
+    { untilMs, lagMs }: Pick<StepRecord, 'lagMs' | 'untilMs'>,
     kind: Waiter['kind'],
     next?: () => EventTime | undefined,
   ): Promise<void> {
-    const { name, frame } = call
-    const { branch } = frame
-    if (isRacing(branch)) {
-      return this.timeline.turn({
-        name,
-        branch,
-        kind,
-        eventTime: () => next?.() ?? timerEventTime(untilMs!, lagMs),
-      })
-    }
-    const flags = {
-      isRetry: kind === 'retry',
-      isForMessage: kind === 'message',
-      isNested: () => isNested(call),
-    }
-    return this.inFlight.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
+    const eventTime = (): EventTime => next?.() ?? timerEventTime(untilMs!, lagMs)
+    return this.timelines.of(call).wait({ call, kind, eventTime })
   }
 
-  write<Value>(write: () => Promise<Value>): Promise<Value> {
-    return this.inFlight.track(() => this.timeline.whileWriting(write))
+  /** Runs a request to the store for a call. If it fails, the run ends as `lost`. */
+  write<Value>(call: PendingCall, write: () => Promise<Value>): Promise<Value> {
+    return this.inFlight.track(() => this.timelines.of(call).whileWriting(write))
   }
 
-  #isRacing(branch: Branch | undefined): boolean {
-    return this.#replayed === undefined && isRacing(branch)
+  /** Stores the outcome of a call as the next event, atomically with `more`. */
+  end(call: PendingCall, record: StepRecord, more?: readonly Operation[]): Promise<void> {
+    const ranked = this.timelines.of(call).ranked(call, record)
+    return this.write(call, () => this.journal.write(call.name, ranked, more))
   }
 
-  lagOf({ frame }: PendingCall): Pick<StepRecord, 'lagMs'> {
-    const lagMs = isRacing(frame.branch) ? this.timeline.lagMs : 0
+  lagOf(call: PendingCall): Pick<StepRecord, 'lagMs'> {
+    const lagMs = this.timelines.of(call).lagMs(call)
     return lagMs === 0 ? {} : { lagMs }
   }
 
   /**
-   * Checks again whether the next race event can be delivered, and whether the run can end. Called when something that
+   * Checks again whether the next event can be delivered, and whether the run can end. Called when something that
    * blocked either of them may have finished.
    */
   #recheck(): void {
-    this.timeline.advance()
+    this.timelines.advance()
     if (this.hasAllCompensations) this.inFlight.settle()
     else this.inFlight.settleIfHeld()
-  }
-
-  wakeReceivers(): void {
-    this.inFlight.onMessage()
-    this.timeline.advance()
   }
 
   checkCancellation(): void {
@@ -485,10 +461,3 @@ export class StepScheduler {
     return this.context.runtime.clock.wallMs()
   }
 }
-
-/**
- * Whether a step was called by another step's handler that is still running. Such a step must continue while the worker
- * shuts down, because the worker waits for that handler.
- */
-const isNested = ({ frame: { handler } }: PendingCall): boolean =>
-  handler?.isOver === false && !handler.signal.aborted

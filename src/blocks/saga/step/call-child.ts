@@ -74,8 +74,8 @@ async function startChild(
   if (scheduler.isReplayOnly) return never()
   if (scheduler.isDryRun) return scheduler.begin(call, existing, fields)
   const request = <Value>(send: () => Promise<Value>): Promise<Value> =>
-    scheduler.write(() => journal.withRetries(send))
-  const [created] = await scheduler.write(() => creating)
+    scheduler.write(call, () => journal.withRetries(send))
+  const [created] = await scheduler.write(call, () => creating)
   const find = () => request(() => findChild(kind.context.store, journal, { saga: kind.name, step }))
   const earlier = existing?.child
   if (earlier !== undefined && earlier.saga !== kind.name) {
@@ -83,7 +83,9 @@ async function startChild(
       findChild(kind.context.store, journal, { saga: earlier.saga, step }),
     )
     if (exists || hasChildEnded(journal, step)) return scheduler.begin(call, existing, fields)
-    await scheduler.write(() => journal.write(step, { ...existing!, child: { ...earlier, saga: kind.name } }))
+    await scheduler.write(call, () =>
+      journal.write(step, { ...existing!, child: { ...earlier, saga: kind.name } }),
+    )
   }
   let record = existing
   for (let found = existing && (await find()); ; found = await find()) {

@@ -233,7 +233,7 @@ async function addJobs(
       { callback: callbackOf(fanOut, first + at), failOn: scheduler.undoOn?.names, isReplayable },
     ),
   )
-  const [created] = await scheduler.write(() => Promise.allSettled([Promise.all(creating)]))
+  const [created] = await scheduler.write(call, () => Promise.allSettled([Promise.all(creating)]))
   if (created.status === 'rejected') throw created.reason
   const fields = { jobs, undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   let record = await scheduler.begin(call, existing, fields)
@@ -246,9 +246,8 @@ async function addJobs(
       end: {},
       endedAt: scheduler.nowMs(),
     }
-    record = scheduler.completions.ranked(call, { ...record, ...ended })
-    await scheduler.write(() => journal.write(name, record))
-    await scheduler.recorded(call, record, 'ended')
+    record = { ...record, ...ended }
+    await scheduler.end(call, record)
     return record
   }
   // A job that is added again replaces its dead letter and its earlier outcome.
@@ -266,7 +265,7 @@ async function addJobs(
     if (jobs.added === 0) operations.push(...openFanOut(scheduler, name, jobs, succeeded))
     jobs = { ...jobs, added: left[0]?.index ?? jobs.count }
     record = { ...record, jobs }
-    await scheduler.write(() => journal.write(name, record, operations))
+    await scheduler.write(call, () => journal.write(name, record, operations))
   }
   return record
 }

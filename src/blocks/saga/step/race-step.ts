@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { type Branch, frames, isRacing, type PendingCall, type Race } from '../execution/call-frame.ts'
+import { endEventTime } from '../execution/agenda.ts'
+import { type Branch, frames, type PendingCall, type Race } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import { awaitedLater } from '../execution/late-awaits.ts'
 import { originOf } from '../execution/replay-failure.ts'
@@ -7,7 +8,7 @@ import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Winner } from '../steps.ts'
 import { checkRace } from './check-steps.ts'
 
-/** Implements `steps.race`. `RaceTimeline` orders the events of its branches. */
+/** Implements `steps.race`. Its branches get their events in the one order of the run, so the first to end wins. */
 export function raceStep<const Branches extends Readonly<Record<string, () => unknown>>>(
   scheduler: StepScheduler,
   name: string,
@@ -39,7 +40,7 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     // On replay, parallel steps (including this race) return in their recorded completion order. Reserve the race's
     // place in that order only after its winning branch has finished. Otherwise the branch's steps could wait for the
     // race while the race waits for them.
-    if (winner !== undefined) scheduler.completions.expect(call, existing!)
+    if (winner !== undefined) scheduler.timelines.of(call).replay(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
   }
   return scheduler.track(name, run, true)
@@ -59,13 +60,16 @@ function runBranch(
     if (earlier?.frame.branch === branch) earlier.isBranch = true
     if (earlier === undefined || earlier.frame.branch === branch) return returned
     // This branch just returns the promise of a step that was started outside the branch, such as a sleep that several
-    // races share as their deadline. Wait for that step, and use its end time as this branch's finish time.
+    // races share as their deadline. That step may have ended long ago, after an event that another branch waits for.
     branches.forget(branch)
     earlier.isShared = true
     await Promise.allSettled([returned])
     const record = scheduler.journal.steps.get(earlier.name)
-    if (record !== undefined)
-      await scheduler.recorded({ name: earlier.name, frame: { ...frame, branch } }, record)
+    if (record !== undefined && branch.race.winner === undefined && !scheduler.isReplayOnly) {
+      const shared = { name: earlier.name, frame: { ...frame, branch } }
+      const eventTime = () => endEventTime(record, scheduler.nowMs())
+      await scheduler.timelines.of(shared).wait({ call: shared, kind: 'shared', eventTime })
+    }
     return returned
   })
   value.finally(() => branches.forget(branch)).catch(awaitedLater)
@@ -95,15 +99,13 @@ async function decide(
   })
   if (scheduler.skipsAdded) return
   const endedAt = scheduler.nowMs()
+  const timeline = scheduler.timelines.of(call)
   const ended = {
     end: { result: race.winner },
     firstOrder: race.firstOrder,
     endedAt,
-    occurredAt: scheduler.timeline.clockMs || endedAt,
+    occurredAt: timeline.clockMs || endedAt,
   }
-  scheduler.timeline.decided(!isRacing(call.frame.branch))
   scheduler.calls.locks.releaseAbandoned()
-  await scheduler.begin(call, undefined, scheduler.completions.ranked(call, ended))
-  // Wake the steps that wait for messages: those that the losing branches had received are available again.
-  scheduler.wakeReceivers()
+  await scheduler.begin(call, undefined, timeline.ranked(call, ended))
 }

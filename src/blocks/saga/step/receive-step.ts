@@ -1,9 +1,9 @@
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { decode } from '../attempt/step-result.ts'
-import { isRacing, type PendingCall, withOuter } from '../execution/call-frame.ts'
+import type { EventTime } from '../execution/agenda.ts'
+import { type PendingCall, withOuter } from '../execution/call-frame.ts'
 import type { Delivery } from '../execution/mailbox.ts'
-import type { EventTime } from '../execution/race-timeline.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { ReceiveOptions } from '../steps.ts'
 import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
@@ -69,25 +69,27 @@ export async function awaitMessage(
     return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? record.lagMs : 0 }
   }
   const isLate = (): boolean => record.untilMs! <= scheduler.nowMs()
-  while (record.end === undefined) {
-    if (isRacing(call.frame.branch) || !(next() || isLate()))
-      await scheduler.until(call, record, 'message', eventTime)
+  // The call keeps its place while its commit conflicts with new messages.
+  for (let hasPlace = false; record.end === undefined; ) {
+    if (!(hasPlace && (next() || isLate()))) await scheduler.until(call, record, 'message', eventTime)
     await scheduler.mayBegin(call)
     const delivery = next()
+    const before = record
     if (delivery !== undefined)
-      record = (await scheduler.write(() => take(scheduler, call, record, delivery, read, refused))) ?? record
+      record =
+        (await scheduler.write(call, () => take(scheduler, call, record, delivery, read, refused))) ?? record
     else if (isLate()) {
       const failed = {
         message: `no message was sent to the step ${name} before its deadline`,
         code: 'not-acquired',
       }
       const ended = { ...record, end: { failed }, endedAt: scheduler.nowMs(), occurredAt: record.untilMs }
-      const late = scheduler.completions.ranked(call, ended)
+      const late = scheduler.timelines.of(call).ranked(call, ended)
       // Store the timeout only if the inbox is unchanged, because a message that was sent in time may have just
       // arrived.
-      if (await scheduler.write(() => scheduler.journal.take(name, late, undefined))) record = late
+      if (await scheduler.write(call, () => scheduler.journal.take(name, late, undefined))) record = late
     }
-    if (record.end === undefined) scheduler.completions.withdraw(call)
+    hasPlace = record === before && refused.size === 0
   }
   return record.end
 }
@@ -121,5 +123,5 @@ async function take(
       return { ...record, error }
     },
   )
-  return next && scheduler.mailbox.take(name, scheduler.completions.ranked(call, next), delivery)
+  return next && scheduler.mailbox.take(name, scheduler.timelines.of(call).ranked(call, next), delivery)
 }

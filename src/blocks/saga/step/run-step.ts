@@ -5,6 +5,7 @@ import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
 import { StepKeys } from '../attempt/step-keys.ts'
 import { decode } from '../attempt/step-result.ts'
+import { endEventTime } from '../execution/agenda.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
@@ -37,14 +38,12 @@ export function runStep<Result>(
         `${problem}: to cover such runs, put the undo on a new step`,
       )
     }
-    if (existing?.isConfirmed && !scheduler.isReplayOnly && !scheduler.isDryRun) {
-      // The previous worker died before the function got this result, so other steps may have returned first.
-      const ranked = scheduler.completions.ranked(call, { ...existing, isConfirmed: undefined })
-      await scheduler.write(() => scheduler.journal.write(name, ranked))
-      return scheduler.result(call, ranked, options.schema)
-    }
-    if (existing?.end !== undefined) return scheduler.result(call, existing, options.schema)
-    let record = await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
+    const isLive = !scheduler.isReplayOnly && !scheduler.isDryRun
+    if (existing?.end !== undefined && !(existing.isConfirmed && isLive))
+      return scheduler.result(call, existing, options.schema)
+    let record = existing?.end
+      ? existing
+      : await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
     while (record.end === undefined) {
       // Earlier code may have waited for a message under this name.
       if ((record.untilMs ?? NEVER) < NEVER) await scheduler.until(call, record, 'retry')
@@ -54,8 +53,17 @@ export function runStep<Result>(
         attemptAndStore(scheduler, call, record, { run, options, isFirst, isInternal }),
       )
     }
-    return scheduler.decode(call, await scheduler.recorded(call, record, 'ended'), options.schema)
+    if (record.isConfirmed) await rankInTurn(scheduler, call, record)
+    return scheduler.decode(call, record.end, options.schema)
   })
+}
+
+/** Gives a step whose outcome is stored its rank, once the earlier events have theirs. */
+async function rankInTurn(scheduler: StepScheduler, call: PendingCall, record: StepRecord): Promise<void> {
+  const timeline = scheduler.timelines.of(call)
+  await timeline.wait({ call, kind: 'ended', eventTime: () => endEventTime(record, scheduler.nowMs()) })
+  const ranked = timeline.ranked(call, { ...record, isConfirmed: undefined }, { isHandler: true })
+  await scheduler.write(call, () => scheduler.journal.write(call.name, ranked))
 }
 
 function throwLost(): never {
@@ -71,6 +79,7 @@ async function attemptAndStore(
   { run, options, isFirst, isInternal }: Pick<Attempt, 'isFirst' | 'isInternal' | 'options' | 'run'>,
 ): Promise<StepRecord> {
   const { name } = call
+  const timeline = scheduler.timelines.of(call)
   const { lagMs } = scheduler.lagOf(call)
   const { claimed } = scheduler.journal
   const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) => {
@@ -105,8 +114,8 @@ async function attemptAndStore(
       (before.failures ?? 0) + 1 >= (options.attempts ?? DEFAULT_ATTEMPTS)
     using _turn = isAtRisk ? await awaitTurn(scheduler.context.runtime, claimed, claimed.signal) : undefined
     if (isSuspect && !wasLost)
-      await scheduler.write(() => scheduler.journal.write(name, { ...before, isAttempting: true }))
-    const attempted = await scheduler.timeline.whileRunning(lagMs ?? 0, () =>
+      await scheduler.write(call, () => scheduler.journal.write(name, { ...before, isAttempting: true }))
+    const attempted = await timeline.whileRunning(lagMs ?? 0, () =>
       attemptStep(scheduler.context, scheduler.journal, attempt),
     )
     if (attempted === undefined) {
@@ -114,8 +123,11 @@ async function attemptAndStore(
       scheduler.hasAbortedOnlyAttempt ||= options.attempts === 1
       return before
     }
-    const next = scheduler.completions.ranked(call, attempted)
-    await scheduler.timeline.whileWriting(() => scheduler.journal.write(name, next))
+    const next =
+      attempted.end === undefined || timeline.isNext(call, attempted)
+        ? timeline.ranked(call, attempted, { isHandler: true })
+        : { ...attempted, isConfirmed: true as const }
+    await timeline.whileWriting(() => scheduler.journal.write(name, next))
     if (scheduler.isStepwise) scheduler.inFlight.stop()
     return next
   } finally {

@@ -1,4 +1,4 @@
-import { type Branch, isRacing, lostBranch, type PendingCall } from '../execution/call-frame.ts'
+import { hasLost, isRacing, lostBranch, type PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import { NEVER, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
 
@@ -11,37 +11,29 @@ export async function sleepStep(
   call: PendingCall,
   plan: () => Pick<StepRecord, 'lagMs' | 'untilMs'>,
 ): Promise<void> {
-  const { name, frame } = call
+  const { name } = call
   const stored = scheduler.journal.steps.get(name)
   // Earlier code may have waited for a message under this name.
   const isStale = stored?.untilMs === NEVER && (stored.kind ?? stored.end ?? stored.undo) === undefined
   const fields = stored !== undefined && !isStale ? {} : { ...plan(), kind: 'sleep' as const }
   const existing = scheduler.register(call)
   if (existing?.end !== undefined) return void (await scheduler.result(call, existing))
-  if (existing !== undefined && hasSlept(scheduler, existing, frame.branch))
-    return scheduler.completions.expect(call, existing)
+  const timeline = scheduler.timelines.of(call)
+  if (existing !== undefined && hasReturned(scheduler, call, existing)) return timeline.replay(call, existing)
+  if (existing !== undefined && isOverInReplay(scheduler, call, existing))
+    return timeline.replay(call, existing, { isRanked: false })
   const record = await scheduler.begin(call, isStale ? withoutWait(stored) : existing, fields)
-  if (isRacing(frame.branch) || record.untilMs! > scheduler.nowMs())
-    await scheduler.until(call, record, 'timer')
-  const ended: StepRecord = scheduler.completions.ranked(call, {
-    ...record,
-    end: {},
-    endedAt: record.untilMs!,
-  })
-  // A replay can normally tell from the clock that a sleep has ended, so the end is stored in only two cases. In a race
-  // branch, the replay must know whether the sleep ended before the branch lost. With `rank` set, the sleep's order
-  // among parallel steps differs from what its due time implies.
-  if (frame.branch !== undefined || ended.rank !== undefined)
-    await scheduler.write(() => scheduler.journal.write(name, ended))
+  await scheduler.until(call, record, 'timer')
+  const ended: StepRecord = timeline.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
+  // If nothing else was pending and its due time gives its rank, a replay needs no record of the end. That saves a commit.
+  if (ended.isConcurrent || ended.rank !== undefined)
+    await scheduler.write(call, () => scheduler.journal.write(name, ended))
 }
 
-/** Whether a sleep that has started, and whose end is not recorded, counts as ended. */
-function hasSlept(
-  scheduler: StepScheduler,
-  { untilMs = 0, kind }: StepRecord,
-  branch: Branch | undefined,
-): boolean {
-  const lost = lostBranch(branch)
+/** Whether an earlier execution has seen the end of a sleep, without storing it. */
+function hasReturned(scheduler: StepScheduler, call: PendingCall, sleep: StepRecord): boolean {
+  const { untilMs = 0, kind } = sleep
+  const lost = lostBranch(call.frame.branch)
   // A sleep in a race branch always records its end, so no record means that the branch lost first. Older Dure releases
   // (whose records have no `kind`) did not record the end; such a sleep has ended if it was due before the race was
   // decided.
@@ -49,8 +41,21 @@ function hasSlept(
   // New code may have put this sleep before steps that need compensation.
   const maySkip = scheduler.isReplayOnly && (scheduler.skipsAdded || kind === undefined)
   if (maySkip && !scheduler.hasAllCompensations) return true
-  return (
-    !isRacing(branch) &&
-    untilMs <= (scheduler.stoppedAtMs ?? Math.max(scheduler.nowMs(), scheduler.reachedAtMs))
+  return !isRacing(call.frame.branch) && scheduler.timelines.of(call).hasPassed(sleep)
+}
+
+/** An execution that stores nothing has no new events, but still has to get past a sleep that is over. */
+function isOverInReplay(
+  scheduler: StepScheduler,
+  { frame }: PendingCall,
+  { untilMs = 0 }: StepRecord,
+): boolean {
+  const { isReplayOnly, isDryRun, stoppedAtMs, reachedAtMs } = scheduler
+  if (
+    !(isReplayOnly || isDryRun || stoppedAtMs !== undefined) ||
+    isRacing(frame.branch) ||
+    hasLost(frame.branch)
   )
+    return false
+  return untilMs <= (stoppedAtMs ?? Math.max(scheduler.nowMs(), reachedAtMs))
 }

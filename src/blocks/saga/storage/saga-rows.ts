@@ -179,7 +179,7 @@ export interface StepRecord {
   readonly firstOrder?: number
   /** Makes the key and the child of a repeated step differ from the earlier ones. */
   readonly round?: number | undefined
-  /** Set by `tx.confirm`, until a worker has given the step its place in the order of completions. */
+  /** Set while a step that has ended has no rank yet: after `tx.confirm`, or if an earlier event had yet to be delivered. */
   readonly isConfirmed?: true | undefined
   /** Whether `tx.confirm` has ended the step. Earlier releases do not record it. */
   readonly hasConfirmation?: true | undefined
@@ -188,10 +188,12 @@ export interface StepRecord {
   readonly isAdded?: boolean | undefined
   readonly endedAt?: number
   /**
-   * The sort key for the order in which parallel steps completed. It is stored only when `endedAt` would give the wrong
-   * order: another step ended in the same millisecond, or was timed by a clock that was ahead.
+   * The position of the step's end among the events of its run. It is stored only when `endedAt` would give the wrong
+   * order, as after another event in the same millisecond, or one that was timed by a clock that was ahead.
    */
-  readonly rank?: number
+  readonly rank?: number | undefined
+  /** Whether other calls were pending when the step ended. Releases before 0.6 do not record it. */
+  readonly isConcurrent?: true | undefined
   /** The number of failed attempts. */
   readonly failures?: number
   /** The message of the last failure. */
@@ -218,7 +220,7 @@ export interface StepRecord {
    * `endedAt` is the time at which a worker processed that event.
    */
   readonly occurredAt?: number | undefined
-  /** For a step in a branch of `steps.race`: how late the step began because no worker was running. */
+  /** How late the step began, if the run was catching up with overdue events. */
   readonly lagMs?: number | undefined
   /**
    * Set if this step received a message inside `steps.race`. Holds the message's name and the race branches that

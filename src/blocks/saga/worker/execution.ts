@@ -87,7 +87,7 @@ export class Execution implements SagaSteps {
       )
     const outcome = this.#unlessInPast(await this.#scheduler.inFlight.outcome)
     if (outcome.kind === 'threw') this.interruptedSteps = this.#scheduler.calls.pendingNames
-    this.#scheduler.timeline.close()
+    this.#scheduler.timelines.close()
     const isLive = !this.#scheduler.isReplayOnly && !this.#scheduler.isDryRun
     if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)
     if (outcome.kind === 'returned' && isLive) this.#scheduler.calls.returned((step) => this.isAsleep(step))

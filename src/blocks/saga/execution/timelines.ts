@@ -1,0 +1,58 @@
+import type { StepRecord } from '../storage/saga-rows.ts'
+import { type HandlerCall, isInRunningHandler, type PendingCall } from './call-frame.ts'
+import type { Waiting } from './in-flight.ts'
+import { Ranks } from './ranks.ts'
+import { Timeline, type TimelineDependencies } from './timeline.ts'
+
+type Dependencies = Omit<TimelineDependencies, 'isOver' | 'ranks'>
+
+/**
+ * The timeline of the saga function, and one for each call of a handler that calls steps itself. A replay does not run
+ * such a handler, so its events have no place in the function's order.
+ */
+export class Timelines {
+  readonly main: Timeline
+  readonly #nested = new Map<HandlerCall, Timeline>()
+  readonly #create: (handler?: HandlerCall) => Timeline
+
+  constructor(
+    steps: ReadonlyMap<string, StepRecord>,
+    isCalled: (step: string) => boolean,
+    dependencies: Dependencies,
+  ) {
+    this.#create = (handler) =>
+      new Timeline({
+        ...dependencies,
+        ranks: new Ranks(steps, handler?.step, isCalled),
+        isOver: () => dependencies.inFlight.isOver && !isInRunningHandler(handler),
+      })
+    this.main = this.#create()
+  }
+
+  of({ frame: { handler } }: Pick<PendingCall, 'frame'>): Timeline {
+    if (handler === undefined) return this.main
+    if (!this.#nested.has(handler)) this.#nested.set(handler, this.#create(handler))
+    return this.#nested.get(handler)!
+  }
+
+  get isBusy(): boolean {
+    return this.#all().some(({ isBusy }) => isBusy)
+  }
+
+  get waits(): readonly Waiting[] {
+    return this.#all().flatMap(({ waits }) => waits)
+  }
+
+  advance(): void {
+    this.main.advance()
+    for (const timeline of this.#nested.values()) timeline.advance()
+  }
+
+  close(): void {
+    for (const timeline of this.#all()) timeline.close()
+  }
+
+  #all(): Timeline[] {
+    return [this.main, ...this.#nested.values()]
+  }
+}
