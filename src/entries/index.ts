@@ -139,6 +139,7 @@ export type {
 export type { BatchHandler, BatchOutcomes, WorkManyOptions } from '../blocks/queue/worker/batch-collector.ts'
 export type { ServiceParticipant } from '../blocks/reservation/address.ts'
 export type { ReserveOptions, Reserving } from '../blocks/reservation/reservations.ts'
+export type { AskOptions } from '../blocks/saga/ask.ts'
 export type { ErrorClass } from '../blocks/saga/attempt/undo-on.ts'
 export type { ReplayProblem, ReplayReport } from '../blocks/saga/check-replay.ts'
 export type {
@@ -164,8 +165,11 @@ export {
 } from '../blocks/saga/saga-run.ts'
 export type {
   AfterStepError,
+  ChildOptions,
   JobsOptions,
+  MessagesOptions,
   ReceiveOptions,
+  SagaMessage,
   SagaSteps,
   Step,
   StepOptions,

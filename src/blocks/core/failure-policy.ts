@@ -22,6 +22,8 @@ export const SAGA_STUCK_AFTER_MS = 24 * 60 * 60_000
 export const PROJECTION_STUCK_AFTER_FAILURES = 3
 
 export const HANDLER_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 60_000, jitter: 'equal' }
+/** The default backoff of a handler that is retried by time. */
+const TIMED_BACKOFF: JitteredBackoff = { ...HANDLER_BACKOFF, maxMs: 5 * 60_000 }
 export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000, jitter: 'equal' }
 
 /** Maximum delay, about a thousand years. It is bounded because the resulting due time must fit into a row key. */
@@ -70,7 +72,7 @@ export type FailureDecision =
       readonly delayMs: number
       readonly isSnoozed?: true
     }
-  | { readonly action: 'fail'; readonly counts: AttemptCounts }
+  | { readonly action: 'fail'; readonly counts: AttemptCounts; readonly isOutOfTime?: boolean }
   | { readonly action: 'skip'; readonly counts: AttemptCounts }
 
 /** The options of a handler that concern its failures. `Item` is the job, event or step. */
@@ -87,6 +89,8 @@ interface Handler {
    * The kind and name of the block that runs the handler, as shown in log and error messages, such as `queue mails`.
    */
   readonly where: string
+  /** How long the handler is retried after its first failure. Its attempts are then unlimited by default. */
+  readonly retryForMs?: number | undefined
 }
 
 /**
@@ -105,7 +109,7 @@ export class FailurePolicy<Item> {
   }
 
   get attempts(): number {
-    return this.#options.attempts ?? DEFAULT_ATTEMPTS
+    return this.#options.attempts ?? (this.#handler.retryForMs === undefined ? DEFAULT_ATTEMPTS : Infinity)
   }
 
   /** Returns the policy for a job, whose own options replace those of its worker. */
@@ -138,7 +142,7 @@ export class FailurePolicy<Item> {
   }
 
   /**
-   * Applies the attempt limit to the requested action. `counts` includes the attempt that has just failed.
+   * Applies the limits of attempts and time to the requested action. `counts` includes the attempt that has just failed.
    * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
    * whether the breaker is open.
    */
@@ -161,13 +165,16 @@ export class FailurePolicy<Item> {
     const isOutage = this.attempts > 1 && recordFailure?.(isLast) === true
     // The handler knew that this was its last attempt, so it is not repeated even in an outage.
     if (isLast) return { action: 'fail', counts }
+    const { runtime } = this.#context
+    const { retryForMs } = this.#handler
     const next = this.#countFailure(counts, isOutage)
-    const delayMs = requested === 'retry' ? this.#backoffMs(counts.counted) : requested.retryInMs
-    return {
-      action: 'retry',
-      counts: next,
-      delayMs: delayMs ?? retryDelayMs(this.#context.runtime, next.counted),
-    }
+    const leftMs = next.failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs()
+    if (leftMs <= 0) return { action: 'fail', counts, isOutOfTime: true }
+    if (requested !== 'retry') return { action: 'retry', counts: next, delayMs: requested.retryInMs }
+    const backoff = retryForMs === undefined ? HANDLER_BACKOFF : TIMED_BACKOFF
+    const delayMs = this.#backoffMs(counts.counted) ?? retryDelayMs(runtime, next.counted, backoff)
+    // The last attempt is made when the time is up, so that every shorter outage is survived.
+    return { action: 'retry', counts: next, delayMs: Math.min(delayMs, leftMs) }
   }
 
   /**
@@ -200,7 +207,7 @@ export class FailurePolicy<Item> {
     return false
   }
 
-  #countFailure(counts: AttemptCounts, isOutage: boolean): AttemptCounts {
+  #countFailure(counts: AttemptCounts, isOutage: boolean): AttemptCounts & { readonly failedAt: number } {
     const nowMs = this.#context.runtime.clock.wallMs()
     const { outageMs = DEFAULT_OUTAGE_MS } = this.#options
     const { counted, spared = 0, failedAt = nowMs } = counts

@@ -86,6 +86,11 @@ async function problemOf(
       const reason = `the function waits without having called the step ${missingWait}, at which this run stands`
       return { step: missingWait, reason }
     }
+    const { addedStepOfLoser } = execution
+    if (addedStepOfLoser !== undefined) {
+      const reason = `the new step ${addedStepOfLoser} is in a branch that has lost its race, so the replay of that branch ends there, and misses what it did afterwards: put the step behind steps.patched`
+      return { step: addedStepOfLoser, reason }
+    }
     if (outcome !== undefined) return findMissingCompensation(journal, compensations)
     const reason = `the function awaited something other than a step for ${REPLAY_MS} ms, so the run could not be checked`
     return { step: [...compensations.keys()].at(-1), reason }

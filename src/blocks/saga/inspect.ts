@@ -64,6 +64,8 @@ export interface SagaSummary {
   readonly state: Phase | 'waiting' | 'stopped'
   /** Set if the saga is stuck because `undoOn` or `onError` held it after a failure. */
   readonly awaitsRepair?: true
+  /** Set if the saga is stuck because a step with `retryForMs` keeps failing. Its other branches go on. */
+  readonly isRetrying?: true
   /** When a held saga retries by itself. Absent if it waits for an operator. */
   readonly retryAtMs?: number
   /** The steps that a held saga ran after its failure, as in a `catch` block. Only a retry with `from` passes them. */
@@ -93,6 +95,8 @@ export interface SagaState extends SagaSummary {
   readonly steps: readonly StepState[]
   /** The messages that the saga accepted and never received. Set only once it has ended, and if there are any. */
   readonly unreceived?: readonly UnreceivedMessage[]
+  /** The latest value of `steps.report`. */
+  readonly progress?: unknown
   /** With `results`: the stored input, and the result if the saga is done. */
   readonly input?: unknown
   readonly result?: unknown
@@ -306,10 +310,15 @@ export async function readSaga(
   { identity, results, ...options }: RunCall & SagaStateOptions = {},
 ): Promise<SagaState | undefined> {
   const { store, runtime } = context
-  const stored = await store.get(rowKey(saga, 'run', id), options)
-  if (!stored.exists) return undefined
-  const record = readRun(stored, `the saga ${saga}/${id}`)
+  const [stored, report] = await getMany(
+    store,
+    [rowKey(saga, 'run', id), rowKey(saga, 'report', id)],
+    options,
+  )
+  if (!stored!.exists) return undefined
+  const record = readRun(stored!, `the saga ${saga}/${id}`)
   if (identity !== undefined && identity !== identityOf(record)) return undefined
+  const progress = report!.value && { progress: await readDeadLetterData(report!.value, parseJson) }
   const nowMs = runtime.clock.wallMs()
   const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
@@ -350,7 +359,7 @@ export async function readSaga(
   const hasEnded = record.endedAt !== undefined
   const left = hasEnded && (await readUnreceived(store, { saga, id, steps, results }, options))
   const values = results ? await readSagaValues(context, saga, id, options) : undefined
-  return { ...summaryOf(context, { saga, id, run: record }), ...values, ...left, steps: states }
+  return { ...summaryOf(context, { saga, id, run: record }), ...values, ...left, ...progress, steps: states }
 }
 
 function resultOf({ end, jobs }: StepRecord): unknown {
@@ -421,12 +430,14 @@ export function summaryOf(
     ...(generation !== undefined && { generation }),
     state: isWaiting ? 'waiting' : isStopped(record) ? 'stopped' : phase,
     ...(awaitsRepair(record) && { awaitsRepair: true }),
-    ...(awaitsRepair(record) && record.holds && dueAt !== NEVER && { retryAtMs: dueAt }),
+    ...(stuck?.isRetrying && { isRetrying: true }),
+    ...((stuck?.isRetrying || (awaitsRepair(record) && record.holds)) &&
+      dueAt !== NEVER && { retryAtMs: dueAt }),
     ...(awaitsRepair(record) && record.repair?.cleanup && { cleanupSteps: record.repair.cleanup }),
     startedAtMs: startedAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     ...((isWaiting || phase === 'stuck') && dueAt !== NEVER && { dueAtMs: dueAt }),
-    waitsFor: isWaiting ? waitsFor : [],
+    waitsFor: isWaiting || stuck?.isRetrying ? waitsFor : [],
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(trace !== undefined && { trace }),

@@ -1,19 +1,11 @@
 import { toJson } from '../../foundation/json/to-json.ts'
-import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
-import type { Message } from './storage/inbox.ts'
-
-const NAME_CHARACTERS_MAX = 128
+import { checkMessageName, type Message } from './storage/inbox.ts'
 
 /** Validates a message, and copies its data. */
 export function newMessage(name: string, data: unknown, idempotencyKey: string | undefined): Message {
-  if (typeof name !== 'string' || name === '' || name.includes('\0') || name.length > NAME_CHARACTERS_MAX) {
-    refuseArgument(
-      `the message name is ${described(name)}`,
-      `use the name that steps.receive waits for, a string of 1 to ${NAME_CHARACTERS_MAX} characters`,
-    )
-  }
+  checkMessageName(name)
   if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
   return { name, data: data === undefined ? undefined : (JSON.parse(toJson(data)) as unknown) }
 }

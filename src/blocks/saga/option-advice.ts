@@ -67,7 +67,8 @@ export const foreignWorkOptions: Advice = {
 
 export const foreignStepOptions: Advice = {
   ...advise('use `attempts`', ...RETRIES),
-  ...advise('use `timeoutMs`', 'startToCloseTimeout', 'scheduleToCloseTimeout'),
+  ...advise('use `timeoutMs`', 'startToCloseTimeout'),
+  ...advise('use `retryForMs`', 'scheduleToCloseTimeout'),
   ...advise('use `backoffMs`', 'backoff', 'retryDelay', 'retryBackoff', 'intervalSeconds', 'backoffRate'),
   ...advise('use `undo`', 'compensate', 'compensation', 'rollback'),
   ...advise('set `undoOn` on dure.saga', 'undoOn', 'nonRetryableErrorTypes'),
@@ -79,3 +80,5 @@ export const foreignReceiveOptions: Advice = {
 }
 
 export const foreignSendOptions: Advice = advise('use `idempotencyKey`', 'id', 'key', 'jobId', 'messageId')
+
+export const foreignCallOptions: Advice = advise('use `ifAbandoned`', 'parentClosePolicy', 'cancellationType')

@@ -14,10 +14,11 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
 import { inFlight, logOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
+import { type AwaitOptions, awaitRange, checkWaitMs, rangeOfRow } from '../core/rows/await-row.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
+import { type AskOptions, ask } from './ask.ts'
 import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
@@ -179,6 +180,31 @@ export class SagaRun<Result = unknown> {
     )
       return
     refuseNotRunning(this.#saga, this.id)
+  }
+
+  /**
+   * Sends a message to a `steps.messages` loop, and returns what the saga passes to `message.reply`.
+   *
+   * ```ts
+   * const count = await run.ask<number>('add', 'tea', { waitMs: 5_000, idempotencyKey: requestId })
+   * ```
+   *
+   * Errors: `not-acquired` after `waitMs`, in which case the saga may still handle the message. If the saga ends without a
+   * reply: `undone`, `stopped`, or `invalid` if it is done. `invalid` also if it had ended before.
+   */
+  async ask<Reply = unknown>(name: string, message?: unknown, options: AskOptions = {}): Promise<Reply> {
+    const names = { waitMs: true, signal: true, idempotencyKey: true } as const
+    const misplaced = {
+      timeoutMs: { meant: 'waitMs' },
+      tx: 'a reply cannot arrive before the commit: use send',
+    }
+    checkNames('the options', options, names, misplaced)
+    const { idempotencyKey, waitMs, signal } = options
+    checkWaitMs(waitMs)
+    const sent = newMessage(name, message, idempotencyKey)
+    const key = idempotencyKey && scopedMessageKey(rowKey(this.#saga, 'in', this.id), idempotencyKey)
+    const question = { saga: this.#saga, id: this.id, identity: this.#identity, message: sent, key }
+    return (await ask(this.#context, { ...question, waitMs, signal })) as Reply
   }
 
   /** Cancels the saga if and only if the transaction commits. A worker of the saga applies the cancellation. */

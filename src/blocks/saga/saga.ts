@@ -69,6 +69,12 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
    */
   readonly undoOn?: readonly ErrorClass[] | undefined
   /**
+   * How long each step is retried after its first failure, unless the step sets its own time. The function sees no error
+   * meanwhile, and its other branches go on. Errors in `undoOn` are not retried. Idempotency keys last a day, so use at
+   * most 23 hours unless the steps are confirmed.
+   */
+  readonly retryForMs?: number | undefined
+  /**
    * Called with the error of a failed run. `undo` compensates the run. `stuck` holds it, with the results of its steps,
    * for `run.retry` or `run.cancel`. If it returns nothing, `undoOn` decides. A failed step arrives as `step-failed`,
    * with a copy of its error as the `cause`.
@@ -82,6 +88,7 @@ const sagaOptionNames: Names<SagaOptions> = {
   keepMs: true,
   onError: true,
   undoOn: true,
+  retryForMs: true,
   key: true,
   perKey: true,
 }
@@ -150,6 +157,7 @@ declare module './steps.ts' {
       name: string,
       saga: Saga<Input, Result, SchemaInput>,
       input: Input | NotInferred<SchemaInput>,
+      options?: ChildOptions,
     ): Promise<Result>
   }
 }
@@ -163,7 +171,7 @@ declare module './steps.ts' {
  *   const room = await steps.step('room', ({ key }) => hotel.book(order, key), { undo: ({ key }) => hotel.cancel(key) })
  *   await steps.step('pay', ({ key, signal }) => bank.charge(order, { idempotencyKey: key, signal }))
  *   return { room }
- * }, { undoOn: [Declined] })
+ * }, { undoOn: [Declined], retryForMs: 23 * 3_600_000 })
  * await using trips = await trip.work()
  * const run = await trip.start(order, { id: order.id })
  * console.log((await run.result()).room)
@@ -202,7 +210,8 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       foreign: foreignSagaOptions,
       recent: ['undoOn'],
     })
-    const { version = 1, keepMs = KEEP_MS, schema, onError } = options
+    const { version = 1, keepMs = KEEP_MS, schema, onError, retryForMs } = options
+    if (retryForMs !== undefined) checkDelay('retryForMs', retryForMs)
     if (onError !== undefined && typeof onError !== 'function')
       refuseArgument(`onError is ${described(onError)}`, "pass a function that returns 'stuck' or 'undo'")
     if (!(Number.isSafeInteger(version) && version > 0)) {
@@ -221,6 +230,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       version,
       schema,
       onError,
+      retryForMs,
       undoOn: options.undoOn === undefined ? undefined : checkUndoOn(options.undoOn),
       body: (steps, input) => body(steps, input as Input),
       encodeInput: (input) => encodeInput(this.#type, input),

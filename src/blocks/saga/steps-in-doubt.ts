@@ -4,8 +4,8 @@ import { hasCode } from '../core/classify-error.ts'
 import { listSagas } from './inspect.ts'
 import { readRuns } from './storage/find-runs.ts'
 import { RemainingEffects, readSteps } from './storage/remaining-effects.ts'
-import { STEPS_IN_DOUBT_MAX } from './storage/restart-saga.ts'
-import { isStopped, type StepRecord } from './storage/saga-rows.ts'
+import { hasStoppedChild, STEPS_IN_DOUBT_MAX } from './storage/restart-saga.ts'
+import { isStopped } from './storage/saga-rows.ts'
 
 /** The number of runs that are read concurrently. */
 const BATCH_RUNS = 16
@@ -87,9 +87,6 @@ async function* stepsOfRuns(
   }
   yield* await Promise.all(batch.map(read))
 }
-
-const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
-  child !== undefined && 'failed' in end && end.failed.code === 'stopped'
 
 /** Returns undefined if the run would not be restarted. */
 async function stepsOfRun(

@@ -45,11 +45,13 @@ export interface StepOptions<Result = unknown> {
    * of failures the saga is `stuck`.
    */
   readonly undo?: Undo<NotInferred<Result>>
-  /** Maximum attempts before the step fails (default 5). With 1, a held run does not retry the step by itself. */
+  /** How long the step is retried after its first failure. It replaces the saga's `retryForMs`. */
+  readonly retryForMs?: number | undefined
+  /** Maximum attempts before the step fails (default 5, or no limit with `retryForMs`). With 1, a held run does not retry the step by itself. */
   readonly attempts?: number
   /**
    * The delay before a retry: milliseconds, or a function of the failed attempt's number. The default is exponential
-   * backoff with jitter, from 1 to 60 seconds. Retries of `undo` always use the default.
+   * backoff with jitter, from 1 to 60 seconds, or to 5 minutes with `retryForMs`. Retries of `undo` always use the default.
    */
   readonly backoffMs?: BackoffMs | undefined
   /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
@@ -81,6 +83,33 @@ export interface ReceiveOptions<Message> {
    * several steps receive messages of the same name.
    */
   readonly sentAs?: string
+}
+
+export interface MessagesOptions<Values> {
+  /** Ends the loop if no message is sent for this long (no limit by default). Each message starts the time again. */
+  readonly waitMs?: number | undefined
+  /** Validates and decodes the messages, by name. An invalid message is logged and skipped. */
+  readonly schemas?: { readonly [Name in keyof Values]?: StandardSchema<Values[Name]> } | undefined
+}
+
+/** A message that `steps.messages` yields. `Values` has the type of the value for each name. */
+export type SagaMessage<Values = Record<string, unknown>> = {
+  readonly [Name in keyof Values]: {
+    readonly name: Name
+    readonly value: Values[Name]
+    /** The position of the message in its loop, starting at 1. Use it in the names of the steps that handle the message. */
+    readonly number: number
+    /** Answers the `run.ask` that has sent this message, with a JSON value. After `run.send`, it does nothing. */
+    reply(value?: unknown): Promise<void>
+  }
+}[keyof Values]
+
+export interface ChildOptions {
+  /**
+   * What happens to a child that has not returned when its branch loses a race, or its parent returns or continues as
+   * new. `stop` ends it, `cancel` compensates it, and `continue` lets it run. By default it continues, with a warning.
+   */
+  readonly ifAbandoned?: 'cancel' | 'continue' | 'stop' | undefined
 }
 
 export interface JobsOptions<Results = unknown>
@@ -202,9 +231,37 @@ export interface Steps {
    * the old code; `saga.checkReplay()` tells you when.
    */
   patched?: AddedLater<(name: string) => Promise<boolean>>
+  messages?: AddedLater<SagaSteps['messages']>
+  report?: AddedLater<SagaSteps['report']>
 }
 
-/** The `Steps` that a worker passes to a saga function, with the exact type of the method that a fake may omit. */
+/** The `Steps` that a worker passes to a saga function, with the exact types of the methods that a fake may omit. */
 export interface SagaSteps extends Steps {
   patched(name: string): Promise<boolean>
+  /**
+   * Yields the messages with these names, the oldest first. The next one is taken only when the loop asks for it, and one
+   * that was yielded is never given back.
+   *
+   * ```ts
+   * for await (const message of steps.messages<{ add: string; checkout: void }>('changes', ['add', 'checkout'])) {
+   *   if (message.name === 'checkout') break
+   *   items.push(await steps.step(`hold ${message.number}`, () => hold(message.value)))
+   *   await message.reply(items.length)
+   * }
+   * ```
+   *
+   * Each message is a step, called `name` and its number, and so is each reply.
+   */
+  messages<Values extends object = Record<string, unknown>>(
+    name: string,
+    names: readonly NotInferred<keyof Values & string>[],
+    options?: MessagesOptions<NotInferred<Values>>,
+  ): AsyncIterable<SagaMessage<Values>>
+  /**
+   * Publishes the run's status, a JSON value of up to 64 KiB, as `progress` of `run.state()`. It is not a step, so a deploy
+   * may add or remove it. It is stored in the background, and before the next reply, suspension or end of the run.
+   *
+   * Errors: `invalid` inside a step's handler, which a replay does not run.
+   */
+  report(progress: unknown): Promise<void>
 }

@@ -59,6 +59,11 @@ export const rangeOfRow = (key: Uint8Array): KeyRange => ({
   to: concatBytes([key, Uint8Array.of(0)]),
 })
 
+export function checkWaitMs(waitMs: unknown = 0): void {
+  if (typeof waitMs !== 'number' || !(waitMs >= 0))
+    refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, or 0 to check once')
+}
+
 /**
  * Waits until `poll` returns a value other than undefined. It is called again whenever the range changes. Transient store
  * errors are retried.
@@ -71,9 +76,7 @@ export async function awaitRange<Value>(
 ): Promise<Value> {
   checkNames('the options', options, awaitNames, { timeoutMs: { meant: 'waitMs' } })
   const { waitMs = Number.POSITIVE_INFINITY, signal = new AbortController().signal } = options
-  if (typeof waitMs !== 'number' || !(waitMs >= 0)) {
-    refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, or 0 to check once')
-  }
+  checkWaitMs(waitMs)
   const { store, runtime } = context
   const untilMs = runtime.clock.monotonicMs() + waitMs
   if (localValue !== undefined && waitMs > 0 && !signal.aborted) {

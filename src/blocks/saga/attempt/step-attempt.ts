@@ -21,6 +21,9 @@ import type { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 import type { UndoOn } from './undo-on.ts'
 
+/** A step that is retried by time has no limit of attempts, but must not crash its workers for all that time. */
+const CRASHES_MAX = 5
+
 /** What a handler returned, or undefined if that cannot be stored. */
 type Outcome = StepEnd | undefined
 
@@ -35,6 +38,8 @@ export interface Attempt {
   readonly undoOn: UndoOn | undefined
   /** Whether `run` is Dure's own code, which `around` does not wrap. */
   readonly isInternal: boolean
+  /** Whether the attempt stands for one during which the worker died. */
+  readonly wasLost: boolean
   /** Whether the journal shows that no attempt has begun before this one. */
   readonly isFirst: boolean
   /** Aborts when the saga is cancelled or has failed. */
@@ -48,10 +53,10 @@ export interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, record, keys, run, enter, options, undoOn, isFirst, isInternal, signal }: Attempt,
+  { name, record, keys, run, enter, options, undoOn, isFirst, isInternal, wasLost, signal }: Attempt,
 ): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
-  const { failures = 0, untilMs: _, ...rest } = record
+  const { failures = 0, untilMs: _, retrying: _retrying, ...rest } = record
   const { saga, id } = journal.claimed
   const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
@@ -143,11 +148,15 @@ export async function attemptStep(
   const { error, step } = called
   journal.claimed.signal.throwIfAborted()
   if (signal.aborted) return undefined
-  const policy = new FailurePolicy(context, { kind: 'step', where }, options)
+  const policy = new FailurePolicy(context, { kind: 'step', where, retryForMs: options.retryForMs }, options)
   const requested = await policy.requestedAction(error, step)
   const listedAs = undoOn?.match(error, journal.steps)
-  const action = listedAs !== undefined && requested === 'retry' ? 'fail' : requested
-  const decision = policy.decide(action, { counted: call.attempt })
+  const { retriedAt } = journal.run
+  const before = record.retrying?.retriedAt === retriedAt ? record.retrying : undefined
+  const crashes = (before?.crashes ?? 0) + Number(wasLost)
+  const isCrashLoop = options.attempts === undefined && crashes >= CRASHES_MAX
+  const action = isCrashLoop || (listedAs !== undefined && requested === 'retry') ? 'fail' : requested
+  const decision = policy.decide(action, { counted: call.attempt, failedAt: before?.sinceMs })
   const { message, details } = failureOf(context, error)
   const next = { ...keys.withUseTime(rest), failures: decision.counts.counted, error: message }
   if (decision.action !== 'retry') {
@@ -155,14 +164,22 @@ export async function attemptStep(
       typeof requested === 'object' && 'retryInMs' in requested
         ? clock.wallMs() + requested.retryInMs
         : undefined
-    const isFinal = requested === 'fail' || policy.attempts === 1 || undefined
+    const isGivenUp = isCrashLoop || ('isOutOfTime' in decision && decision.isOutOfTime)
+    const isFinal = requested === 'fail' || policy.attempts === 1 || isGivenUp || undefined
     const end = logFailure(error, { listedAs, isFinal, retryAt })
     return { ...next, end, endedAt: clock.wallMs() }
   }
   if (!decision.isSnoozed)
     logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })
   const untilMs = Math.ceil(clock.wallMs() + decision.delayMs)
-  return { ...next, errorDetails: details, untilMs }
+  const sinceMs = decision.counts.failedAt
+  const isTimed = options.retryForMs !== undefined && sinceMs !== undefined
+  return {
+    ...next,
+    errorDetails: details,
+    untilMs,
+    ...(isTimed && { retrying: { sinceMs, retriedAt, crashes } }),
+  }
 }
 
 /**

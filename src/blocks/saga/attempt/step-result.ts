@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { errorFromDetails } from '../../../foundation/error-details.ts'
+import { type ErrorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -43,6 +43,8 @@ export async function resultOf<Result>(
   if ('failed' in end) {
     const { details, listedAs: _listed, isFinal: _final, retryAt: _retryAt, ...failed } = end.failed
     const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
+    // A child fails with the `step-failed` of its own step. It takes the name of that step's error, so that one test fits both.
+    if (details?.code === 'step-failed') cause.name = originalOf(details).name
     const error =
       failed.code === 'not-acquired'
         ? new DureError('not-acquired', failed.message, details && { cause })
@@ -56,6 +58,9 @@ export async function resultOf<Result>(
     return onUnreadable(unreadableResult(name, cause))
   }
 }
+
+const originalOf = (details: ErrorDetails): ErrorDetails =>
+  details.code === 'step-failed' && details.cause !== undefined ? originalOf(details.cause) : details
 
 /** Stands in for the result of a step that never ran. Any use throws, so that no compensation works with a wrong value. */
 export function missingResult(name: string): unknown {

@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { ChildOptions } from '../steps.ts'
 
 export interface Race {
   readonly name: string
@@ -14,6 +15,8 @@ export interface Branch {
   readonly outer: Branch | undefined
   readonly race: Race
   readonly key: string
+  /** The steps that the branch has called, including those of the races inside it. */
+  readonly steps: string[]
 }
 
 /** A call of `dure.lock` by the saga function itself, outside any step. */
@@ -59,6 +62,9 @@ export interface PendingCall {
   isShared?: boolean
   /** Whether its promise is all that its branch returns, so that no code of the branch waits for it. */
   isBranch?: boolean
+  /** For `steps.call`: its option, and the work that applies it. */
+  ifAbandoned?: ChildOptions['ifAbandoned']
+  abandoning?: Promise<void>
   /** Whether the function made the call after its run had ended or was suspended. */
   readonly isLate: boolean
 }

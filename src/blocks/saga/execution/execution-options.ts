@@ -24,6 +24,8 @@ export interface ExecutionOptions {
   /** If set, no handler runs, no lock is taken and nothing is written: steps that have not ended wait forever. */
   readonly isDryRun?: boolean
   readonly residency?: Residency | undefined
+  /** The default of the steps' `retryForMs`. */
+  readonly retryForMs?: number | undefined
   readonly undoOn?: UndoOn | undefined
   /** Validates and encodes the input of `continueAsNew`. */
   readonly encodeInput: (input: unknown) => Promise<Uint8Array>

@@ -73,6 +73,7 @@ export class InFlight {
   #busy = 0
   #checkTimer: Timer | undefined
   #isStopped = false
+  #hasFinished = false
   #isHeld = false
   #holdTimer: Timer | undefined
   #idleSinceMs: number
@@ -89,6 +90,11 @@ export class InFlight {
 
   get outcome(): Promise<Outcome> {
     return this.#outcome.promise
+  }
+
+  /** Whether the outcome is known. */
+  get hasFinished(): boolean {
+    return this.#hasFinished
   }
 
   /** Aborts when running steps should end early. */
@@ -197,6 +203,7 @@ export class InFlight {
     if (outcome.kind === 'lost') this.#stopping.abort(outcome.error)
     // Steps that the function calls from now on are left to the next run, which may be in another process.
     this.#isStopped = true
+    this.#hasFinished = true
     this.#outcome.resolve(outcome)
   }
 }

@@ -4,7 +4,9 @@ import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 
 /** A message that a step may receive. */
 export interface Delivery {
+  readonly name: string
   readonly data: unknown
+  readonly replyTo: string | undefined
   readonly sentAtMs: number
   /** The message's position in the order of arrival. */
   readonly position: number
@@ -50,9 +52,17 @@ export class Mailbox {
       for (const name of takenFrom) this.#provisional.delete(name)
   }
 
-  /** The oldest message with this name, unless it was sent after `untilMs`. */
-  next(name: string, untilMs = Number.POSITIVE_INFINITY, reconsiders?: Reconsiders): Delivery | undefined {
-    const found = this.#returned(name) ?? this.#inInbox(name, reconsiders)
+  /** The oldest message with one of these names, unless it was sent after `untilMs`. */
+  next(
+    names: readonly string[],
+    untilMs = Number.POSITIVE_INFINITY,
+    reconsiders?: Reconsiders,
+  ): Delivery | undefined {
+    let found: Delivery | undefined
+    for (const name of names) {
+      const each = this.#returned(name) ?? this.#inInbox(name, reconsiders)
+      if (each !== undefined && (found === undefined || each.position < found.position)) found = each
+    }
     const hasNoTime = typeof found?.source === 'object' && found.source.sentAt === undefined
     return found !== undefined && (hasNoTime || found.sentAtMs <= untilMs) ? found : undefined
   }
@@ -61,9 +71,9 @@ export class Mailbox {
    * Returns the deadline of a `receive` that starts now. If a matching message is already in the inbox, the deadline is
    * at least that message's send time, so the message is accepted even if its sender's clock is ahead.
    */
-  deadline(name: string, waitMs: number): number {
+  deadline(names: readonly string[], waitMs: number): number {
     const { sentAt = 0 } =
-      this.#journal.inbox.messages.find((each) => each.name === name && !each.isRefused) ?? {}
+      this.#journal.inbox.messages.find((each) => names.includes(each.name) && !each.isRefused) ?? {}
     return Math.min(Math.max(Math.ceil(this.#nowMs() + waitMs), sentAt), NEVER)
   }
 
@@ -99,6 +109,8 @@ export class Mailbox {
       const position = RETURNED_POSITION + order
       if (oldest !== undefined && (oldest.sentAtMs - occurredAt! || oldest.position - position) < 0) continue
       oldest = {
+        name,
+        replyTo: received!.replyTo,
         data: (end as { readonly result?: unknown }).result,
         sentAtMs: occurredAt!,
         position,
@@ -124,14 +136,14 @@ function indexOf({ messages }: Inbox, startedAt: number): Map<string, Entry[]> {
   let laterMs = Number.POSITIVE_INFINITY
   for (let position = messages.length - 1; position >= 0; position--) {
     const source = messages[position]!
-    const { name, data, sentAt } = source
+    const { name, data, sentAt, replyTo } = source
     // A message that was stored without a send time counts as sent when the saga started, so it is never too late. The
     // time is capped at that of any message that arrived later, which corrects for clock skew.
     const sentAtMs = Math.min(sentAt ?? startedAt, laterMs)
     // Internal messages, such as the end of a child saga, can arrive long after their send time.
     if (!name.startsWith('\0')) laterMs = Math.min(laterMs, sentAt ?? laterMs)
     if (!byName.has(name)) byName.set(name, [])
-    byName.get(name)!.push({ data, sentAtMs, position, source })
+    byName.get(name)!.push({ name, data, replyTo, sentAtMs, position, source })
   }
   for (const entries of byName.values()) entries.reverse()
   return byName

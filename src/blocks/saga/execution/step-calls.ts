@@ -121,6 +121,10 @@ export class StepCalls {
     return promise
   }
 
+  get pending(): readonly PendingCall[] {
+    return [...this.#pending]
+  }
+
   get pendingNames(): ReadonlySet<string> {
     return new Set([...this.#pending].map(({ name }) => name))
   }
@@ -221,8 +225,8 @@ export class StepCalls {
     for (const call of this.#pending) if (!(call.isShared && isSleep(call.name))) this.#warnOfAbandoned(call)
   }
 
-  #warnOfAbandoned({ name, frame }: PendingCall): void {
-    if (name === 'continueAsNew' || hasLost(frame.branch)) return
+  #warnOfAbandoned({ name, frame, ifAbandoned }: PendingCall): void {
+    if (name === 'continueAsNew' || ifAbandoned !== undefined || hasLost(frame.branch)) return
     logOf(this.#context).warnOnce(
       { event: 'step-abandoned', where: this.#where, step: name },
       `${this.#where}: the function ended before the step ${name}, so that step's result is lost and the code after it never runs: await it (forEach does not), or call it inside steps.race`,

@@ -24,6 +24,7 @@ import { InFlight, never, type Waiting } from './in-flight.ts'
 import { Mailbox } from './mailbox.ts'
 import { nextIteration } from './next-iteration.ts'
 import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './replay-failure.ts'
+import { Reports } from './reports.ts'
 import { StepCalls } from './step-calls.ts'
 import { StopPoint } from './stop-point.ts'
 import { Timelines } from './timelines.ts'
@@ -44,6 +45,7 @@ export class StepScheduler {
   readonly isStepwise: boolean
   readonly isDryRun: boolean
   readonly undoOn: UndoOn | undefined
+  readonly retryForMs: number | undefined
   readonly stopPoint: StopPoint
   /**
    * The calls that may not begin in the run's past. They wait, because a parallel branch may yet get back. In a dry run
@@ -62,6 +64,7 @@ export class StepScheduler {
   /** The calls that wait for no event, but for a later execution or for the stop point. */
   readonly #parked = new Map<PendingCall, Waiting & { readonly release: () => void }>()
   readonly mailbox: Mailbox
+  readonly reports: Reports
   readonly #isRetried: ExecutionOptions['isRetried']
   /**
    * The latest call of each nested step (one called by another step's handler), by name. A retry of the outer step
@@ -100,6 +103,7 @@ export class StepScheduler {
       isRetried,
       residency,
       undoOn,
+      retryForMs,
     }: ExecutionOptions,
   ) {
     this.context = context
@@ -111,6 +115,7 @@ export class StepScheduler {
     this.#isRetried = isRetried
     this.isDryRun = isDryRun
     this.undoOn = undoOn
+    this.retryForMs = retryForMs
     this.#residency = residency
     this.stopPoint = new StopPoint(journal)
     this.calls = new StepCalls(context, journal.claimed.saga, {
@@ -146,7 +151,16 @@ export class StepScheduler {
       inFlight: this.inFlight,
       branches: this.calls.branches,
       readInbox: () => this.onMessage(),
-      onDelivered: () => this.#recheck(),
+      onDelivered: () => {
+        this.reports.storeSoon()
+        this.#recheck()
+      },
+    })
+    this.reports = new Reports({
+      runtime: context.runtime,
+      journal,
+      inFlight: this.inFlight,
+      isReplaying: () => this.timelines.main.isReplaying || this.isInPast,
     })
     this.mailbox = new Mailbox(journal, () => this.nowMs())
     this.#order = nextOrderOf(journal.steps)
@@ -184,6 +198,11 @@ export class StepScheduler {
   /** Whether the saga function is being replayed only to register the compensations of its recorded steps. */
   get isReplayOnly(): boolean {
     return this.#replayed !== undefined
+  }
+
+  /** Whether this execution runs steps and stores their outcomes. */
+  get isLive(): boolean {
+    return !this.isReplayOnly && !this.isDryRun
   }
 
   /** Reads the inbox again, after a message or a cancellation may have arrived. */
@@ -309,8 +328,10 @@ export class StepScheduler {
     this.#releaseDeferred()
     if (frame.handler === undefined && !this.inFlight.signal.aborted)
       for (const failed of this.calls.rejected.splice(0)) this.handledFailures.add(failed)
-    for (const { race } of withOuter(frame.branch))
+    for (const { race, steps } of withOuter(frame.branch)) {
       race.firstOrder = Math.min(race.firstOrder ?? Infinity, existing?.order ?? this.#order)
+      steps.push(name)
+    }
     return existing
   }
 

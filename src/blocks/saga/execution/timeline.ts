@@ -32,7 +32,6 @@ export interface TimelineDependencies {
   readonly readInbox: () => Promise<void>
   /** Whether new events are left to the next execution. */
   readonly isOver: () => boolean
-  /** Called when every event with a rank has been delivered. */
   readonly onDelivered: () => void
 }
 
@@ -62,6 +61,10 @@ export class Timeline {
   /** Whether the function is about to see an event. */
   get isBusy(): boolean {
     return this.#places.size > 0 || this.#isHeld
+  }
+
+  get hasPendingCalls(): boolean {
+    return this.#pendingCalls > 0
   }
 
   /** Whether the function has yet to see an event of the journal. */
@@ -226,13 +229,13 @@ export class Timeline {
         isHandler ? (record.lagMs ?? 0) : undefined,
       )
     this.withdraw(call)
-    if (this.#places.size === 0) this.#dependencies.onDelivered()
+    this.#dependencies.onDelivered()
   }
 
   async #admitNext(): Promise<void> {
     this.#dropLosers()
     const nowMs = this.#nowMs()
-    let { event, dueAtMs } = this.#agenda.next(nowMs)
+    const { event, dueAtMs } = this.#agenda.next(nowMs)
     this.#wakeAtMs = dueAtMs
     if (event === undefined) return this.#wakeAt(dueAtMs)
     if (this.#holds(event.waiter.call, event.realMs)) return
@@ -242,11 +245,13 @@ export class Timeline {
     }
     this.#admit(event)
     // Handlers that have ended get their ranks together, as they do when no other event is due.
-    while (
-      event?.waiter.kind === 'ended' &&
-      (event = this.#agenda.next(nowMs).event)?.waiter.kind === 'ended'
-    )
-      this.#admit(event)
+    if (event.waiter.kind === 'ended')
+      for (
+        let next = this.#agenda.next(nowMs);
+        next.event?.waiter.kind === 'ended';
+        next = this.#agenda.next(nowMs)
+      )
+        this.#admit(next.event)
     this.advance()
   }
 

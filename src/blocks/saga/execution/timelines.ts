@@ -45,7 +45,10 @@ export class Timelines {
 
   advance(): void {
     this.main.advance()
-    for (const timeline of this.#nested.values()) timeline.advance()
+    for (const [handler, timeline] of this.#nested) {
+      if (handler.isOver && !timeline.hasPendingCalls) this.#nested.delete(handler)
+      else timeline.advance()
+    }
   }
 
   close(): void {

@@ -2,16 +2,18 @@ import { participantOf } from '../../transaction/participant.ts'
 import { compensateChild } from '../attempt/compensate-child.ts'
 import { findChild, hasChildEnded, parentOf } from '../attempt/find-child.ts'
 import { resultOf } from '../attempt/step-result.ts'
-import type { PendingCall } from '../execution/call-frame.ts'
+import { hasLost, type PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { SagaHandle } from '../start.ts'
 import { newSaga, type SagaType, startOf, startSaga } from '../start.ts'
+import type { ChildOptions } from '../steps.ts'
 import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { abandonChild } from './abandon-child.ts'
 import { failIfKindChanged } from './changed-kind.ts'
-import { compensationOf } from './check-steps.ts'
+import { checkChild, compensationOf } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 
 /** Implements `steps.call`: starts a child saga, and waits for the message that reports its end. */
@@ -20,8 +22,11 @@ export function callChild<Input, Result>(
   name: string,
   saga: unknown,
   input: Input,
+  options: ChildOptions = {},
 ): Promise<Result> {
   return scheduler.track(name, async (call) => {
+    if (!scheduler.journal.steps.has(name)) checkChild(scheduler.context, options)
+    call.ifAbandoned = options?.ifAbandoned
     const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
     // New code may call another saga under this step's name, so the journal says which child to compensate.
     const existing = scheduler.register(
@@ -36,12 +41,18 @@ export function callChild<Input, Result>(
     )
     if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'single')) return never()
     if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
+    // A replay completes an abandonment that a crash has interrupted.
+    if (existing !== undefined && hasLost(call.frame.branch))
+      await scheduler.write(call, () => abandonChild(scheduler, call))
     const record = await startChild(scheduler, call, existing, kind, input)
-    const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => ({
-      end: isEndReference(data)
-        ? await readChildEnd(scheduler, record.child!.saga, record.child!.id)
-        : (data as StepEnd),
-    }))
+    const end = await awaitMessage(scheduler, call, record, {
+      names: [endMessage(name)],
+      read: async ({ data }) => ({
+        end: isEndReference(data)
+          ? await readChildEnd(scheduler, record.child!.saga, record.child!.id)
+          : (data as StepEnd),
+      }),
+    })
     return resultOf<Result>(name, end)
   })
 }
@@ -96,7 +107,10 @@ async function startChild(
     record = { ...(await scheduler.begin(call, record, { ...fields, child })), child }
     const start = startOf(kind.name, child.id, created.value.run, created.value.input)
     const isTaken = await request(() => startSaga(kind.context, start, { holding: journal.claimed.claim }))
-    if (!isTaken) return record
+    if (isTaken) continue
+    // The branch may have lost while the child was being started.
+    if (hasLost(call.frame.branch)) await scheduler.write(call, () => abandonChild(scheduler, call))
+    return record
   }
 }
 

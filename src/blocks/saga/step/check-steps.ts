@@ -4,17 +4,19 @@ import { described } from '../../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
-import { checkFailureOptions, DELAY_MS_MAX } from '../../core/failure-policy.ts'
+import { checkDelay as checkDuration, checkFailureOptions, DELAY_MS_MAX } from '../../core/failure-policy.ts'
 import { jsonCodec } from '../../keyspace/value-codec.ts'
 import { TIMEOUT_MS } from '../attempt/call-handler.ts'
 import type { Compensation } from '../attempt/compensation.ts'
-import { foreignReceiveOptions, foreignStepOptions } from '../option-advice.ts'
-import type { ReceiveOptions, StepOptions, Steps } from '../steps.ts'
-import { NEVER } from '../storage/saga-rows.ts'
+import { foreignCallOptions, foreignReceiveOptions, foreignStepOptions } from '../option-advice.ts'
+import type { ChildOptions, MessagesOptions, ReceiveOptions, StepOptions, Steps } from '../steps.ts'
+import { checkMessageName } from '../storage/inbox.ts'
+import { checkStepName, NEVER } from '../storage/saga-rows.ts'
 
 const stepOptionNames: Names<StepOptions> = {
   undo: true,
   attempts: true,
+  retryForMs: true,
   backoffMs: true,
   timeoutMs: true,
   onError: true,
@@ -45,6 +47,7 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
     refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'pass a function')
   }
   checkFailureOptions({ backoffMs: options.backoffMs })
+  if (options.retryForMs !== undefined) checkDuration('retryForMs', options.retryForMs)
   // Called only for validation: `jsonCodec` throws if its argument is not a Standard Schema.
   if (schema !== undefined) jsonCodec(schema)
 }
@@ -67,8 +70,51 @@ export function checkReceive<Message>(context: BlockContext, options: ReceiveOpt
     misplaced,
     foreign: foreignReceiveOptions,
   })
-  const { waitMs = 0, schema } = options
-  if (schema !== undefined) jsonCodec(schema)
+  if (options.schema !== undefined) jsonCodec(options.schema)
+  checkWait(options.waitMs)
+}
+
+export function checkMessages(
+  context: BlockContext,
+  name: string,
+  names: readonly string[],
+  options: MessagesOptions<Record<string, unknown>>,
+): void {
+  checkStepName(name)
+  if (!Array.isArray(names) || names.length === 0)
+    refuseArgument(
+      `the message names of the loop ${name} are ${described(names)}`,
+      "pass an array with at least one, as in steps.messages('changes', ['add', 'checkout'])",
+    )
+  for (const each of names) checkMessageName(each)
+  checkOptionNames(context, options, {
+    call: 'steps.messages',
+    names: { waitMs: true, schemas: true },
+    misplaced: { timeoutMs: { meant: 'waitMs' }, schema: { meant: 'schemas' } },
+  })
+  for (const [each, schema] of Object.entries(options.schemas ?? {})) {
+    if (!names.includes(each))
+      refuseArgument(
+        `the loop ${name} has a schema for ${described(each)}`,
+        `use the names of its messages: ${names.join(', ')}`,
+      )
+    if (schema !== undefined) jsonCodec(schema)
+  }
+  checkWait(options.waitMs)
+}
+
+export function checkChild(context: BlockContext, options: ChildOptions): void {
+  checkOptionNames(context, options, {
+    call: 'steps.call',
+    names: { ifAbandoned: true },
+    foreign: foreignCallOptions,
+  })
+  const { ifAbandoned = 'continue' } = options
+  if (!['cancel', 'continue', 'stop'].includes(ifAbandoned))
+    refuseArgument(`ifAbandoned is ${described(ifAbandoned)}`, "use 'stop', 'cancel' or 'continue'")
+}
+
+function checkWait(waitMs: unknown = 0): void {
   if (typeof waitMs === 'number' && !Number.isNaN(waitMs)) return
   refuseArgument(
     `waitMs is ${described(waitMs)}`,

@@ -125,10 +125,13 @@ export function jobsStep(
     if (scheduler.isReplayOnly) return never()
     if (scheduler.isDryRun) await scheduler.begin(call, existing, { untilMs: NEVER })
     const record = await addJobs(scheduler, call, source, { inputs, options, existing })
-    const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => {
-      if (data !== fanOutOf(scheduler, record.jobs!).token)
-        throw new Error('it reports the jobs of an earlier saga with this id')
-      return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
+    const end = await awaitMessage(scheduler, call, record, {
+      names: [endMessage(name)],
+      async read({ data }) {
+        if (data !== fanOutOf(scheduler, record.jobs!).token)
+          throw new Error('it reports the jobs of an earlier saga with this id')
+        return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
+      },
     })
     const ended = scheduler.journal.steps.get(name)!
     // Delete the rows that tracked the jobs, in the background. The worker keeps its claim on the saga until they are

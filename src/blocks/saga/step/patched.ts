@@ -36,6 +36,12 @@ export class Patches {
       }
       if (patch.first === undefined || number < patch.first.call) return false
       await patch.first.stored
+      if (patch.first.call > 1 && this.#scheduler.isLive)
+        this.#scheduler.calls.warnOnce(
+          'patch-changed',
+          name,
+          `steps.patched has returned false and then true for ${name} in the run ${this.#scheduler.journal.claimed.id}. That is right in a loop. If two places must agree, as when a step is moved, call it once and keep its result`,
+        )
       return true
     })
   }

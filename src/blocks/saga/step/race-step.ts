@@ -1,11 +1,13 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { endEventTime } from '../execution/agenda.ts'
-import { type Branch, frames, type PendingCall, type Race } from '../execution/call-frame.ts'
+import { type Branch, frames, type PendingCall, type Race, withOuter } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import { awaitedLater } from '../execution/late-awaits.ts'
 import { originOf } from '../execution/replay-failure.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Winner } from '../steps.ts'
+import { mayHaveEffect } from '../storage/saga-rows.ts'
+import { abandonChild } from './abandon-child.ts'
 import { checkRace } from './check-steps.ts'
 
 /** Implements `steps.race`. Its branches get their events in the one order of the run, so the first to end wins. */
@@ -27,13 +29,16 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
       return scheduler.failReplay(error, name) ? never() : Promise.reject(error)
     }
     const race: Race = { name, winner, decidedAtMs: existing?.endedAt }
-    const values = new Map(
-      Object.entries(functions).map(([key, run]) => [
-        key,
-        runBranch(scheduler, call, { outer: call.frame.branch, race, key }, run),
-      ]),
+    const branches = Object.keys(functions).map(
+      (key): Branch => ({ outer: call.frame.branch, race, key, steps: [] }),
     )
-    if (winner === undefined) await decide(scheduler, call, race, values)
+    const values = new Map(
+      branches.map((branch) => [branch.key, runBranch(scheduler, call, branch, functions[branch.key]!)]),
+    )
+    if (winner === undefined) {
+      await decide(scheduler, call, race, values)
+      for (const branch of branches) if (branch.key !== race.winner) await leaveLoser(scheduler, branch)
+    }
     const value = values.get(race.winner!)
     const [settled] = await Promise.allSettled([value])
     if (settled.status === 'rejected') scheduler.failedRaces.set(name, settled.reason)
@@ -108,4 +113,24 @@ async function decide(
   }
   scheduler.calls.locks.releaseAbandoned()
   await scheduler.begin(call, undefined, timeline.ranked(call, ended))
+}
+
+/** Deals with what a branch that has just lost leaves behind: its children, and the messages that it gives back. */
+async function leaveLoser(scheduler: StepScheduler, branch: Branch): Promise<void> {
+  const { journal, calls, isLive } = scheduler
+  if (!isLive) return
+  // A handler that is still running may have no record yet.
+  const hasEffect = (step: string): boolean =>
+    !journal.steps.has(step) || mayHaveEffect(step, journal.steps.get(step)!)
+  const received = branch.steps.findIndex((step) => journal.steps.get(step)?.received !== undefined)
+  const acted = branch.steps.slice(received + 1).find((step) => hasEffect(step))
+  if (received !== -1 && acted !== undefined)
+    calls.warnOnce(
+      'message-returned',
+      branch.race.name,
+      `the branch ${branch.key} has lost the race ${branch.race.name}, and gives back the message of the step ${branch.steps[received]}, although the step ${acted} has acted on it. It can be received again: to handle each message once, use steps.messages`,
+    )
+  for (const call of calls.pending)
+    if (journal.steps.get(call.name)?.child && withOuter(call.frame.branch).includes(branch))
+      await scheduler.write(call, () => abandonChild(scheduler, call))
 }

@@ -21,7 +21,7 @@ export function receiveStep<Message>(
     if (!scheduler.journal.steps.has(name)) checkReceive(scheduler.context, options)
     const existing = scheduler.register(call)
     if (existing?.end !== undefined) return scheduler.result(call, existing, schema)
-    const untilMs = scheduler.mailbox.deadline(sentAs, Math.max(0, waitMs))
+    const untilMs = scheduler.mailbox.deadline([sentAs], Math.max(0, waitMs))
     // If earlier code retried or slept under this name, the stored time is not a deadline.
     const isStale = existing?.failures !== undefined || (existing?.kind === 'sleep' && untilMs >= NEVER)
     const record = await scheduler.begin(call, isStale ? withoutWait(existing!) : existing, {
@@ -29,41 +29,43 @@ export function receiveStep<Message>(
       ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
       ...(call.frame.branch && !existing && { racesFor: sentAs }),
     })
-    const end = await awaitMessage(
-      scheduler,
-      call,
-      record,
-      sentAs,
-      async ({ data }) => {
+    const end = await awaitMessage(scheduler, call, record, {
+      names: [sentAs],
+      hasSchema: () => schema !== undefined,
+      async read({ data, replyTo }) {
         await decode(data, schema)
         const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
-        const received = branches.length === 0 ? undefined : { name: sentAs, branches }
+        const received = branches.length === 0 ? undefined : { name: sentAs, replyTo, branches }
         return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
       },
-      schema !== undefined,
-    )
+    })
     return scheduler.decode(call, end, schema)
   })
 }
 
-/**
- * Waits for a message that was sent no later than the step's deadline (`record.untilMs`), and returns the step's
- * outcome. `read` converts the message; if it throws, the message is marked as refused and the wait continues. Only a
- * step with a schema is offered messages that were refused before.
- */
+interface Wanted {
+  readonly names: readonly string[]
+  /** Converts a message to fields of the record. If it throws, the message is marked as refused and the wait continues. */
+  readonly read: (delivery: Delivery) => Promise<Partial<StepRecord>>
+  /** Only a step with a schema for a message is offered one that was refused before. */
+  readonly hasSchema?: (name: string) => boolean
+  /** The step's outcome if no message is sent in time. By default it fails. */
+  readonly ifLate?: StepEnd
+}
+
+/** Waits for a message that was sent no later than the step's deadline (`record.untilMs`), and returns the step's outcome. */
 export async function awaitMessage(
   scheduler: StepScheduler,
   call: PendingCall,
   record: StepRecord,
-  messageName: string,
-  read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
-  hasSchema = false,
+  { names, read, hasSchema, ifLate }: Wanted,
 ): Promise<StepEnd> {
   const { name } = call
   const refused = new Set<string>()
-  const reconsiders = ({ data }: StoredMessage): boolean => hasSchema && !refused.has(JSON.stringify(data))
-  const next = () => scheduler.mailbox.next(messageName, record.untilMs, reconsiders)
-  const isChild = messageName === endMessage(name)
+  const reconsiders = (message: StoredMessage): boolean =>
+    hasSchema?.(message.name) === true && !refused.has(contentOf(message))
+  const next = () => scheduler.mailbox.next(names, record.untilMs, reconsiders)
+  const isChild = names[0] === endMessage(name)
   const eventTime = (): EventTime | undefined => {
     const found = next()
     return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? record.lagMs : 0 }
@@ -83,7 +85,12 @@ export async function awaitMessage(
         message: `no message was sent to the step ${name} before its deadline`,
         code: 'not-acquired',
       }
-      const ended = { ...record, end: { failed }, endedAt: scheduler.nowMs(), occurredAt: record.untilMs }
+      const ended = {
+        ...record,
+        end: ifLate ?? { failed },
+        endedAt: scheduler.nowMs(),
+        occurredAt: record.untilMs,
+      }
       const late = scheduler.timelines.of(call).ranked(call, ended)
       // Store the timeout only if the inbox is unchanged, because a message that was sent in time may have just
       // arrived.
@@ -93,6 +100,9 @@ export async function awaitMessage(
   }
   return record.end
 }
+
+const contentOf = ({ name, data }: Pick<StoredMessage, 'data' | 'name'>): string =>
+  JSON.stringify([name, data])
 
 async function take(
   scheduler: StepScheduler,
@@ -111,7 +121,7 @@ async function take(
       occurredAt: delivery.sentAtMs,
     }),
     (err: unknown): StepRecord | undefined => {
-      refused.add(JSON.stringify(delivery.data))
+      refused.add(contentOf(delivery))
       scheduler.mailbox.refused(delivery)
       if (typeof delivery.source === 'object' && delivery.source.isRefused) return undefined
       const where = `saga ${scheduler.journal.claimed.saga}/${scheduler.journal.claimed.id}`

@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { DEFAULT_ATTEMPTS } from '../../core/failure-policy.ts'
+import { DEFAULT_ATTEMPTS, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
@@ -23,7 +23,7 @@ export function runStep<Result>(
   provided: StepOptions<Result> = {},
   { isInternal = false } = {},
 ): Promise<Result> {
-  const options = { ...provided }
+  const options = { ...provided, retryForMs: provided?.retryForMs ?? scheduler.retryForMs }
   return scheduler.track(name, async (call) => {
     if (scheduler.journal.steps.get(name)?.end === undefined)
       checkStep(scheduler.context, name, run, provided)
@@ -38,15 +38,15 @@ export function runStep<Result>(
         `${problem}: to cover such runs, put the undo on a new step`,
       )
     }
-    const isLive = !scheduler.isReplayOnly && !scheduler.isDryRun
-    if (existing?.end !== undefined && !(existing.isConfirmed && isLive))
+    if (existing?.end !== undefined && !(existing.isConfirmed && scheduler.isLive))
       return scheduler.result(call, existing, options.schema)
     let record = existing?.end
       ? existing
       : await scheduler.begin(call, existing, options.undo && { undo: 'asked' })
     while (record.end === undefined) {
       // Earlier code may have waited for a message under this name.
-      if ((record.untilMs ?? NEVER) < NEVER) await scheduler.until(call, record, 'retry')
+      if ((record.untilMs ?? NEVER) < NEVER)
+        await scheduler.until(call, retryTimeOf(scheduler, call, record), 'retry')
       await scheduler.mayBegin(call)
       const isFirst = existing === undefined && record.failures === undefined
       record = await scheduler.inFlight.track(() =>
@@ -56,6 +56,20 @@ export function runStep<Result>(
     if (record.isConfirmed) await rankInTurn(scheduler, call, record)
     return scheduler.decode(call, record.end, options.schema)
   })
+}
+
+/** The backoff of a step that is retried by time ends early after `run.retry`, and inside a lock, which rules out a suspension. */
+function retryTimeOf(
+  scheduler: StepScheduler,
+  { frame }: PendingCall,
+  record: StepRecord,
+): Pick<StepRecord, 'lagMs' | 'untilMs'> {
+  const { retrying, untilMs = 0 } = record
+  if (retrying === undefined) return record
+  if (retrying.retriedAt !== scheduler.journal.run.retriedAt)
+    return { untilMs: Math.min(untilMs, scheduler.nowMs()) }
+  if (frame.lock === undefined) return record
+  return { untilMs: Math.min(untilMs, scheduler.nowMs() + HANDLER_BACKOFF.maxMs) }
 }
 
 /** Gives a step whose outcome is stored its rank, once the earlier events have theirs. */
@@ -98,6 +112,7 @@ async function attemptAndStore(
     keys: new StepKeys(scheduler.context, scheduler.journal, name, 'step'),
     run: wasLost ? throwLost : run,
     isInternal: isInternal || wasLost,
+    wasLost,
     isFirst,
     enter,
     options,

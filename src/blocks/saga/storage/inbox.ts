@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { described } from '../../../foundation/text/described.ts'
 import type { Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
@@ -9,6 +10,7 @@ import { DATA_BYTES_MAX, readRecord, rowKey } from './saga-rows.ts'
 const KEYS_MAX = 1_000
 /** How many refused messages an inbox keeps. */
 const REFUSED_MAX = 100
+const NAME_CHARACTERS_MAX = 128
 
 export interface Message {
   readonly name: string
@@ -19,6 +21,8 @@ export interface Message {
    * step that waits for it.
    */
   readonly sentAt?: number | undefined
+  /** Set by `run.ask`: the name of the row that receives the reply. */
+  readonly replyTo?: string | undefined
   /** Whether a schema has rejected the message. It is kept for code with another schema, while there is room. */
   readonly isRefused?: true
 }
@@ -47,6 +51,14 @@ export interface Inbox {
  * them.
  */
 const ENDS_BYTES_MAX = 40_000
+
+export function checkMessageName(name: string): void {
+  if (typeof name !== 'string' || name === '' || name.includes('\0') || name.length > NAME_CHARACTERS_MAX)
+    refuseArgument(
+      `the message name is ${described(name)}`,
+      `use the name that the saga waits for, a string of 1 to ${NAME_CHARACTERS_MAX} characters`,
+    )
+}
 
 /** The name of the message that reports the end of a child saga. `run.send` rejects such names. */
 export const endMessage = (step: string): string => `\0${step}`

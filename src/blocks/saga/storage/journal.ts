@@ -3,7 +3,7 @@ import { equalBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import type { CallOptions, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
@@ -95,6 +95,7 @@ export class Journal {
   input: Uint8Array = utf8('{}')
   #run: { readonly record: RunRecord; readonly version: Version }
   #inbox: StoredInbox
+  #report: Pick<Stored, 'value' | 'version'> = { value: undefined, version: absent }
   /** The version of this worker's last write of the saga's state row, including the write that released the claim. */
   #writtenRunVersion: Version | undefined
   /**
@@ -138,8 +139,8 @@ export class Journal {
   ): Promise<Journal | undefined> {
     const { store } = context
     const { saga, id, signal } = claimed
-    const keys = (['run', 'in', 'used', 'interrupt'] as const).map((part) => rowKey(saga, part, id))
-    const [run, inbox, used, request] = await getMany(store, keys, { signal })
+    const keys = (['run', 'in', 'used', 'interrupt', 'report'] as const).map((part) => rowKey(saga, part, id))
+    const [run, inbox, used, request, report] = await getMany(store, keys, { signal })
     if (!run!.exists) return undefined
     const record = readRun(run!, `the saga ${saga}/${id}`)
     const journal = new Journal(
@@ -148,6 +149,7 @@ export class Journal {
       { record, version: run!.version },
       readInbox(saga, id, inbox!),
     )
+    journal.#report = report!
     journal.#noteStop(journal.inbox.stop ?? requestedStop(request!, `${saga}/${id}`, record))
     // A stop needs no steps, which may be malformed.
     if (journal.stopSignal.aborted) return journal
@@ -358,6 +360,14 @@ export class Journal {
     this.steps.set(name, record)
     if (inbox !== undefined && this.#inbox === before) this.#inbox = { ...before, version, inbox }
     return true
+  }
+
+  /** Stores the value of `steps.report`, unless it is stored already. */
+  async writeReport(value: Uint8Array): Promise<void> {
+    if (this.#report.value !== undefined && equalBytes(this.#report.value, value)) return
+    const key = rowKey(this.claimed.saga, 'report', this.claimed.id)
+    const version = await this.#commit({ key, version: this.#report.version }, [{ kind: 'put', key, value }])
+    this.#report = { value, version: version! }
   }
 
   /** Stores the state of the saga, and keeps the claim. */

@@ -74,6 +74,7 @@ export function returnedMessages({
     .sort((left, right) => left.occurredAt! - right.occurredAt! || left.order - right.order)
     .map(({ received, end, occurredAt }) => ({
       name: received!.name,
+      replyTo: received!.replyTo,
       data: (end as { readonly result?: unknown }).result,
       sentAt: occurredAt,
     }))

@@ -14,7 +14,7 @@ import { readRuns } from './find-runs.ts'
 import type { KeptJobs, KeptKeys, KeyVersion } from './kept-keys.ts'
 import {
   logRange,
-  PATCH_PREFIX,
+  mayHaveEffect,
   REPAIR_MARKER,
   type RunRecord,
   readStep,
@@ -61,12 +61,6 @@ function isGone({ undo, jobs, end = {} }: StepRecord): boolean {
     (isRefused && jobs.count === 1)
   )
 }
-
-/** Whether the record is that of `steps.step`. Waits, races and patches have no effect of their own. */
-const hasHandler = (name: string, { untilMs, failures, occurredAt }: StepRecord): boolean =>
-  (untilMs === undefined || failures !== undefined) &&
-  occurredAt === undefined &&
-  !name.startsWith(PATCH_PREFIX)
 
 /** The steps that start afresh in a restart, although they were not compensated. A step of a child is `call/step`. */
 export type Repeat = 'all' | readonly string[]
@@ -131,7 +125,7 @@ export class RemainingEffects {
         if (child !== undefined) children[hash] = child
         continue
       }
-      if (isGone(record) || !(record.jobs || hasHandler(name, record))) continue
+      if (isGone(record) || !mayHaveEffect(name, record)) continue
       if (record.jobs !== undefined) {
         const kept = await this.#keepJobs(ended, record, step)
         if (kept !== undefined) jobs[hash] = kept

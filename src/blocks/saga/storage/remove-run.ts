@@ -10,6 +10,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { encodeJob } from '../../queue/job-rows.ts'
 import { discardDeadJobsOfRun } from './dead-jobs.ts'
 import { deleteFanOuts } from './fan-out.ts'
+import { repliesRange } from './replies.ts'
 import { deleteEntries } from './run-index.ts'
 import { logRange, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
 import { releaseChild } from './update-saga.ts'
@@ -17,9 +18,9 @@ import { markUsedId } from './used-id.ts'
 
 /**
  * How many journal rows one commit deletes when a saga is removed. It leaves room in the last commit for the saga's
- * result, inbox, state and queue row, its index entries, the marker of its id, and its tombstone.
+ * result, inbox, report, state and queue row, its index entries, the marker of its id, and its tombstone.
  */
-const ROWS_PER_COMMIT = limits.commitOperationsMax - 23
+const ROWS_PER_COMMIT = limits.commitOperationsMax - 24
 
 /**
  * Deletes all rows of an ended saga. Its queue row goes last, so that another process can find the saga and finish an
@@ -36,14 +37,20 @@ export async function removeRun(
   const steps: Operation[] = []
   const children: NonNullable<StepRecord['child']>[] = []
   let mayHaveFanOuts = false
+  let mayHaveReplies = run?.generation !== undefined
   for await (const row of store.range(logRange(saga, id))) {
     steps.push({ kind: 'delete', key: row.key })
     // Detect `steps.jobs` steps, which have additional rows to delete. Search the raw text instead of parsing it, so
     // that a malformed row does not stop the removal.
     mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
+    mayHaveReplies ||= text(row.value).includes('"replyTo":')
     const child = childOf(row)
     if (child !== undefined) children.push(child)
   }
+  // An earlier generation may have replied too.
+  if (mayHaveReplies)
+    for await (const row of store.range(repliesRange(saga, id), { valueBytesMax: 0 }))
+      steps.push({ kind: 'delete', key: row.key })
   let queueRow = { key, version }
   if (steps.length > ROWS_PER_COMMIT || mayHaveFanOuts) {
     const marked = await markRemoving(store, id, key, queueRow)
@@ -55,7 +62,7 @@ export async function removeRun(
   while (steps.length > ROWS_PER_COMMIT) {
     await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })
   }
-  const rows = (['end', 'in', 'run'] as const).map((part) => rowKey(saga, part, id))
+  const rows = (['end', 'in', 'report', 'run'] as const).map((part) => rowKey(saga, part, id))
   const operations = [...steps, ...[...rows, key].map((each): Operation => ({ kind: 'delete', key: each }))]
   if (run !== undefined)
     operations.push(

@@ -51,7 +51,7 @@ export function warnOfAssumptions(
   logOf(context).warn({ event: 'restart-in-doubt', where, steps }, `${where}: ${message}`)
 }
 
-const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
+export const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
   child !== undefined && 'failed' in end && end.failed.code === 'stopped'
 
 /**
@@ -105,7 +105,9 @@ export async function restartSaga(
         listedAs: undefined,
         keptKeys,
       }
-      const more = [{ kind: 'delete', key: rowKey(saga, 'end', id) } as const]
+      const more = (['end', 'report'] as const).map(
+        (part) => ({ kind: 'delete', key: rowKey(saga, part, id) }) as const,
+      )
       return [{ run: next, inbox: { messages: [], keys: [] }, more }, effects]
     },
   )

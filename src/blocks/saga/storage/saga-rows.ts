@@ -13,10 +13,21 @@ import type { KeptKeys } from './kept-keys.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
- * result; `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
- * `run-index.ts`; `incoming`: see `incoming.ts`; `interrupt`: see `stop-request.ts`; `tombstone`: see `tombstone.ts`.
+ * result, and its replies (see `replies.ts`); `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
+ * `run-index.ts`; `incoming`: see `incoming.ts`; `interrupt`: see `stop-request.ts`; `report`: its progress; `tombstone`: see `tombstone.ts`.
  */
-type Part = 'end' | 'fan' | 'in' | 'incoming' | 'interrupt' | 'list' | 'log' | 'run' | 'tombstone' | 'used'
+type Part =
+  | 'end'
+  | 'fan'
+  | 'in'
+  | 'incoming'
+  | 'interrupt'
+  | 'list'
+  | 'log'
+  | 'report'
+  | 'run'
+  | 'tombstone'
+  | 'used'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 export const ID_BYTES_MAX = 512
@@ -74,7 +85,11 @@ export interface RunRecord {
     readonly phase: 'running' | 'undoing'
     readonly reason: string
     readonly errorDetails?: ErrorDetails | undefined
+    /** Whether the run is only suspended while a step is retried by time. Its messages and timers resume it. */
+    readonly isRetrying?: true
   }
+  /** When the step that was reported as retrying began to fail. */
+  readonly reportedSinceMs?: number | undefined
   readonly endedAt?: number
   /**
    * What the next worker does before it runs the function: it reopens the `failed` steps, and compensates and deletes
@@ -196,6 +211,16 @@ export interface StepRecord {
   readonly isConcurrent?: true | undefined
   /** The number of failed attempts. */
   readonly failures?: number
+  /** Set while the step is retried by time. */
+  readonly retrying?:
+    | {
+        /** The time of its first failure, or of the first after an operator's retry. */
+        readonly sinceMs: number
+        /** The run's `retriedAt` at the last failure. */
+        readonly retriedAt: number | undefined
+        readonly crashes: number
+      }
+    | undefined
   /** The message of the last failure. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
@@ -227,7 +252,11 @@ export interface StepRecord {
    * contain the step. If one of these branches loses its race, the message becomes available to other steps again.
    */
   readonly received?:
-    | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
+    | {
+        readonly name: string
+        readonly replyTo?: string | undefined
+        readonly branches: readonly (readonly [race: string, key: string])[]
+      }
     | undefined
   /**
    * The steps that received this step's message earlier, but gave the message back because their branch of `steps.race`
@@ -237,6 +266,8 @@ export interface StepRecord {
   /** The name of the message that a branch of `steps.race` waits for. */
   readonly racesFor?: string
   readonly jobs?: JobsRecord
+  /** Whether `ifAbandoned` has been applied to the child. */
+  readonly isAbandoned?: true
   /** The child saga of `steps.call`. */
   readonly child?: { readonly saga: string; readonly id: string }
   /** Every use of the step's key in a call of Dure, as target and key. Absent if they are not all known. */
@@ -305,6 +336,13 @@ export type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
 
 export const hasFailed = ({ end = {} }: Pick<StepRecord, 'end'>): boolean => 'failed' in end
 
+/** Whether a step has failed with the timeout of a `receive` or with a business error, which are no accidents. */
+export function isAnswer({ end = {} }: StepRecord): boolean {
+  if (!('failed' in end)) return false
+  const { code, details, listedAs } = end.failed
+  return listedAs !== undefined || (code === 'not-acquired' && details === undefined)
+}
+
 /** The outermost recorded step around a nested step, or the step itself. */
 export function rootOf(steps: StepRecords, record: StepRecord): StepRecord {
   const outer = record.inside === undefined ? undefined : steps.get(record.inside)
@@ -326,6 +364,16 @@ export const REPAIR_MARKER = '(held or repaired run: retry it when all workers h
 
 /** The beginning of the name under which `steps.patched` is recorded. */
 export const PATCH_PREFIX = 'patched: '
+
+/** Whether the record is that of a handler, a child or jobs. Waits, races, patches and replies have no effect of their own. */
+export const mayHaveEffect = (
+  name: string,
+  { untilMs, failures, occurredAt, child, jobs }: StepRecord,
+): boolean =>
+  (child ?? jobs) !== undefined ||
+  ((untilMs === undefined || failures !== undefined) &&
+    occurredAt === undefined &&
+    !name.startsWith(PATCH_PREFIX))
 
 export const markRepaired = (saga: string, id: string): Operation => ({
   kind: 'put',
@@ -474,4 +522,4 @@ export const blocksCompensation = ({ isAdded, kind, undo, end }: Partial<StepRec
   isAdded === true && kind !== 'sleep' && undo !== 'asked' && (end === undefined || 'failed' in end)
 
 /** The record of an unfinished step whose name new code uses for another kind of wait. */
-export const withoutWait = ({ untilMs, kind, failures, ...rest }: StepRecord): StepRecord => rest
+export const withoutWait = ({ untilMs, kind, failures, retrying, ...rest }: StepRecord): StepRecord => rest

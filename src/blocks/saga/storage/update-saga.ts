@@ -173,11 +173,17 @@ export async function sendMessage(
         `${saga}/${id}`,
       )
       if (next === undefined) return [undefined, true]
-      return [{ inbox: next, ...(!isClaimed && run.phase === 'running' && { run }) }, true]
+      const woken = isClaimed ? undefined : asRunning(run)
+      return [{ inbox: next, ...(woken && { run: woken }) }, true]
     },
     commit,
   )
   return isSent ?? false
+}
+
+/** Returns the state of a run that a message resumes, if it does. */
+function asRunning({ stuck, ...run }: RunRecord): RunRecord | undefined {
+  return run.phase === 'running' || stuck?.isRetrying ? { ...run, phase: 'running' } : undefined
 }
 
 /** Cancels a running or completed saga. Returns false if it does not exist, is being stopped, or its compensation has already started. */
@@ -271,7 +277,8 @@ export async function skipStep(
     const { phase, repair } = run
     const isRewinding = repair?.fromOrder !== undefined
     const isHeld = awaitsRepair(run)
-    const isUndoing = phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld)
+    const isUndoing =
+      phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld && !run.stuck?.isRetrying)
     const isOpen = record.end === undefined || (isHeld && hasFailed(record))
     if (isUndoing ? record.undo !== 'asked' : !isOpen) return [undefined, false]
     if (isHeld && repair?.cleanup !== undefined)
@@ -283,7 +290,7 @@ export async function skipStep(
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
     const next: StepRecord = isUndoing
       ? { ...record, undo: 'done' }
-      : { ...record, ...ended, rank: undefined }
+      : { ...record, ...ended, rank: undefined, isConfirmed: undefined }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
     return [{ run: resumed(context, run)?.run ?? run, more: [put] }, true]
   })

@@ -40,6 +40,8 @@ const MESSAGE_BYTES_MAX = 1_000
  * other processes.
  */
 const SCAN_INTERVAL_MS = 10_000
+/** Stuck runs that become due in quick succession share a scan. */
+const SCAN_INTERVAL_MS_MIN = 100
 /** The longest interval between two checks whether a parent still needs its child. */
 const HOLD_MS_MAX = 24 * 60 * 60_000
 const REPORTED_MAX = 100_000
@@ -75,24 +77,33 @@ export class EndedSagas {
     signal.addEventListener('abort', () => this.wake(), { once: true })
     return this.#task.loop(signal, async () => {
       this.#waiting = new AbortController()
-      const dueInMs = await this.processDue()
+      const { dueInMs, resumeInMs } = await this.processDue()
       this.#task.succeeded()
-      // Jitter keeps the processes from scanning at the same time.
-      await pause(
-        pollTimers(runtime, dueInMs),
+      // Jitter keeps the processes from scanning at the same time. A stuck run may have a timer, which must not be late.
+      const delayMs = Math.min(
         SCAN_INTERVAL_MS * (0.5 + runtime.random.next()),
-        this.#waiting.signal,
+        Math.max(resumeInMs, SCAN_INTERVAL_MS_MIN),
       )
+      await pause(pollTimers(runtime, dueInMs), delayMs, this.#waiting.signal)
     })
   }
 
-  /** Processes all that is due, and returns the milliseconds until more is. Concurrent calls are harmless. */
-  async processDue(): Promise<number> {
-    return Math.min(
-      await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job)),
-      await this.#scan(stuckQueueOf(this.#saga), ({ id }) => replayAgain(this.#context, this.#saga, id)),
-      await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkRemoved(job)),
+  /**
+   * Processes all that is due. Returns the milliseconds until more is, and until a stuck run is. Concurrent calls are
+   * harmless.
+   */
+  async processDue(): Promise<{ readonly dueInMs: number; readonly resumeInMs: number }> {
+    const removeInMs = await this.#scan(endedQueueOf(this.#saga), (job) => this.#process(job))
+    const resumeInMs = await this.#scan(stuckQueueOf(this.#saga), ({ id }) =>
+      replayAgain(this.#context, this.#saga, id),
     )
+    const checkInMs = await this.#scan(usedIdQueueOf(this.#saga), (job) => this.#checkRemoved(job))
+    return { dueInMs: Math.min(removeInMs, resumeInMs, checkInMs), resumeInMs }
+  }
+
+  /** Makes sure that a run which this worker has just released as stuck is resumed at this time. */
+  wakeAt(timeMs: number): void {
+    if (timeMs - this.#context.runtime.clock.wallMs() < 1.5 * SCAN_INTERVAL_MS) this.wake()
   }
 
   /** Starts the next scan for ended sagas now, without waiting for the interval. */

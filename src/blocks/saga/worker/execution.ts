@@ -5,23 +5,34 @@ import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../attempt/compensation.ts'
 import { failedStepsIn } from '../attempt/step-result.ts'
 import type { UndoOn } from '../attempt/undo-on.ts'
-import { hasLost } from '../execution/call-frame.ts'
+import { hasLost, lostBranch } from '../execution/call-frame.ts'
 import type { ExecutionOptions } from '../execution/execution-options.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
 import type { ReplayFailure } from '../execution/replay-failure.ts'
 import { StepScheduler } from '../execution/step-scheduler.ts'
+import { abandonChild } from '../step/abandon-child.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
 import { jobsStep } from '../step/jobs-step.ts'
+import { messagesStep } from '../step/messages-step.ts'
 import { Patches } from '../step/patched.ts'
 import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
+import { report } from '../step/report.ts'
 import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
-import type { JobsOptions, ReceiveOptions, SagaSteps, Step, StepOptions, Winner } from '../steps.ts'
+import type {
+  ChildOptions,
+  JobsOptions,
+  ReceiveOptions,
+  SagaSteps,
+  Step,
+  StepOptions,
+  Winner,
+} from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import { hasFailed, type RunRecord, rootOf } from '../storage/saga-rows.ts'
+import { hasFailed, isAnswer, type RunRecord, rootOf, type StepRecord } from '../storage/saga-rows.ts'
 
 const METHODS = [
   'step',
@@ -33,6 +44,8 @@ const METHODS = [
   'jobs',
   'continueAsNew',
   'patched',
+  'messages',
+  'report',
 ] as const
 const NEXT_STEPS_MAX = 8
 
@@ -88,7 +101,7 @@ export class Execution implements SagaSteps {
     const outcome = this.#unlessInPast(await this.#scheduler.inFlight.outcome)
     if (outcome.kind === 'threw') this.interruptedSteps = this.#scheduler.calls.pendingNames
     this.#scheduler.timelines.close()
-    const isLive = !this.#scheduler.isReplayOnly && !this.#scheduler.isDryRun
+    const { isLive } = this.#scheduler
     if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)
     if (outcome.kind === 'returned' && isLive) this.#scheduler.calls.returned((step) => this.isAsleep(step))
     this.#scheduler.calls.end()
@@ -146,6 +159,30 @@ export class Execution implements SagaSteps {
       failed.includes(journal.steps.get(name)!.order) ? count : [],
     )
     return [...compensations.keys()].slice(Math.min(compensations.size, ...counts))
+  }
+
+  /** Applies `ifAbandoned` to the children that a function which has returned leaves behind. */
+  async abandonChildren(): Promise<void> {
+    for (const call of this.#scheduler.calls.pending) await abandonChild(this.#scheduler, call)
+  }
+
+  /**
+   * An added step at which the replay of a losing branch has stopped, with recorded steps of that race still ahead. The
+   * function then misses what the rest of the branch did.
+   */
+  get addedStepOfLoser(): string | undefined {
+    const { calls, journal, compensations } = this.#scheduler
+    const unreached = [...journal.steps].filter(
+      ([name, { inside, end }]) => end && !inside && !compensations.has(name),
+    )
+    return calls.pending.find(({ name, frame }) => {
+      const race = lostBranch(frame.branch)?.race.name
+      const { firstOrder = Infinity, order = 0 } = journal.steps.get(race ?? '') ?? {}
+      return (
+        !journal.steps.has(name) &&
+        unreached.some(([, each]) => each.order >= firstOrder && each.order < order)
+      )
+    })?.name
   }
 
   /** Gives up a replay that has ended. Its `catch` and `finally` blocks run, but no step does. */
@@ -237,8 +274,13 @@ export class Execution implements SagaSteps {
     const { journal, handledFailures } = this.#scheduler
     const causes = new Set(failedStepsIn(error))
     const failed = [...journal.steps].filter(([, record]) => hasFailed(record))
+    // If a timeout or a business error was not handled after all, it fails the run by itself once the cause is gone.
+    const isUnhandled = (name: string, record: StepRecord): boolean =>
+      !handledFailures.has(name) && !(causes.size > 0 && isAnswer(record))
     const open = new Set(
-      failed.filter(([name]) => causes.has(name) || !handledFailures.has(name)).map(([, record]) => record),
+      failed
+        .filter(([name, record]) => causes.has(name) || isUnhandled(name, record))
+        .map(([, record]) => record),
     )
     return failed.flatMap(([, record]) => {
       const root = rootOf(journal.steps, record)
@@ -323,8 +365,17 @@ export class Execution implements SagaSteps {
     return receiveStep(this.#scheduler, name, options)
   }
 
-  call<Input, Result>(name: string, saga: unknown, input: Input): Promise<Result> {
-    return callChild(this.#scheduler, name, saga, input)
+  // The messages are typed `never` here, because `SagaSteps` gives them their real types.
+  messages(name: string, names: readonly string[], options?: object): AsyncIterable<never> {
+    return messagesStep(this.#scheduler, name, names, options) as AsyncIterable<never>
+  }
+
+  report(progress: unknown): Promise<void> {
+    return report(this.#scheduler, progress)
+  }
+
+  call<Input, Result>(name: string, saga: unknown, input: Input, options?: ChildOptions): Promise<Result> {
+    return callChild(this.#scheduler, name, saga, input, options)
   }
 
   race<const Branches extends Readonly<Record<string, () => unknown>>>(

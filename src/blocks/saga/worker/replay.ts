@@ -40,6 +40,7 @@ export function replayerOf(context: BlockContext, code: SagaCode, always?: Optio
         ...options,
         ...always,
         encodeInput,
+        retryForMs: code.retryForMs,
         undoOn: UndoOn.of(code, journal),
       }),
     execute(execution, { claimed: { saga, id }, input: value }) {

@@ -8,6 +8,7 @@ import type { Journal } from '../storage/journal.ts'
 import { NEVER, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
 import type { SagaDefinition } from './saga-definition.ts'
+import { failingStep } from './stuck-sagas.ts'
 
 /** The longest wait in memory. It covers the longest default backoff. */
 const WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
@@ -102,6 +103,8 @@ export class ResidentRun implements Residency, Disposable {
     const nowMs = runtime.clock.wallMs()
     const isShort = waits.untilMs - nowMs <= WAIT_MS_MAX
     if (!isShort && (this.#isOver || steps.size < LONG_JOURNAL_STEPS)) return false
+    // Only a suspension shows the run as stuck.
+    if (failingStep(journal, waits.for) !== undefined) return false
     // Only a suspension resets the count of lost claims, and offers a refused message to other workers.
     if (!hasRetry && (claimed.isRecovered || this.#execution().reofferAtMs < NEVER)) return false
     if ((inbox.suspendUntil ?? 0) > nowMs || !this.#residents.enter(this, journal.sizeBytes, hasRetry))

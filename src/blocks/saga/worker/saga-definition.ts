@@ -17,6 +17,7 @@ export interface SagaCode {
   readonly body: (steps: SagaSteps, input: unknown) => unknown
   readonly encodeInput: ExecutionOptions['encodeInput']
   readonly onError: OnSagaError | undefined
+  readonly retryForMs: number | undefined
   readonly undoOn: readonly ErrorClass[] | undefined
 }
 

@@ -34,7 +34,7 @@ import { repairJournal } from './repair.ts'
 import { REPLAY_MS, type Replayed, type Replayer, replayCompensations, replayerOf } from './replay.ts'
 import { type ResidentRun, ResidentRuns } from './resident-runs.ts'
 import type { SagaDefinition } from './saga-definition.ts'
-import { StuckSagas } from './stuck-sagas.ts'
+import { failingStep, StuckSagas } from './stuck-sagas.ts'
 import { keepIndexComplete } from './verify-index.ts'
 
 /**
@@ -294,6 +294,7 @@ export class SagaRunner {
     if (forgotten !== undefined) return this.#stuck.awaitCode(journal, forgotten.reason)
     if ('error' in returned)
       return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)
+    await execution.abandonChildren()
     if ('nextInput' in returned) return startNextGeneration(this.#context, journal, returned.nextInput)
     return this.#end(journal, 'done', utf8(returned.json))
   }
@@ -348,13 +349,11 @@ export class SagaRunner {
     const earliestMs = waits.untilMs > nowMs ? nowMs + 1 : 0
     const dueAt = Math.ceil(Math.min(Math.max(waits.untilMs, earliestMs), NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
-    const isReleased = await journal.release({
-      ...journal.run,
-      dueAt,
-      waitsFor,
-      frontier,
-      replayFailures: undefined,
-    })
+    const run = { ...journal.run, dueAt, waitsFor, frontier, replayFailures: undefined }
+    const failing = run.phase === 'running' ? failingStep(journal, waits.for) : undefined
+    if (failing !== undefined)
+      return this.#stuck.awaitRetry(journal, run, failing).finally(() => this.#ended.wakeAt(dueAt))
+    const isReleased = await journal.release(run)
     // Cache the journal only if the saga has a due time. A saga without one can be woken only by a write of its state
     // row, which would invalidate the cached journal anyway.
     if (isReleased && dueAt !== NEVER) this.#journals.keep(journal.claimed.id, journal.snapshot())

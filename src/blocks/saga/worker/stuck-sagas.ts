@@ -1,4 +1,4 @@
-import { errorDetails } from '../../../foundation/error-details.ts'
+import { errorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -93,6 +93,25 @@ export class StuckSagas {
     return true
   }
 
+  /** Suspends a run as `stuck`, because one of its steps keeps failing. The step's outage is reported once. */
+  async awaitRetry(journal: Journal, suspended: RunRecord, step: string): Promise<boolean> {
+    const { error, errorDetails: details, failures, retrying } = journal.steps.get(step)!
+    const reason = `the step ${step} has failed ${failures} times, and is being retried: ${error}`
+    const stuck = { phase: 'running', reason, errorDetails: details, isRetrying: true } as const
+    const { sinceMs } = retrying!
+    const { reportedSinceMs = -1 } = journal.run
+    const run = {
+      ...suspended,
+      phase: 'stuck',
+      stuck,
+      reportedSinceMs: Math.max(sinceMs, reportedSinceMs),
+    } as const
+    if (!(await journal.release(run))) return false
+    const cause = details && errorFromDetails(details)
+    if (sinceMs > reportedSinceMs) this.report(journal.claimed.id, reason, cause, 'a retry succeeds')
+    return true
+  }
+
   async awaitOperator(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
     const isReleased = await journal.release(asStuck(this.#context, journal, reason, cause))
     if (isReleased) this.report(journal.claimed.id, reason, cause)
@@ -132,3 +151,10 @@ export function asStuck(
   const details = cause === undefined ? undefined : errorDetails(cause, runtime)
   return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
 }
+
+/** Finds a waiting step that is retried by time, and has failed as often as would end any other step. */
+export const failingStep = ({ steps }: Journal, waiting: readonly string[]): string | undefined =>
+  waiting.find((name) => {
+    const { retrying, failures = 0, end } = steps.get(name) ?? {}
+    return retrying !== undefined && end === undefined && failures >= DEFAULT_ATTEMPTS
+  })

@@ -1,0 +1,70 @@
+import { createHash } from 'node:crypto'
+import { DureError } from '../../foundation/errors.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
+import { newIdentity, nextMoment } from '../queue/job-id.ts'
+import { refuseNotRunning } from './messages.ts'
+import type { Message } from './storage/inbox.ts'
+import { deliverIncoming } from './storage/incoming.ts'
+import { endAndRepliesRange, replyKey } from './storage/replies.ts'
+import { identityOf, isStopped, readRecord, readRun, rowKey } from './storage/saga-rows.ts'
+import { type Commit, sendMessage } from './storage/update-saga.ts'
+
+export interface AskOptions extends AwaitOptions {
+  /** Deduplicates the message. For a day, a repeated call gets the reply of the first. */
+  readonly idempotencyKey?: string | undefined
+}
+
+interface Question extends AwaitOptions {
+  readonly saga: string
+  readonly id: string
+  readonly identity: string | undefined
+  readonly message: Message
+  /** The idempotency key, as the inbox stores it. */
+  readonly key: string | undefined
+}
+
+/** Implements `run.ask`: sends a message that names a row, and waits until the run has stored its reply there. */
+export async function ask(
+  context: BlockContext,
+  { saga, id, identity, message, key, ...options }: Question,
+): Promise<unknown> {
+  const { store, runtime } = context
+  const { signal } = options
+  const replyTo =
+    key === undefined
+      ? newIdentity(runtime, nextMoment(runtime))
+      : createHash('sha256').update(key).digest('base64url')
+  const rows = [replyKey(saga, id, replyTo), rowKey(saga, 'run', id)]
+  // The run forgets old keys, and those from before a restart. The message is then new, and must get a new reply.
+  const commit: Commit = async ({ comparisons, operations }) => {
+    const changes = { comparisons, operations: [...operations, { kind: 'delete', key: rows[0]! } as const] }
+    return (await store.commit(changes, { signal })).committed
+  }
+  await deliverIncoming(context, saga, { id, signal })
+  const call = { signal, key, identity, hasTimestamp: true, commit }
+  if (!(await sendMessage(context, saga, id, { ...message, replyTo }, call))) refuseNotRunning(saga, id)
+  const name = `the saga ${saga}/${id}`
+  const { reply } = await awaitRange(context, endAndRepliesRange(saga, id), options, {
+    async poll(read) {
+      const [answer, stored] = await getMany(store, rows, read)
+      const run = stored!.exists ? readRun(stored!, name) : undefined
+      identity ??= run && identityOf(run)
+      if (run === undefined || identityOf(run) !== identity)
+        throw new DureError('not-acquired', `${name} was removed before it replied to ${message.name}`)
+      if (answer!.exists) return readRecord<{ readonly reply?: unknown }>(answer!, `a reply of ${name}`)
+      if (run.endedAt === undefined) return undefined
+      const state = isStopped(run) ? 'stopped' : run.phase
+      const code = state === 'stopped' || state === 'undone' ? state : 'invalid'
+      throw new DureError(
+        code,
+        `${name} is ${state}, and has not replied to ${message.name}: reply with message.reply in steps.messages`,
+        { outcome: 'unknown' },
+      )
+    },
+    timeoutMessage: (waitMs) =>
+      `${name} has not replied to ${message.name} within ${waitMs} ms. It has accepted the message, and may still handle it: to wait again, repeat the call with the same idempotencyKey`,
+  })
+  return reply
+}

@@ -1,0 +1,159 @@
+import { expect, test } from 'vitest'
+import type { SagaSteps } from '../../../src/entries/index.ts'
+import { text, utf8 } from '../../../src/foundation/bytes.ts'
+import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { DAY, HOUR, MINUTE, range, start } from '../jobs/helpers.ts'
+
+const SECOND = 1_000
+
+test.for([10 * SECOND, 30 * DAY])(
+  'a race sees a message from outside it in the right one of its periods of %i ms',
+  async (periodMs) => {
+    const { dure } = await start()
+    const charged: number[] = []
+    const account = dure.saga('account', async (steps) => {
+      let plan = 'free'
+      await Promise.all([
+        steps.receive<string>('upgrade').then((chosen) => (plan = chosen)),
+        steps.race('life', {
+          closed: () => steps.receive('close'),
+          async billing() {
+            for (let number = 1; ; number++) {
+              await steps.sleep(`period ${number}`, periodMs)
+              if (plan !== 'free') await steps.step(`charge ${number}`, () => charged.push(number))
+            }
+          },
+        }),
+      ])
+    })
+    await account.work()
+    const run = await account.start(null, { id: 'alice' })
+    await dure.advance(3.5 * periodMs)
+    await run.send('upgrade', 'pro')
+    await dure.advance(2 * periodMs)
+    expect(charged).toEqual([4, 5])
+  },
+)
+
+test.for([
+  { what: 'at once', pauseMs: 0, isDown: false, holdMs: 0 },
+  { what: 'during downtime', pauseMs: MINUTE, isDown: true, holdMs: SECOND },
+])('a checkout does not overtake the items that were sent $what', async ({ pauseMs, isDown, holdMs }) => {
+  const { dure } = await start()
+  const cart = dure.saga('cart', async (steps) => {
+    const items: string[] = []
+    void (async () => {
+      for (;;) {
+        items.push(await steps.receive(`item ${items.length}`, { sentAs: 'add' }))
+        if (holdMs > 0) await steps.step(`hold ${items.length}`, () => dure.sleep(holdMs))
+      }
+    })()
+    await steps.receive('checkout')
+    return items.join()
+  })
+  const worker = await cart.work()
+  const run = await cart.start(null, { id: 'c-1' })
+  await dure.advance(MINUTE)
+  if (isDown) await worker.close()
+  for (const item of ['tea', 'cup', 'pot', 'jam']) {
+    await run.send('add', item)
+    if (pauseMs > 0) await dure.advance(pauseMs)
+  }
+  await run.send('checkout')
+  await cart.work()
+  await dure.advance(MINUTE)
+  expect(await run.result()).toBe('tea,cup,pot,jam')
+})
+
+test('a payment meets a deadline that began before its race, although no worker was running', async () => {
+  const { dure } = await start()
+  const invoice = dure.saga('invoice', async (steps) => {
+    const deadline = steps.sleep('deadline', 2 * HOUR)
+    await steps.step('send', () => true)
+    const late = async () => await deadline
+    return (await steps.race('answer', { paid: () => steps.receive('payment'), late })).name
+  })
+  const worker = await invoice.work()
+  const run = await invoice.start(null, { id: 'i-1' })
+  await dure.advance(HOUR)
+  await worker.close()
+  await run.send('payment')
+  await dure.advance(2 * HOUR)
+  await invoice.work()
+  await dure.advance(MINUTE)
+  expect(await run.result()).toBe('paid')
+})
+
+test('a signature meets its deadline, although the worker has no free slot until after it', async () => {
+  const { dure } = await start()
+  const offer = dure.saga('offer', async (steps, isHog: boolean) => {
+    if (isHog) return steps.step('long', () => dure.sleep(8 * SECOND))
+    const signed = () => steps.receive('signature')
+    return (await steps.race('end', { signed, expired: () => steps.sleep('term', 5 * SECOND) })).name
+  })
+  await offer.work({ concurrency: 1 })
+  const run = await offer.start(false, { id: 'mine' })
+  await dure.advance(100)
+  await offer.start(true, { id: 'hog' })
+  await dure.advance(300)
+  await run.send('signature')
+  await dure.advance(MINUTE)
+  expect(await run.result()).toBe('signed')
+})
+
+test('a timer is not starved by parallel steps that keep ending', async () => {
+  const { dure } = await start()
+  const pool = dure.saga('pool', async (steps) => {
+    let [isOver, count] = [false, 0]
+    void steps.sleep('deadline', 100).then(() => (isOver = true))
+    const lane = async (at: number) => {
+      while (!isOver) await steps.step(`${at} ${count++}`, () => dure.sleep(10))
+    }
+    await Promise.all(range(10).map(lane))
+    return count
+  })
+  await pool.work()
+  const run = await pool.start(null, { id: 'a' })
+  await dure.advance(SECOND)
+  expect(await run.result()).toBeLessThanOrEqual(110)
+})
+
+/** A timer ends between two parallel steps. The function then waits, and returns the order that its replay sees. */
+async function timerBetweenSteps(steps: SagaSteps, sleep: (ms: number) => Promise<void>) {
+  const seen: string[] = []
+  await Promise.all([
+    steps.step('slow', () => sleep(3 * SECOND)).then(() => seen.push('slow')),
+    steps.sleep('timer', 2 * SECOND).then(() => seen.push('timer')),
+    steps.step('quick', () => sleep(SECOND)).then(() => seen.push('quick')),
+  ])
+  await steps.receive('go')
+  return seen
+}
+
+test('a sleep whose end an earlier release did not store keeps its place among parallel steps', async () => {
+  const { dure } = await start()
+  const saga = dure.saga('old', (steps) => timerBetweenSteps(steps, (ms) => dure.sleep(ms)))
+  await saga.work()
+  const run = await saga.start(null, { id: 'a' })
+  await dure.advance(HOUR)
+  for await (const { key, value } of dure.store.range(prefixRange(utf8('+saga\0old\0log\0a\0')))) {
+    const { isConcurrent: _, ...record } = JSON.parse(text(value))
+    const stored = record.kind === 'sleep' ? { ...record, end: undefined, endedAt: undefined } : record
+    await dure.store.put(key, utf8(JSON.stringify(stored)))
+  }
+  await run.send('go')
+  expect(await run.result()).toEqual(['quick', 'timer', 'slow'])
+})
+
+test('the end of a sleep is stored only if other calls are pending', async () => {
+  const { dure } = await start()
+  const saga = dure.saga('sleeps', async (steps) => {
+    await steps.sleep('alone', HOUR)
+    await timerBetweenSteps(steps, (ms) => dure.sleep(ms))
+  })
+  await saga.work()
+  const run = await saga.start(null, { id: 'a' })
+  await dure.advance(2 * HOUR)
+  const { steps } = (await run.state())!
+  expect(steps.filter(({ endedAtMs }) => !endedAtMs).map(({ name }) => name)).toEqual(['alone', 'go'])
+})
