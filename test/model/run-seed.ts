@@ -13,6 +13,7 @@ import { jobs } from './jobs/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
 import { sagaEdits } from './saga-edits/application.ts'
+import { runProgram } from './saga-replay/run-program.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
@@ -31,6 +32,9 @@ const MIXES: readonly Record<string, Feature>[] = [
   { topics },
 ]
 
+/** Stands for the generated saga programs, which have a runner of their own. */
+const SAGA_REPLAY: Record<string, Feature> = {}
+
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
 const SOLOS: readonly Record<string, Feature>[] = [
   { reservations },
@@ -40,6 +44,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { cache },
   { blobs },
   { sagaEdits },
+  SAGA_REPLAY,
 ]
 const MILLION = 1_000_000
 
@@ -76,6 +81,7 @@ export async function runSeed(
   { createEnvironment = virtualEnvironment, shrinkRuns = 400 }: SeedOptions = {},
 ): Promise<Failure | undefined> {
   const features = featuresOf(seed)
+  if (features === SAGA_REPLAY) return runProgram(seed, shrinkRuns)
   let failure: Failure | undefined
   let runs = 0
   const property = fc.asyncProperty(scenarios(features), async (scenario) => {

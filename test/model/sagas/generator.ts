@@ -24,7 +24,8 @@ import { type JobBehaviour, oneKey, perKey, queueOptions, threeKeys, workOptions
 export const failAtOnce = () => 'fail' as const
 const hold = () => 'stuck' as const
 
-const sagaOptions = options<Omit<SagaOptions<number>, 'perKey' | 'undoOn'>>({
+// `../saga-replay` draws `retryForMs`, for sagas and for steps. Drawing it here would give every seed another scenario.
+const sagaOptions = options<Omit<SagaOptions<number>, 'perKey' | 'retryForMs' | 'undoOn'>>({
   version: [2],
   onError: [hold],
   schema: [anySchema()],
@@ -61,7 +62,7 @@ const step = variant(6, 'step', {
   effect: fc.constantFrom('call', 'transaction', 'transaction', 'confirmation'),
   behaviour: options<Behaviour>(behaviours, 3),
   undo,
-  options: options<Omit<StepOptions<string>, 'undo'>>(
+  options: options<Omit<StepOptions<string>, 'retryForMs' | 'undo'>>(
     {
       attempts: [1, 2],
       backoffMs: [0, linearBackoff],
