@@ -1,7 +1,7 @@
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Connections } from './connections.ts'
-import { explainPrivileges } from './schema/migration.ts'
+import { explainPrivileges, isPrivilegeError } from './schema/migration.ts'
 
 /**
  * Warns when a background statement fails with a permanent error. Repeated failures are not reported until the
@@ -32,6 +32,8 @@ export class FailureWarning {
     if (this.#isFailing) return
     this.#isFailing = true
     const cause = error instanceof DureError ? (error.cause ?? error) : error
+    // A role that may only read is meant to leave this work to the clients that write.
+    if (this.#connections.isReader && isPrivilegeError(cause)) return
     const explained = explainPrivileges(cause, this.#connections.schemaName)
     const problem = messageOf(explained)
     this.#connections.warn({ event: 'background-statement-failed' }, `${this.#consequence}: ${problem}`)

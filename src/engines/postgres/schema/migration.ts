@@ -88,7 +88,8 @@ export async function migrate(run: RunSql, name: string): Promise<number> {
     }
     if (codeOf(cause) !== INSUFFICIENT_PRIVILEGE) throw cause
     const problem = `the schema "${name}" ${state}, but this role may not change it (${(cause as Error).message})`
-    throw new DureError('invalid', `${problem}: ${adviceFor(name)}`, { cause })
+    const advice = `${adviceFor(name)}. Leave out --role if this role should only read`
+    throw new DureError('invalid', `${problem}: ${advice}`, { cause })
   }
 }
 
@@ -97,10 +98,16 @@ export async function migrate(run: RunSql, name: string): Promise<number> {
  * returned unchanged.
  */
 export function explainPrivileges(error: unknown, name: string): unknown {
-  if (codeOf(error) !== INSUFFICIENT_PRIVILEGE) return error
+  if (!isPrivilegeError(error)) return error
   const problem = `this role may not use the schema "${name}" (${(error as Error).message})`
-  return new DureError('invalid', `${problem}: ${adviceFor(name)}`, { cause: error })
+  const advice = `${adviceFor(name)}, which lets the role write. ${READER_ADVICE}`
+  return new DureError('invalid', `${problem}: ${advice}`, { cause: error })
 }
+
+export const isPrivilegeError = (error: unknown): boolean => codeOf(error) === INSUFFICIENT_PRIVILEGE
+
+const READER_ADVICE =
+  'A role that only reads needs USAGE on the schema, SELECT on its tables, and EXECUTE on its functions except add_job'
 
 const adviceFor = (name: string): string =>
   `have its owner apply the output of dure migrate --sql${name === 'dure' ? '' : ` --schema ${name}`} --role ROLE`
