@@ -38,7 +38,7 @@ export function reserveName(dure: Dure, { name, epochs }: Run): Promise<void> {
 /**
  * The workflow that trains, evaluates and registers a model, and returns its version. The steps pass on the keys of
  * checkpoints, so the weights may have any size. `onEpoch` is called before the epoch's checkpoint is saved.
- * Only a name that is taken fails a run. After any other error it keeps its epochs, and retries by itself.
+ * Only a name that is taken fails a run. After any other error it keeps its epochs, and retries the step for 23 hours.
  */
 export async function openTraining(
   dure: Dure,
@@ -88,6 +88,6 @@ export async function openTraining(
         return version
       })
     },
-    { undoOn: [Conflict] },
+    { undoOn: [Conflict], retryForMs: 23 * 3_600_000 },
   )
 }

@@ -42,13 +42,12 @@ export function tripOf(dure: Dure): Saga<Trip, string> {
       const book = (name: string, service: string) =>
         steps.step(name, (step) => ask('PUT', service, trip, step), {
           undo: (step) => ask('DELETE', service, trip, step),
-          attempts: 100,
         })
       const room = await book('room', 'hotel')
       const seat = await book('seat', 'airline')
       await book('pay', 'bank')
       return `${room}, ${seat}`
     },
-    { undoOn: [Refused] },
+    { undoOn: [Refused], retryForMs: 23 * 3_600_000 },
   )
 }

@@ -1,12 +1,13 @@
 /** A saga that waits up to a week for the customer, and compensates if they never verify their address. */
 import { eq } from 'drizzle-orm'
 import { db, dure } from '../connections.ts'
-import { callProvider, PROVIDER_ATTEMPTS } from '../providers.ts'
+import { callProvider } from '../providers.ts'
 import { tenants } from '../schema.ts'
 import { mails } from './mails.ts'
 import { removeTenant } from './remove-tenant.ts'
 
-const WEEK_MS = 7 * 24 * 3_600_000
+const HOUR_MS = 3_600_000
+const WEEK_MS = 7 * 24 * HOUR_MS
 
 class SignUpExpired extends Error {}
 
@@ -17,7 +18,7 @@ export const onboarding = dure.saga(
       'create bucket',
       ({ key, signal }) => callProvider('/buckets/create', { tenantId }, { idempotencyKey: key, signal }),
       // The first step's compensation also reverses the sign-up that started this saga.
-      { attempts: PROVIDER_ATTEMPTS, undo: ({ signal }) => removeTenant(tenantId, signal) },
+      { undo: ({ signal }) => removeTenant(tenantId, signal) },
     )
 
     // The saga is suspended here, and occupies no worker.
@@ -28,9 +29,7 @@ export const onboarding = dure.saga(
     if (answer.name === 'expired') throw new SignUpExpired('the address was not verified within a week')
     if (!answer.value) {
       // A rejection is an expected outcome, so it compensates in a step. Throwing would log an error.
-      await steps.step('remove tenant', ({ signal }) => removeTenant(tenantId, signal), {
-        attempts: PROVIDER_ATTEMPTS,
-      })
+      await steps.step('remove tenant', ({ signal }) => removeTenant(tenantId, signal))
       return
     }
 
@@ -42,6 +41,6 @@ export const onboarding = dure.saga(
       }),
     )
   },
-  // Only this error removes the tenant. After an outage or a bug, the run is held and retries by itself.
-  { undoOn: [SignUpExpired] },
+  // Only this error removes the tenant. After an outage or a bug, the step is retried.
+  { undoOn: [SignUpExpired], retryForMs: 23 * HOUR_MS },
 )

@@ -6,6 +6,11 @@ import type { Order, Orders } from './orders.ts'
 
 export const ORDER_SAGA = 'shop-order'
 
+/** What the saga reports about itself, for the order page. */
+export interface OrderProgress {
+  readonly step: 'reserve stock' | 'charge' | 'ship'
+}
+
 type Action = (step: Step) => Promise<void>
 
 /** Reserves, charges and ships an order. If a step is refused, the steps are compensated in reverse order. */
@@ -13,11 +18,13 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
   return dure.saga(
     ORDER_SAGA,
     async (steps, order: Order) => {
-      const step = (name: string, { run, undo }: { run: Action; undo: Action }): Promise<void> =>
-        steps.step(name, recordingRefusal(order, run), {
-          ...UNTIL_DONE,
+      const step = async (name: OrderProgress['step'], { run, undo }: { run: Action; undo: Action }) => {
+        await steps.report({ step: name } satisfies OrderProgress)
+        await steps.step(name, recordingRefusal(order, run), {
+          backoffMs: UNTIL_DONE.backoffMs,
           undo: unlessErased(order, undo),
         })
+      }
 
       await step('reserve stock', {
         async run(claim) {
@@ -45,8 +52,8 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
         undo: (claim) => orders.update(order.id, { state: 'open' }, claim),
       })
     },
-    // Only a refusal cancels an order. An outage or a bug delays it.
-    { undoOn: [Refusal], keepMs: KEEP_MS },
+    // Only a refusal cancels an order. An outage or a bug delays it, and after 23 hours it waits for an operator.
+    { undoOn: [Refusal], retryForMs: 23 * 3_600_000, keepMs: KEEP_MS },
   )
 
   function recordingRefusal({ id }: Order, run: Action): Action {

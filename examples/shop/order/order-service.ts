@@ -10,11 +10,14 @@ import type { Service } from '../common/service.ts'
 import { UNTIL_DONE } from '../common/settings.ts'
 import { Cities } from './cities.ts'
 import { Fulfilment } from './fulfilment.ts'
-import { orderSaga } from './order-saga.ts'
+import { type OrderProgress, orderSaga } from './order-saga.ts'
 import { type Order, Orders } from './orders.ts'
 
 const NewOrder = z.object({ customer: Id, lines: Lines.min(1), city: z.string().min(1).max(200) })
 export type NewOrder = z.infer<typeof NewOrder>
+
+/** An order in a customer's list. One that is on its way has the latest report of its saga. */
+export type ListedOrder = Order & { readonly progress?: OrderProgress | undefined }
 
 const SWEEP_EVERY_MS = 30_000
 
@@ -68,6 +71,14 @@ export async function orderService(dure: Dure): Promise<Service> {
     })
   }
 
+  async function withProgress(order: Order): Promise<ListedOrder> {
+    if (order.state !== 'open') return order
+    const { progress, error, state } = (await saga.get(order.id).state()) ?? {}
+    // The report stays while a run is compensated, but no longer says what happens to the order.
+    const isCompensating = error !== undefined && state !== 'stuck'
+    return isCompensating ? order : { ...order, progress: progress as OrderProgress | undefined }
+  }
+
   const app = newApp()
 
   // The caller chooses the id, so a retry or a double click finds the same order.
@@ -90,7 +101,10 @@ export async function orderService(dure: Dure): Promise<Service> {
     return c.json(order)
   })
 
-  app.get('/customers/:customer/orders', async (c) => c.json(await orders.newestOf(idOf(c, 'customer'))))
+  app.get('/customers/:customer/orders', async (c) => {
+    const newest = await orders.newestOf(idOf(c, 'customer'))
+    return c.json(await Promise.all(newest.map(withProgress)))
+  })
 
   app.get('/cities', async (c) => c.json(await cities.suggest()))
 

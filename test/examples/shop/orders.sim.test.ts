@@ -42,8 +42,13 @@ test.for(['payment', 'catalogue'])('a long outage of the %s service only delays 
   await shop.place('o-1', TEA)
   await shop.dure.advance(3 * 60_000)
   expect(await shop.audit.check()).toMatchObject({ verdict: 'balanced', states: { open: 1 } })
+  const listed = () => shop.api('GET', '/customers/alice/orders')
+  expect(await listed()).toMatchObject([
+    { progress: { step: name === 'payment' ? 'charge' : 'reserve stock' } },
+  ])
   shop.routes.set(name, app)
   await shop.dure.advance(2 * 60_000)
+  expect(await listed()).toEqual([expect.not.objectContaining({ progress: expect.anything() })])
   expect(await shop.audit.check()).toMatchObject({ verdict: 'balanced', states: { shipped: 1 } })
 })
 

@@ -140,6 +140,7 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     await page.locator('[data-after-split=true]').first().waitFor()
     await order('Teapot', 'KR/Busan')
     await orderOf('Teapot').getByText('In progress').waitFor()
+    await orderOf('Teapot').getByText('Taking the payment').waitFor()
     await press('Add Honey cookies to the cart')
     await refreshed()
     for (const feature of ['Search', 'Carts', 'Reviews', 'New orders'])

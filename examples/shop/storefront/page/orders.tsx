@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { Order } from '../../order/orders.ts'
+import type { ListedOrder } from '../../order/order-service.ts'
 import { Notice } from './action.tsx'
 import { settings } from './api.ts'
 import { text } from './language.ts'
@@ -26,7 +26,17 @@ export function Orders(): VNode {
   )
 }
 
-function OrderRow({ id, lines, total, city, state, reason, placedAtMs, traceId }: Order): VNode {
+function OrderRow({
+  id,
+  lines,
+  total,
+  city,
+  state,
+  reason,
+  placedAtMs,
+  traceId,
+  progress,
+}: ListedOrder): VNode {
   const { orders: words, coins } = text.value
   const reasons: Partial<Record<string, string>> = words.reasons
   const isRecent = state === 'open' || Date.now() - placedAtMs < settings.keepMs
@@ -41,6 +51,7 @@ function OrderRow({ id, lines, total, city, state, reason, placedAtMs, traceId }
         {lines.map(({ sku, count }) => `${count} × ${nameOf(sku)}`).join(', ')}
         <small>
           {coins(total)} · {city.name}
+          {progress && ` · ${words.progress[progress.step]}`}
         </small>
       </div>
       <span class={`badge ${tones[state]}`}>

@@ -35,6 +35,11 @@ export const en = {
     title: 'Your orders',
     none: 'Your orders appear here, with links to their sagas and traces.',
     states: { open: 'In progress', shipped: 'Shipped', cancelled: 'Cancelled' },
+    progress: {
+      'reserve stock': 'Reserving the stock',
+      charge: 'Taking the payment',
+      ship: 'Booking the carrier',
+    },
     reasons: { 'sold-out': 'Sold out', 'insufficient-funds': 'Not enough coins', undeliverable: 'Refunded' },
     saga: 'Saga',
     trace: 'Trace',

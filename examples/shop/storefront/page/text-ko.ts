@@ -37,6 +37,7 @@ export const ko: typeof en = {
     title: '내 주문',
     none: '주문하면 사가와 트레이스 링크가 여기에 나타납니다.',
     states: { open: '처리 중', shipped: '발송됨', cancelled: '취소됨' },
+    progress: { 'reserve stock': '재고 확보 중', charge: '결제 중', ship: '배송 접수 중' },
     reasons: { 'sold-out': '품절', 'insufficient-funds': '잔액 부족', undeliverable: '환불됨' },
     saga: '사가',
     trace: '트레이스',

@@ -1,8 +1,7 @@
 /** The visitor's account, cart and orders. */
 import { signal } from '@preact/signals'
 import type { Line } from '../../common/contract.ts'
-import type { NewOrder } from '../../order/order-service.ts'
-import type { Order } from '../../order/orders.ts'
+import type { ListedOrder, NewOrder } from '../../order/order-service.ts'
 import { call, newId, poll, Refused } from './api.ts'
 
 const customer: string = (localStorage.customer ??= newId('visitor'))
@@ -21,7 +20,7 @@ export const wallet = poll(async () => {
   })
 }, 2_000)
 
-export const orders = poll(() => call<Order[]>('GET', `/customers/${customer}/orders`), 1_500)
+export const orders = poll(() => call<ListedOrder[]>('GET', `/customers/${customer}/orders`), 1_500)
 
 export const cart = signal<readonly Line[]>([])
 /** Undefined until the cart is loaded. */
