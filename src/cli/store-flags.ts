@@ -111,7 +111,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     queue activity, queue clear, queue purge, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga retry-all, saga restart, saga purge, saga skip, saga undo,
-    saga stop`,
+    saga stop, saga send, saga ask`,
   ),
   ...all(
     topics,

@@ -278,6 +278,35 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     expect(await ask(server.url, `select from dure.jobs where queue like '%Trip%'`)).toEqual([])
   })
 
+  test('a run that retries a step is stuck until its retry, and its replies and reports are not runs or results', async () => {
+    const saga = dure.saga('Cart', async (steps) => {
+      for await (const message of steps.messages('changes', ['add'])) {
+        await steps.report({ result: 'report' })
+        await message.reply({ result: 'reply' })
+        await steps.step('pay', fail, {
+          retryForMs: 2 * HOUR_MS,
+          backoffMs: (attempt) => (attempt < 5 ? 0 : HOUR_MS),
+        })
+      }
+    })
+    await using _worker = await saga.work()
+    const run = await saga.start(undefined, { id: 'a' })
+    await run.ask('add')
+    await expect.poll(async () => (await run.state())?.isRetrying, PATIENT).toBe(true)
+    const { error, retryAtMs } = (await run.state())!
+    expect(await ask(server.url, `select * from dure.saga_runs where saga = 'Cart'`)).toMatchObject([
+      {
+        id: 'a',
+        state: 'stuck',
+        result: null,
+        error,
+        due_at: dateOf(retryAtMs),
+        ended_at: null,
+        waits_for: [],
+      },
+    ])
+  })
+
   test('a query for one queue reads no rows of another, and decodes only the columns that it needs', async () => {
     const url = await createDatabase(server.url, { track_functions: 'pl' })
     const store = await openOn(url)

@@ -205,6 +205,25 @@ describe('on a node', () => {
     expect(await audit()).not.toMatch(/\+(group|outbox)\/quiet/)
   })
 
+  test('a question needs the role that sends signals, and users do not share its idempotency key', async () => {
+    const headers = { 'content-type': 'application/json' }
+    const path = '/v1/sagas/asked/runs'
+    await send({ method: 'POST', path, headers, body: '{"id":"a"}' })
+    const ask = (data: number, token: string) => {
+      const body = JSON.stringify({ name: 'add', data, wait_ms: 50 })
+      return send(
+        { method: 'POST', path: `${path}/a/ask`, headers: { ...headers, 'idempotency-key': 'k' }, body },
+        token,
+      )
+    }
+    const pending = { status: 200, text: expect.stringContaining('pending') }
+    const writer = await addUser(['writer:+saga/asked'])
+    expect(await ask(1, writer)).toEqual(pending)
+    expect(await ask(2, writer)).toMatchObject({ status: 400 })
+    expect(await ask(2, await addUser(['writer:+saga/ask*']))).toEqual(pending)
+    expect(await ask(3, await addUser(['reader:+saga/asked']))).toMatchObject({ status: 403 })
+  })
+
   test('a refused read recommends a role that cannot write', async () => {
     const { text } = await send({ path: '/v1/queues/mails/jobs' }, tokens.get('viewer')!)
     expect(text).toContain('--role reader:+queue/mails')

@@ -12,6 +12,7 @@ export interface ExampleRequest {
 
 /** The bodies for which the required fields of the schema are not enough. `name` is that of the queue or other block. */
 const bodies: Readonly<Record<string, (name: string) => object>> = {
+  askSagaRun: () => ({ name: 'add', wait_ms: 1 }),
   changeJobs: () => ({ action: 'cancel', ids: ['1'] }),
   commit: (queue) => ({ jobs: [{ queue, data: 1 }] }),
   failJobs: () => ({ jobs: [{ id: '1', token: 1, error: { message: 'failed' } }] }),

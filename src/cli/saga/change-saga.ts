@@ -11,6 +11,7 @@ import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { chooseRepeat, type RepeatFlags } from './choose-repeat.ts'
 import { withFlags } from './format-saga.ts'
+import { parseJsonFlag } from './parse-json-flag.ts'
 import { withRestartWarnings } from './restart-warnings.ts'
 import type { SagaName } from './saga-name.ts'
 
@@ -113,7 +114,7 @@ export function skipStep(
   step: string,
   options: GlobalOptions & { readonly result?: string },
 ): Promise<void> {
-  const result = options.result === undefined ? undefined : parse(options.result)
+  const result = parseJsonFlag('result', options.result)
   return change(context, name, options, 'skip', (run, call) => run.skip(step, result, call), {
     yes: `continues without ${printable(step)}`,
     no: `has no step ${printable(step)} that is waiting or needs compensation`,
@@ -146,14 +147,4 @@ function report(context: CommandContext, { saga, id }: SagaName, isChanged: bool
   if (isChanged) return say(context, `${name} ${told.yes}`)
   say(context, `${name} ${told.no}: dure saga show ${name} shows its state`)
   context.exitCode = exitCodes.no
-}
-
-function parse(json: string): unknown {
-  try {
-    return JSON.parse(json)
-  } catch (cause) {
-    throw new DureError('invalid', `the result ${json} is not JSON: a string needs quotes, as in '"paid"'`, {
-      cause,
-    })
-  }
 }

@@ -23,9 +23,9 @@ export const formatIn = (ms: number): string => `in ${formatDuration(Math.max(0,
 
 /** Describes what a saga is waiting for, and its error if it has one. */
 export function describeStatus(run: SagaSummary): string {
-  const { state, waitsFor, dueAtMs, error, isCancelled } = run
+  const { state, waitsFor, dueAtMs, error, isCancelled, isRetrying } = run
   const waits =
-    waitsFor.length === 0
+    waitsFor.length === 0 || isRetrying
       ? ''
       : `for ${waitsFor.join(', ')}${dueAtMs === undefined ? '' : `, ${formatIn(dueAtMs)}`}`
   const reason = shortened(isCancelled && !error?.includes('cancelled') ? `cancelled: ${error}` : error)

@@ -3,18 +3,29 @@ import { SAGA_STATES } from '../../blocks/saga/inspect.ts'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
+import { duration } from '../parse/time-to-live.ts'
 import { purge } from '../purge.ts'
 import { restartSaga, retryAll, retrySaga, skipStep, stopSaga, undoSaga } from './change-saga.ts'
 import { withRepeatFlags } from './choose-repeat.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
+import { askSaga, sendMessage } from './send-message.ts'
 import { showSaga } from './show-saga.ts'
+
+const withMessage = (command: Command): Command =>
+  command
+    .argument('<saga/id>', '', sagaName)
+    .argument('<name>', 'the name that steps.receive or steps.messages waits for')
+    .option('--data <json>', 'the value of the message')
+    .option('--idempotency-key <key>', 'a repeated command with this key sends nothing')
 
 export function addSagaCommands(program: Command, context: CommandContext): void {
   const saga = withExamples(program.command('saga'), [
     ['dure saga list --state stuck', 'list the sagas that cannot continue, and why'],
-    ['dure saga show trip/o-17', 'show its steps, waits and retries'],
+    ['dure saga show trip/o-17', 'show its steps, progress, waits and retries'],
+    ['dure saga send trip/o-17 payment --data 180', 'send it a message'],
+    ['dure saga ask cart/alice add --data 7', 'send a message, and print the reply'],
     ['dure saga retry trip/o-17', 'resume a stuck saga'],
     ['dure saga retry-all trip --key acme', 'resume all stuck sagas of one key'],
     ['dure saga restart trip/o-17 --repeat credit', 'start a compensated saga again, and credit again'],
@@ -23,7 +34,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     ['dure saga stop trip/o-17', 'end it, and compensate nothing'],
     ['dure saga events orders,rooms,payments', 'list choreographies by event key'],
     ['dure saga events orders,rooms,payments o-17', 'show one, event by event'],
-  ]).description('sagas: list, show, retry, restart, skip, undo, stop, purge, events')
+  ]).description('sagas: list, show, send, ask, retry, restart, skip, undo, stop, purge, events')
   saga
     .command('list [saga]')
     .description('list sagas and their states, for one name or for all')
@@ -39,10 +50,21 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .description('show a saga and its steps')
     .option('--results', 'include the input and the results; --json does not shorten them')
     .action((name, _own, command) => showSaga(context, name, command.optsWithGlobals()))
+  withMessage(saga.command('send'))
+    .description('send a message to a saga')
+    .action((name, message, _own, command) => sendMessage(context, name, message, command.optsWithGlobals()))
+  withMessage(saga.command('ask'))
+    .description('send a message to a saga, and print its reply as JSON')
+    .addOption(
+      new Option('--wait <duration>', 'how long to wait for the reply')
+        .argParser(duration)
+        .default(30_000, '30s'),
+    )
+    .action((name, message, _own, command) => askSaga(context, name, message, command.optsWithGlobals()))
   saga
     .command('retry')
     .argument('<saga/id>', '', sagaName)
-    .description('resume a stuck saga after the cause is fixed')
+    .description('resume a stuck saga, or retry its failing step now')
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))

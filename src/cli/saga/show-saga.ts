@@ -1,5 +1,6 @@
 import { isPatch, readSaga, type StepState } from '../../blocks/saga/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
+import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
@@ -48,7 +49,10 @@ export async function showSaga(
   if (options.json) return writeJson(context, { ...sagaToJson(summary), steps: steps.map(stepToJson) })
   const style = context.styles.stdout
   const isStuck = summary.state === 'stuck'
-  const note = isStuck ? describeHold(summary) : describeStatus(summary)
+  const retried = summary.isRetrying && retriedStep(steps)
+  // The run's own time can be that of a timer in another branch.
+  const retryAtMs = retried?.dueAtMs ?? summary.retryAtMs
+  const note = isStuck ? describeHold({ ...summary, retryAtMs }) : describeStatus(summary)
   const head = [
     style('strong', printable(`${saga}/${id}`)),
     `is ${style(tones[summary.state], summary.state)}${note === '' ? '' : ` ${note.startsWith('for ') ? note : `(${note})`}`}`,
@@ -62,18 +66,21 @@ export async function showSaga(
     key,
     parent: parent && `${parent.saga}/${parent.id}`,
     input: preview(input),
+    progress: preview(summary.progress),
     result: preview(result),
     unread: summary.unreceived && shortened(summary.unreceived.map(({ name }) => name).join(', ')),
     // The end of this message says what to do, so it is not shortened.
     error: isStuck && withFlags(summary.error ?? ''),
   }
+  const width = facts.progress ? 'progress'.length : 'result'.length
   for (const [title, value] of Object.entries(facts))
-    if (value) await writeData(context, `${style('quiet', title.padEnd(6))}  ${printable(value)}\n`)
+    if (value) await writeData(context, `${style('quiet', title.padEnd(width))}  ${printable(value)}\n`)
   if (summary.trace !== undefined) await writeData(context, `dure trace show ${summary.trace.slice(0, 12)}\n`)
   const columns = ['STEP', '', 'TOOK', ''].map((title) => ({ title, align: 'left' as const }))
   const meanings = reservationNotes(reservation?.steps ?? [])
   const rows = steps.map((step) => rowOf(step, meanings.get(step.name)))
   if (steps.length > 0) await writeData(context, `\n${renderTable(columns, rows, style)}`)
+  if (retried) await writeData(context, `\n${retryAdvice(`${saga}/${id}`, retried.name)}`)
   const details =
     summary.errorDetails ??
     steps.findLast(({ state, errorDetails }) => errorDetails && state === 'waiting')?.errorDetails
@@ -82,6 +89,20 @@ export async function showSaga(
     .split('\n')
     .filter((line) => !INTERNAL_FRAME.test(line))
   await writeData(context, `\n${lines.map(printable).join('\n')}\n`)
+}
+
+/** The step that keeps a retrying run stuck. */
+const retriedStep = (steps: readonly StepState[]): StepState | undefined =>
+  steps
+    .filter(({ state, failures }) => failures > 0 && (state === 'waiting' || state === 'running'))
+    .sort((left, right) => right.failures - left.failures)[0]
+
+function retryAdvice(runName: string, stepName: string): string {
+  const [run, step] = [runName, stepName].map((name) => printable(shellQuote(name)))
+  return `The run continues when a retry succeeds, and still handles its messages and timers.
+To retry now:          dure saga retry ${run}
+To complete the step:  dure saga skip ${run} ${step} --result JSON
+`
 }
 
 const preview = (value: unknown): string => shortened(JSON.stringify(value))

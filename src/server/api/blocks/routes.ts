@@ -7,6 +7,7 @@ import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
 import { queueRoutes } from './queue-routes.ts'
 import type { Route } from './route.ts'
+import { sagaAskRoute } from './saga-ask-route.ts'
 import { sagaOperatorRoutes } from './saga-operator-routes.ts'
 import { sagaRoutes } from './saga-routes.ts'
 import { scheduleRoutes } from './schedule-routes.ts'
@@ -20,6 +21,7 @@ export const apiRoutes: readonly Route[] = [
   ...jobRoutes,
   ...workerRoutes,
   ...sagaRoutes,
+  sagaAskRoute,
   ...sagaOperatorRoutes,
   ...consumerRoutes,
   ...lockRoutes,

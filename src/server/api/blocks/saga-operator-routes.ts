@@ -56,7 +56,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
     ...operation,
     operationId: 'retrySagaRun',
     path: '/v1/sagas/{saga}/runs/{id}/retry',
-    summary: 'Resumes a stuck run at its failed step.',
+    summary: 'Resumes a stuck run at its failed step, or makes the next retry of that step now.',
     params: runParams,
     body: z.strictObject({ from, accept_changes: acceptChanges }),
     response: changed,

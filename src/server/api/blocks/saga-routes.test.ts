@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { testDure } from '../../../entries/testing.ts'
 import { callApi } from './testing/call-api.ts'
 
@@ -184,4 +184,88 @@ test('the steps in doubt are listed, and a restart repeats the chosen ones', asy
   expect(await newKeys('retry', { state: 'undone', repeat: ['pay'] })).toEqual([200, 0])
   expect(await newKeys('retry', { state: 'undone', repeat: 'all' })).toEqual([200, 2])
   expect(await newKeys('retry', { state: 'stuck', repeat: [] })).toEqual([400, 0])
+})
+
+/** Has the run `trip/a`, which adds numbers, and replies to `slow` after a minute. */
+async function startCounter() {
+  const dure = await testDure({ logger: { warn() {}, error() {} } })
+  onTestFinished(() => dure.close())
+  const trip = dure.saga('trip', async (steps) => {
+    let runningTotal = 0
+    for await (const message of steps.messages('input', ['add', 'slow', 'return', 'throw'])) {
+      if (message.name === 'return') return
+      if (message.name === 'throw') throw new Error('declined')
+      if (message.name === 'slow') await steps.sleep(`pause ${message.number}`, 60_000)
+      runningTotal += message.value as number
+      await steps.report({ runningTotal })
+      await message.reply({ runningTotal })
+    }
+  })
+  await trip.work()
+  const run = await trip.start(undefined, { id: 'a' })
+  const call = callApi(dure)
+  const ask = (body: object, key?: string) =>
+    call(`POST ${RUNS}/a/ask`, body, { headers: key === undefined ? {} : { 'idempotency-key': key } })
+  return { dure, run, call, ask }
+}
+
+test('a question gets its reply, and the run then shows its progress', async () => {
+  const { call, ask } = await startCounter()
+  await ask({ name: 'add', data: 1 })
+  expect((await ask({ name: 'add', data: 2 })).body).toEqual({
+    status: 'replied',
+    reply: { runningTotal: 3 },
+  })
+  expect((await call(`GET ${RUNS}/a`)).body.progress).toEqual({ runningTotal: 3 })
+  expect((await call(`GET ${RUNS}`)).body.items).toEqual([
+    expect.not.objectContaining({ progress: expect.anything() }),
+  ])
+  expect((await ask({ name: 'add', wait_ms: 60_001 })).status).toBe(400)
+  expect((await call(`POST ${RUNS}/b/ask`, { name: 'add' })).status).toBe(400)
+})
+
+test('a pending question is sent once, and its key gets the reply even after the run has ended', async () => {
+  const { dure, run, ask } = await startCounter()
+  const question = { name: 'slow', data: 5 }
+  for (const _ of [1, 2])
+    expect((await ask({ ...question, wait_ms: 0 }, 'k')).body).toEqual({ status: 'pending' })
+  expect((await ask({ ...question, data: 6 }, 'k')).status).toBe(400)
+  await run.send('return')
+  await dure.advance(180_000)
+  expect(await run.state()).toMatchObject({ state: 'done', progress: { runningTotal: 5 } })
+  expect((await ask(question, 'k')).body).toEqual({ status: 'replied', reply: { runningTotal: 5 } })
+  expect((await ask(question, 'new')).status).toBe(400)
+})
+
+test.for([
+  ['return', 'done'],
+  ['throw', 'undone'],
+])('a question that makes the run %s reports that it is %s', async ([name, state]) => {
+  const { ask } = await startCounter()
+  expect(await ask({ name })).toEqual({ status: 200, body: { status: 'ended', state } })
+})
+
+test('an aborted wait does not claim that the message was not sent', async () => {
+  const { run, call } = await startCounter()
+  const stop = new AbortController()
+  const asking = call(`POST ${RUNS}/a/ask`, { name: 'slow', data: 1 }, { signal: stop.signal })
+  await expect.poll(async () => (await run.state())?.waitsFor).toEqual(['pause 1'])
+  stop.abort()
+  expect(await asking).toMatchObject({ status: 504, body: { outcome: 'unknown' } })
+})
+
+test('a run whose step is being retried is marked, and counted once as stuck', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const pay = () => Promise.reject(new Error('the bank is down'))
+  const trip = dure.saga('trip', (steps) => steps.step('pay', pay), { retryForMs: 3_600_000 })
+  await trip.work()
+  await trip.start(undefined, { id: 'a' })
+  await dure.advance(600_000)
+  const call = callApi(dure)
+  const retrying = { state: 'stuck', is_retrying: true, retry_at_ms: expect.any(Number) }
+  expect((await call(`GET ${RUNS}/a`)).body).toMatchObject(retrying)
+  expect((await call(`GET ${RUNS}?state=stuck`)).body.items).toMatchObject([retrying])
+  expect((await call('GET /v1/sagas')).body.items).toMatchObject([
+    { due: 0, running: 0, waiting: 0, stuck: 1, failed: 0 },
+  ])
 })

@@ -43,7 +43,11 @@ export const runParams = sagaParams.extend({ id: identifier('The id of the run.'
 export const runKey = z.string().min(1).optional().meta({ description: 'Only the runs with this key.' })
 
 export const signal = z.strictObject({
-  name: z.string().min(1).max(128).meta({ description: 'The name that `steps.receive` waits for.' }),
+  name: z
+    .string()
+    .min(1)
+    .max(128)
+    .meta({ description: 'The name that `steps.receive` or `steps.messages` waits for.' }),
   data: z.unknown().optional(),
 })
 
@@ -88,10 +92,14 @@ const runSummary = runName.extend({
     .boolean()
     .optional()
     .meta({ description: 'True if it is stuck because `undoOn` or `onError` held it.' }),
+  is_retrying: z.boolean().optional().meta({
+    description:
+      'True if it is stuck because a step with `retryForMs` keeps failing. Its other branches go on.',
+  }),
   retry_at_ms: z
     .number()
     .optional()
-    .meta({ description: 'When a held run retries by itself. Absent if it waits for an operator.' }),
+    .meta({ description: 'When a stuck run retries by itself. Absent if it waits for an operator.' }),
   cleanup_steps: z.array(z.string()).readonly().optional().meta({
     description:
       'The steps that a held run ran after its failure, as in a `catch` block. Only a retry with `from` passes them.',
@@ -144,6 +152,7 @@ const step = z.object({
 const runDetails = runSummary.extend({
   input: z.unknown().optional(),
   result: z.unknown().optional(),
+  progress: z.unknown().optional().meta({ description: 'The latest value of `steps.report`.' }),
   error_details: errorDetails.optional(),
   unreceived: z
     .array(z.object({ name: z.string(), sent_at_ms: z.number().optional(), data: z.unknown().optional() }))
@@ -266,7 +275,7 @@ export const sagaRoutes: readonly Route[] = [
     method: 'GET',
     path: '/v1/sagas/{saga}/runs/{id}',
     tag,
-    summary: 'Returns a run with its input, its steps and its result.',
+    summary: 'Returns a run with its input, its steps, its progress and its result.',
     access: 'read',
     params: runParams,
     query: waitQuery.extend({
@@ -301,7 +310,8 @@ export const sagaRoutes: readonly Route[] = [
     method: 'POST',
     path: '/v1/sagas/{saga}/runs/{id}/signal',
     tag,
-    summary: 'Sends a message to `steps.receive(name)`. It is buffered until the run gets there.',
+    summary:
+      'Sends a message to `steps.receive` or `steps.messages`. It is buffered until the run gets there.',
     description:
       'Responds with 400 if the run does not exist or has ended. With an `Idempotency-Key`, a repeated signal succeeds for 24 hours, even after the run has ended, and a different signal with that key gets 400.',
     access: 'write',

@@ -2,8 +2,17 @@ import type { RunDetails, RunStep } from '../../../../server/api/blocks/saga-rou
 import type { Changed } from '../../../../server/api/schemas.ts'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
+import { AskButton } from './ask.tsx'
+import { JsonField, MessageFields, withJson } from './json-field.tsx'
 import { RepeatField, repeatIn } from './repeat-field.tsx'
-import { awaitsCode, isCompensating, isCompensationFailing, isPatch, sagaText } from './saga-state.tsx'
+import {
+  awaitsCode,
+  isCompensating,
+  isCompensationFailing,
+  isPatch,
+  isRetried,
+  sagaText,
+} from './saga-state.tsx'
 
 async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
   const { changed } = await send<Partial<Changed>>(
@@ -13,28 +22,6 @@ async function change({ saga, id }: RunDetails, action: string, body?: unknown):
   )
   if (changed === false) throw new Error(sagaText.value.unchanged)
 }
-
-/**
- * Validates the JSON that the user typed, and inserts its text unchanged into a request body. Parsing and re-encoding
- * it would silently round a 64-bit integer, which the server should see and refuse.
- */
-function withJson(body: object, field: string, typed: FormDataEntryValue | null): Blob | object {
-  const json = String(typed ?? '').trim()
-  if (json === '') return body
-  try {
-    JSON.parse(json)
-  } catch (cause) {
-    throw new Error(sagaText.value.notJson((cause as Error).message), { cause })
-  }
-  return new Blob([`${JSON.stringify(body).slice(0, -1)},"${field}":${json}}`])
-}
-
-const JsonField = ({ title }: { readonly title: string }) => (
-  <label>
-    {title}
-    <textarea name="json" spellcheck={false} />
-  </label>
-)
 
 function FromField({ run }: { readonly run: RunDetails }) {
   const { retry } = sagaText.value
@@ -103,9 +90,16 @@ export function RetryAllButton({ saga, filter }: RetryAllProps) {
   )
 }
 
+/** Guesses the message that a run waits for. A numbered step is a turn of a loop, and not the name of a message. */
+const awaitedMessage = ({ waits_for, steps }: RunDetails): string | undefined =>
+  waits_for.find(
+    (name) => !/ \d+$/.test(name) && !steps.some((step) => step.name === name && isRetried(step)),
+  )
+
 /** The buttons that apply to a run in its state. */
 export function RunActions({ run }: { readonly run: RunDetails }) {
-  const { signal, retry, restart, cancel, stop } = sagaText.value
+  const { signal, restart, cancel, stop, retryNow } = sagaText.value
+  const retry = { ...sagaText.value.retry, ...(run.is_retrying && retryNow) }
   const hasEnded = run.ended_at_ms !== undefined
   const isCancellable = run.state !== 'undone' && run.state !== 'stopped' && !isCompensating(run)
   return (
@@ -145,15 +139,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           confirm={{
             ...signal,
             title: signal.title(run.id),
-            fields: (
-              <>
-                <label>
-                  {signal.name}
-                  <input name="name" required defaultValue={run.waits_for[0]} />
-                </label>
-                <JsonField title={signal.data} />
-              </>
-            ),
+            fields: <MessageFields name={awaitedMessage(run)} />,
           }}
           run={async (fields) => {
             const name = String(fields.get('name'))
@@ -164,6 +150,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           {signal.verb}
         </ChangeButton>
       )}
+      {!hasEnded && isCancellable && <AskButton run={run} />}
       {isCancellable && (
         <ChangeButton
           confirm={{
@@ -211,11 +198,13 @@ export function SkipButton({ run, step }: { readonly run: RunDetails; readonly s
   const isCandidate =
     run.state === 'stuck' &&
     !run.awaits_repair &&
+    !run.is_retrying &&
     step.state !== 'undone' &&
     !run.steps.some(isCompensationFailing)
   const isCompensation = isCandidate || isCompensationFailing(step)
   const isHolding = run.awaits_repair && step.state === 'failed'
-  const isBlocking = isCompensation || isHolding || (step.state === 'waiting' && run.error === undefined)
+  const isGoingForward = run.error === undefined || run.is_retrying
+  const isBlocking = isCompensation || isHolding || (step.state === 'waiting' && isGoingForward)
   if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (
     <ChangeButton
@@ -223,7 +212,7 @@ export function SkipButton({ run, step }: { readonly run: RunDetails; readonly s
       confirm={{
         verb: skip.verb,
         title: skip.title(step.name),
-        detail: isCompensation ? skip.compensation : skip.detail,
+        detail: isCompensation ? skip.compensation : isRetried(step) ? skip.retried : skip.detail,
         isDestructive: isCompensation,
         fields: !isCompensation && <JsonField title={skip.result} />,
       }}

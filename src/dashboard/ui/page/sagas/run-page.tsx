@@ -6,8 +6,9 @@ import { hasTraces } from '../shell/console-info.ts'
 import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
+import { Reply } from './ask.tsx'
 import { RunActions } from './run-actions.tsx'
-import { awaitsCode, RunBadge, runHref, sagaText } from './saga-state.tsx'
+import { awaitsCode, isRetried, RunBadge, runHref, sagaText } from './saga-state.tsx'
 import { StepTimeline } from './step-timeline.tsx'
 
 const INTERVAL_MS = 1_000
@@ -35,7 +36,10 @@ export function RunPage({ saga, id }: { readonly saga: string; readonly id: stri
 
 function NextRetry({ run }: { readonly run: RunDetails }) {
   const text = sagaText.value
-  if (run.retry_at_ms !== undefined) return <Time ms={run.retry_at_ms} />
+  // The run's own time can be that of a timer in another branch.
+  const retries = run.is_retrying ? run.steps.filter(isRetried).flatMap((step) => step.due_at_ms ?? []) : []
+  const retryAtMs = retries.length > 0 ? Math.min(...retries) : run.retry_at_ms
+  if (retryAtMs !== undefined) return <Time ms={retryAtMs} />
   return <>{awaitsCode(run) ? text.needsCode : text.needsOperator}</>
 }
 
@@ -51,6 +55,7 @@ function Run({ run }: { readonly run: RunDetails }) {
           <ErrorReport message={run.error} details={run.error_details} />
         </div>
       )}
+      {run.is_retrying && <p class="retry-note">{text.retryingNote}</p>}
       <Facts
         of={[
           [text.started, <Time ms={started_at_ms} />],
@@ -71,6 +76,15 @@ function Run({ run }: { readonly run: RunDetails }) {
           ],
         ]}
       />
+      <div class="side-by-side run-reports">
+        {run.progress !== undefined && (
+          <section>
+            <h2>{text.progress}</h2>
+            <Json of={run.progress} />
+          </section>
+        )}
+        <Reply run={run} />
+      </div>
       <h2>{text.steps}</h2>
       <StepTimeline run={run} />
       <div class="side-by-side">

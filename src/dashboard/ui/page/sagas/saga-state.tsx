@@ -59,3 +59,7 @@ export const isPatch = ({ name }: RunStep): boolean => name.startsWith('patched:
  * Whether a step's compensation is failing. `step.state` does not show that, because it describes the forward action.
  */
 export const isCompensationFailing = (step: RunStep): boolean => step.compensation_failures !== undefined
+
+/** Whether a step has failed, and waits for its next attempt. */
+export const isRetried = (step: RunStep): boolean =>
+  step.state === 'waiting' && step.failures > 0 && !isCompensationFailing(step)

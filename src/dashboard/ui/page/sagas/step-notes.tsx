@@ -7,7 +7,7 @@ import { get } from '../polling/server.ts'
 import { apiPath } from '../shell/api.ts'
 import { ErrorReport } from '../shell/error-report.tsx'
 import { CodeBlock, Time } from '../shell/parts.tsx'
-import { runHref, sagaText } from './saga-state.tsx'
+import { isRetried, runHref, sagaText } from './saga-state.tsx'
 
 const LINKED_JOBS_MAX = 10
 const RESULTS_TIMEOUT_MS = 60_000
@@ -26,7 +26,7 @@ export function StepNotes({ run, step }: StepProps) {
       {failures > 0 && <span>{text.failures(failures)}</span>}
       {due_at_ms !== undefined && (
         <span>
-          {text.resumes} <Time ms={due_at_ms} />
+          {isRetried(step) ? text.nextRetry : text.resumes} <Time ms={due_at_ms} />
         </span>
       )}
       {child !== undefined && (

@@ -5,7 +5,7 @@ import { Empty } from '../shell/loaded.tsx'
 import { Badge, duration, fullTime } from '../shell/parts.tsx'
 import { now } from '../state.ts'
 import { SkipButton } from './run-actions.tsx'
-import { isCompensationFailing, isPatch, StateBadge, sagaText, tones } from './saga-state.tsx'
+import { isCompensationFailing, isPatch, isRetried, StateBadge, sagaText, tones } from './saga-state.tsx'
 import { StepNotes } from './step-notes.tsx'
 
 const SHOWN_AT_FIRST = 200
@@ -58,6 +58,8 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
               <span>
                 {isBlocked ? (
                   <Badge tone="bad">{text.compensationFailing}</Badge>
+                ) : run.is_retrying && isRetried(step) ? (
+                  <Badge tone="warn">{text.stepRetrying}</Badge>
                 ) : (
                   <StateBadge of={step.state} />
                 )}

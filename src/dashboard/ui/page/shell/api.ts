@@ -39,10 +39,12 @@ export async function send<Result = unknown>(
   method: 'POST' | 'PUT' | 'DELETE',
   path: string,
   body: unknown = {},
+  headers: Readonly<Record<string, string>> = {},
 ): Promise<Result> {
   try {
     const response = await change(path, method, body instanceof Blob ? body : JSON.stringify(body), {
       'content-type': 'application/json',
+      ...headers,
     })
     return await response.json()
   } finally {
