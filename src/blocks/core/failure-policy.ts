@@ -93,6 +93,8 @@ interface Handler {
   readonly retryForMs?: number | undefined
 }
 
+export type RecordFailure = ((isLast: boolean) => boolean) | 'invalid-data'
+
 /**
  * Decides what happens after the handler of a job, an event or a saga step has thrown. The block stores and reports the
  * outcome.
@@ -144,13 +146,9 @@ export class FailurePolicy<Item> {
   /**
    * Applies the limits of attempts and time to the requested action. `counts` includes the attempt that has just failed.
    * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
-   * whether the breaker is open.
+   * whether the breaker is open. Pass `'invalid-data'` instead for a failure that says nothing about an outage.
    */
-  decide(
-    requested: FailureAction,
-    counts: AttemptCounts,
-    recordFailure?: (isLast: boolean) => boolean,
-  ): FailureDecision {
+  decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: RecordFailure): FailureDecision {
     if (requested === 'fail' || requested === 'skip') return { action: requested, counts }
     if (requested !== 'retry' && 'snoozeMs' in requested) {
       const { counted, spared, failedAt } = counts
@@ -162,13 +160,16 @@ export class FailurePolicy<Item> {
       }
     }
     const isLast = counts.counted >= this.attempts
-    const isOutage = this.attempts > 1 && recordFailure?.(isLast) === true
+    const isInvalid = recordFailure === 'invalid-data'
+    const isOutage = this.attempts > 1 && !isInvalid && recordFailure?.(isLast) === true
     // The handler knew that this was its last attempt, so it is not repeated even in an outage.
     if (isLast) return { action: 'fail', counts }
     const { runtime } = this.#context
     const { retryForMs } = this.#handler
-    const next = this.#countFailure(counts, isOutage)
-    const leftMs = next.failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs()
+    const { failedAt, ...attempts } = this.#countFailure(counts, isOutage)
+    // Without the time of a failure, an open breaker neither holds the retry back nor spends a probe on it.
+    const next = isInvalid ? attempts : { ...attempts, failedAt }
+    const leftMs = failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs()
     if (leftMs <= 0) return { action: 'fail', counts, isOutOfTime: true }
     if (requested !== 'retry') return { action: 'retry', counts: next, delayMs: requested.retryInMs }
     const backoff = retryForMs === undefined ? HANDLER_BACKOFF : TIMED_BACKOFF

@@ -195,3 +195,20 @@ test('jobs that the schema rejects are retried, and do not hold back the later j
   expect([handled, logged('job-failed').length, logged('resting')]).toEqual([6, 24, []])
   expect(await queue.count()).toMatchObject({ failed: 6 })
 })
+
+test.for(['queue', 'topic'])('invalid data in a %s does not use up the probes of an outage', async (kind) => {
+  const { dure } = await start()
+  let [isUp, handled] = [false, 0]
+  const handle = () => void (isUp ? handled++ : fail())
+  if (kind === 'queue') await dure.queue('sales', { schema }).work(handle)
+  else await dure.topic('sales', { key, schema }).subscribe('books', handle)
+  const add = (sale: { shop: string }) =>
+    kind === 'queue' ? dure.queue('sales').add(sale) : dure.topic('sales', { key }).publish(sale)
+  for (const sale of sales(12.5)) await add(sale)
+  await dure.advance(5 * MINUTE)
+  for (const shop of range(10)) await add({ shop: `without a total ${shop}` })
+  await dure.advance(5 * MINUTE)
+  isUp = true
+  await dure.advance(4 * MINUTE)
+  expect(handled).toBe(6)
+})

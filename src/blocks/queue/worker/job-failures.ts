@@ -47,7 +47,8 @@ export class Unclaim extends Snooze {}
 export interface FailureRules extends QueueRef {
   readonly policy: Pick<FailurePolicy<never>, 'overriddenBy'>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
-  readonly recordFailure?: ((job: StoredJob, error: unknown, isLast: boolean) => boolean) | undefined
+  readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
+  readonly hasInvalidData?: boolean | undefined
   readonly onTrouble?: OnTrouble | undefined
 }
 
@@ -82,7 +83,9 @@ export function failureCompletion(
   const decision = jobPolicy.decide(
     action,
     { ...claimed, counted: claimed.begun },
-    (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
+    rules.hasInvalidData
+      ? 'invalid-data'
+      : (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
   )
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }

@@ -14,7 +14,7 @@ import { callAround } from '../../core/around.ts'
 import { claimOf, uncommittedError } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { AttemptCounts, BackoffMs, FailureAction } from '../../core/failure-policy.ts'
+import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
 import { FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -228,7 +228,8 @@ export class Delivery<Data> {
    * once. So is a replay that an event store's schema rejects (the `cause`), which may be a bad correction.
    */
   async #unreadable(error: unknown): Promise<number | undefined> {
-    if (hasCode(error, 'corrupt') && !this.#slot.signal.aborted) return this.#afterFailure(error, 'retry')
+    if (hasCode(error, 'corrupt') && !this.#slot.signal.aborted)
+      return this.#afterFailure(error, 'retry', 'invalid-data')
     const isUnknown = error instanceof DureError && error.code === 'unknown-event'
     if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
     if (this.#slot.signal.aborted) return undefined
@@ -407,7 +408,7 @@ export class Delivery<Data> {
   async #afterFailure(
     error: unknown,
     requested: FailureAction,
-    recordFailure?: (isLast: boolean) => boolean,
+    recordFailure: RecordFailure,
   ): Promise<number | undefined> {
     const slot = this.#slot
     const decision = this.#policy.decide(requested, this.#counts, recordFailure)
