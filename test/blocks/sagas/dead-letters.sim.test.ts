@@ -24,7 +24,11 @@ async function trip(
     },
     { attempts: 1 },
   )
-  const undo = () => void booked.splice(0)
+  const undone: unknown[] = []
+  const undo = ({ result }: { result?: unknown }) => {
+    undone.push(result)
+    booked.splice(0)
+  }
   const saga = dure.saga(
     'trip',
     (steps) =>
@@ -40,7 +44,18 @@ async function trip(
     return all
   }
   const fix = () => void (isBroken = false)
-  return { dure, logger, queue, saga, run, booked, letters, fix, [Symbol.asyncDispose]: () => dure.close() }
+  return {
+    dure,
+    logger,
+    queue,
+    saga,
+    run,
+    booked,
+    undone,
+    letters,
+    fix,
+    [Symbol.asyncDispose]: () => dure.close(),
+  }
 }
 
 test('the dead letter of a compensated run is not replayed, and is removed with the run', async () => {
@@ -180,4 +195,29 @@ test('the compensation of a later run with the same id does not affect a dead le
   await later.cancel()
   await app.dure.advance(MINUTE)
   expect([(await app.letters()).length, await app.queue.replayDeadLetters()]).toEqual([2, 1])
+})
+
+test.for([0, 2 * DAY])('undo sees a job that succeeded in a replay %i ms before', async (delayMs) => {
+  await using app = await trip(
+    async (book, steps) => [await book(['A', 'B'], true), await steps.receive('go')],
+    {},
+  )
+  app.fix()
+  await app.queue.replayDeadLetters()
+  await app.dure.advance(delayMs + 1_000)
+  await app.run.cancel()
+  await app.dure.advance(MINUTE)
+  expect(app.undone).toEqual([['A', 'B'].map((value) => ({ status: 'fulfilled', value }))])
+})
+
+test('a dead job is not replayed while its run is stuck after a refund', async () => {
+  const refundOnFailure: Parameters<typeof trip>[0] = (book, steps) =>
+    book(['B']).catch(async (error) => {
+      await steps.step('refund', () => {})
+      throw error
+    })
+  await using app = await trip(refundOnFailure, { onError: () => 'stuck' })
+  app.fix()
+  const [letter] = await app.letters()
+  await expect(letter!.replay()).rejects.toThrow('has run refund because of the failure')
 })

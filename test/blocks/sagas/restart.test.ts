@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { RestartSagaOptions, Step, Steps } from '../../../src/entries/index.ts'
+import type { Job, RestartSagaOptions, Step, Steps } from '../../../src/entries/index.ts'
 import { fail, MINUTE } from '../jobs/helpers.ts'
 import { type Body, releases, stateOf } from './releases.ts'
 
@@ -214,3 +214,64 @@ test('repeat is refused unless it is all or a list of names, and for stuck runs'
   }
   await expect(saga.retryMany({ state: 'stuck', repeat: 'all' })).rejects.toThrow('only a restart')
 })
+
+test('a bulk restart does not repeat confirmed jobs if the inputs of their step have changed', async () => {
+  const { dure, start } = await failing()
+  const [payees, paid, payouts] = [['ada'], [] as string[], dure.queue<string, unknown>('payouts')]
+  await payouts.work(async (job) => {
+    await dure.transact(async (tx) => tx.confirm(job))
+    paid.push(job.data)
+  })
+  const { saga, run, restart } = await start(async (steps) =>
+    steps.jobs('pay', payouts, await steps.step('list', () => payees)),
+  )
+  payees.push('bo')
+  await saga.retryMany({ state: 'undone' })
+  await dure.advance(MINUTE)
+  expect([paid, (await run.state())?.error]).toEqual([['ada'], expect.stringContaining('other inputs')])
+  await restart({ repeat: ['pay'] })
+  expect(paid).toEqual(['ada', 'ada', 'bo'])
+})
+
+test('a restart does not repeat a confirmed job that succeeded in a replay days before', async () => {
+  const { dure, start } = await failing()
+  const payouts = dure.queue<string, unknown>('payouts')
+  let [isUp, paid] = [false, 0]
+  const pay = async (job: Job<string>) => {
+    if (!isUp) fail()
+    await dure.transact(async (tx) => tx.confirm(job, { result: ++paid }))
+    return paid
+  }
+  await payouts.work(pay, { attempts: 1 })
+  const { restart } = await start((steps) => steps.jobs('pay', payouts, ['ada'], { allSettled: true }))
+  isUp = true
+  expect(await payouts.replayDeadLetters()).toBe(1)
+  await dure.advance(2 * 24 * 60 * MINUTE)
+  expect([await restart({ repeat: [] }), paid]).toEqual([[{ status: 'fulfilled', value: 1 }], 1])
+})
+
+test.for([
+  { repeat: undefined, credited: 200, warned: ['own', 'bonus/credit'] },
+  { repeat: ['bonus/credit'], credited: 300, warned: [] },
+  { repeat: ['own', 'bonus'], credited: 400, warned: [] },
+])(
+  'repeat $repeat covers the steps that the last generation did not reach',
+  async ({ repeat, ...expected }) => {
+    const { dure, start, credit, total, logged } = await failing()
+    const bonus = dure.saga('bonus', (steps) => steps.step('credit', (step) => credit(step)))
+    await bonus.work()
+    let failsEarly = false
+    const { run, restart } = await start(async (steps) => {
+      await steps.step('check', () => failsEarly && fail(), { attempts: 1, undo() {} })
+      await steps.step('own', (step) => credit(step))
+      await steps.call('bonus', bonus, null)
+    })
+    failsEarly = true
+    await run.restart({ repeat: [] })
+    await dure.advance(MINUTE)
+    failsEarly = false
+    await restart({ repeat })
+    const warned = logged('restart-in-doubt').flatMap(({ steps }) => steps as string[])
+    expect({ credited: await total(), warned }).toEqual(expected)
+  },
+)

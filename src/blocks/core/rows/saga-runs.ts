@@ -12,7 +12,9 @@ export interface RunStatus {
   readonly stoppedAt?: number | undefined
   readonly stoppedIn?: number | undefined
   readonly stuck?: { readonly phase: string } | undefined
-  readonly repair?: { readonly fromOrder?: number | undefined } | undefined
+  readonly repair?:
+    | { readonly fromOrder?: number | undefined; readonly cleanup?: readonly string[] | undefined }
+    | undefined
   readonly hasStaleSteps?: true | undefined
   readonly keptKeys?: object | undefined
 }

@@ -26,9 +26,14 @@ export async function checkSagaRun(
     const { value, version } = await store.get(key, call)
     const run = value && parseRow<RunStatus>(key, value, ({ phase }) => typeof phase === 'string')
     const exists = run !== undefined && isJobOf(run, job)
-    return exists && isCompensated(run)
-      ? refusal('is compensated: discard the dead letter, or restart the run')
-      : { unchanged: { key, version }, exists }
+    if (exists && isCompensated(run))
+      return refusal('is compensated: discard the dead letter, or restart the run')
+    const cleanup = exists && run.phase === 'stuck' ? run.repair?.cleanup : undefined
+    if (cleanup !== undefined)
+      return refusal(
+        `has run ${cleanup.join(', ')} because of the failure: retry the run with \`from\`, or cancel it`,
+      )
+    return { unchanged: { key, version }, exists }
   } catch (error) {
     if (!hasCode(error, 'forbidden') && !hasCode(error, 'corrupt')) throw error
     return refusal(`may be compensated, and cannot be read: ${errorText(error)}`)

@@ -69,7 +69,9 @@ export function deadLetterOf(
     backoffMs: job.backoffMs,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
-    ...(job.callback && !job.isReplayable && { sagaRun: ownerOf(job.callback), callback: job.callback }),
+    callback: job.callback,
+    isReplayable: job.isReplayable,
+    ...(job.callback && !job.isReplayable && { sagaRun: ownerOf(job.callback) }),
   }
   const letter = putLetter(queue, metadata, job.data, failedAt)
   if (job.debounce === undefined) return [letter]

@@ -271,7 +271,8 @@ async function changeOf(
     comparisons.push({ key: take.key, version: absent })
     operations.push(take)
   }
-  const callback = run?.exists && metadata.callback ? replayedCallback(metadata.callback) : undefined
+  const callback =
+    run?.exists !== false && metadata.callback ? replayedCallback(metadata.callback) : undefined
   const kept = { ...metadata, callback, failedAt: undefined, details: undefined, trace: undefined }
   const job = { ...kept, id, dueAt: atMs, order, addedAt: atMs, begun: 0, isMoved: true, errors, data }
   operations.push(

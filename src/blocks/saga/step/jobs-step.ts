@@ -1,7 +1,5 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { Names } from '../../../foundation/check-names.ts'
-import { errorFromDetails } from '../../../foundation/error-details.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -45,6 +43,7 @@ import { endMessage } from '../storage/inbox.ts'
 import { DATA_BYTES_MAX, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { compensationOf } from './check-steps.ts'
+import { resultsOf, resultsToUndo } from './job-results.ts'
 import { awaitMessage } from './receive-step.ts'
 import { runStep } from './run-step.ts'
 
@@ -114,8 +113,7 @@ export function jobsStep(
       // Without an `undo`, the effects of the jobs remain, and a restart needs to know which have succeeded.
       if (jobs !== undefined && 'failed' in end)
         await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), undo === undefined)
-      const read = (stored: unknown) =>
-        resultsOf(scheduler, { jobs }, decode(stored), (_, request) => scheduler.journal.withRetries(request))
+      const read = (stored: unknown) => resultsToUndo(scheduler, jobs, decode(stored))
       await wrapUndo(scheduler, name, undo, read)?.(step)
     }
     const existing = scheduler.register(call, compensationOf({ undo: compensate }))
@@ -301,6 +299,11 @@ function idsAfterRestart(
   if (kept === undefined) return { inputsHash }
   if (kept.queue === queue && kept.count === inputs.length && (kept.inputsHash ?? inputsHash) === inputsHash)
     return { inputsHash, token: kept.token, retries: kept.retries + 1 }
+  if (kept.ends !== undefined)
+    refuseArgument(
+      `the step ${step} has other inputs than before the restart, so it could repeat jobs that were confirmed`,
+      'to add all its jobs again, restart the run with the step in `repeat`',
+    )
   const where = `saga ${journal.claimed.saga}/${journal.claimed.id}`
   logOf(context).warn(
     { event: 'restart-repeats', where, step },
@@ -383,44 +386,4 @@ async function cancelJobs(
   await cancelOpenJobs(scheduler.context.store, fanOut, jobs.added, cancel)
   if (isCompensated(scheduler.journal.run)) await cancelReplayedJobs(scheduler.context, jobs, cancel)
   await awaitAbortedHandlers(scheduler.context, jobs.queue, jobIdOf(fanOut, ''), signal)
-}
-
-/**
- * Converts the stored job outcomes into the return value of `steps.jobs`. If an operator has completed the step with
- * `run.skip`, that result is returned unchanged.
- */
-async function resultsOf(
-  scheduler: StepScheduler,
-  { jobs }: { readonly jobs?: JobsRecord | undefined },
-  stored: unknown,
-  send = withStore,
-): Promise<unknown[]> {
-  if (jobs?.outcomes === undefined) return stored as unknown[]
-  const ends =
-    jobs.outcomes === 'journal'
-      ? (stored as readonly JobEnd[])
-      : await send(scheduler, () =>
-          readOutcomes(scheduler.context.store, fanOutOf(scheduler, jobs), jobs.count),
-        )
-  const results = ends.map((end): unknown => {
-    if (!('failed' in end)) return jobs.allSettled ? { status: 'fulfilled', value: end.result } : end.result
-    const { code, message, details } = end.failed
-    return {
-      status: 'rejected',
-      reason: new DureError(
-        code as DureError['code'],
-        message,
-        details && { cause: errorFromDetails(details) },
-      ),
-    }
-  })
-  // A job that was confirmed without a result is done, and many have none. So only reading a lost result fails.
-  for (const [index, { lost }] of ends.entries()) {
-    if (lost === undefined) continue
-    const get = (): never => refuseArgument(lost, 'commit it with tx.confirm(job, { result })')
-    Object.defineProperty(jobs.allSettled ? results[index] : results, jobs.allSettled ? 'value' : index, {
-      get,
-    })
-  }
-  return results
 }

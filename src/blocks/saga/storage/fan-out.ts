@@ -9,6 +9,7 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { jobIdPrefix, tokenPrefix } from '../../core/rows/saga-runs.ts'
+import { hashOf } from '../../queue/keys/group-rows.ts'
 import { deleteRows } from './delete-rows.ts'
 import { type Failure, type JobsRecord, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
 
@@ -69,6 +70,10 @@ const outcomesRange = (fanOut: FanOutId): KeyRange => ({
   to: rowKey(fanOut.saga, 'fan', fanOut.id, `b${firstToken(fanOut)}/`),
 })
 
+/** The results of jobs whose dead letters were replayed. They are kept apart, because the step may have returned already. */
+const replayedKey = (fanOut: FanOutId, batch = ''): Uint8Array =>
+  rowKey(fanOut.saga, 'fan', fanOut.id, `b?${firstToken(fanOut)}\0${batch}`)
+
 /** Exists once a job of the step has ended with `tx.confirm`. It outlasts the outcomes, until the journal is deleted. */
 export const confirmedKey = (fanOut: FanOutId): Uint8Array =>
   rowKey(fanOut.saga, 'fan', fanOut.id, `b!${firstToken(fanOut)}`)
@@ -119,6 +124,13 @@ export const putOutcomes = (
   value: utf8(JSON.stringify({ ends })),
 })
 
+/** The key names all the jobs, because a result that is collected twice must not replace another batch. */
+export const putReplayed = (fanOut: FanOutId, ends: readonly IndexedEnd[]): Operation => ({
+  kind: 'put',
+  key: replayedKey(fanOut, hashOf(ends.map(([index]) => index).join())),
+  value: utf8(JSON.stringify({ ends })),
+})
+
 /** Reads the state row of a `steps.jobs` call. Returns undefined once the saga no longer waits for these jobs. */
 export async function readState(
   store: KeyValueStore,
@@ -137,10 +149,16 @@ export async function readState(
 }
 
 /** Returns the outcomes so far, as a sparse array by index. Failures are stored only with `allSettled`. */
-export async function storedOutcomes(store: KeyValueStore, fanOut: FanOutId): Promise<JobEnd[]> {
+export const storedOutcomes = (store: KeyValueStore, fanOut: FanOutId): Promise<JobEnd[]> =>
+  outcomesIn(store, fanOut, outcomesRange(fanOut))
+
+export const replayedOutcomes = (store: KeyValueStore, fanOut: FanOutId): Promise<JobEnd[]> =>
+  outcomesIn(store, fanOut, prefixRange(replayedKey(fanOut)))
+
+async function outcomesIn(store: KeyValueStore, fanOut: FanOutId, range: KeyRange): Promise<JobEnd[]> {
   const what = `the job results of ${fanOut.saga}/${fanOut.id}`
   const all: JobEnd[] = []
-  for await (const row of store.range(outcomesRange(fanOut))) {
+  for await (const row of store.range(range)) {
     const { ends } = readRecord<{ readonly ends: readonly IndexedEnd[] }>(row, what, ({ ends }) =>
       Array.isArray(ends),
     )

@@ -12,6 +12,13 @@ export interface KeptJobs {
   readonly ends?: readonly (readonly [index: number, end: object])[] | undefined
 }
 
+interface KeptChild {
+  readonly saga: string
+  readonly kept: KeptKeys
+  /** The name of the step. 0.5.0 did not store it. */
+  readonly name?: string
+}
+
 /** What a restart passes to `generation`, so that it repeats no effect. Steps are indexed by `hashOf` their name. */
 export interface KeptKeys {
   readonly generation: number
@@ -24,5 +31,7 @@ export interface KeptKeys {
   readonly ends?: Readonly<Record<string, { readonly result?: unknown }>>
   readonly jobs?: Readonly<Record<string, KeptJobs>>
   /** What the new child of each step inherits from the old one. */
-  readonly children?: Readonly<Record<string, { readonly saga: string; readonly kept: KeptKeys }>>
+  readonly children?: Readonly<Record<string, KeptChild>>
+  /** The steps that keep their keys or results, for a later restart whose journal does not name them. */
+  readonly names?: readonly string[]
 }

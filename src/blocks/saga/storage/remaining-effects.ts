@@ -22,12 +22,14 @@ import {
   stepOf,
 } from './saga-rows.ts'
 import { isChildOf } from './tombstone.ts'
-import { lookUpJobs } from './unreported-jobs.ts'
+import { withLateSuccesses } from './unreported-jobs.ts'
 
 /** Kept results, job ids and children are stored in the run's state, which must fit into one row. */
 const KEPT_BYTES_MAX = 256 << 10
 /** An allowance for the index and the field names of each entry. */
 const ENTRY_BYTES = 100
+/** The names serve only to ask the operator, so a run with many steps keeps the first. */
+const KEPT_NAMES_MAX = 100
 
 interface Run {
   readonly saga: string
@@ -105,13 +107,10 @@ export class RemainingEffects {
     const steps = Object.fromEntries(
       Object.entries(before.steps).map(([hash, each]) => [hash, inherited(each)]),
     )
-    const [ends, jobs, children] = [{ ...before.ends }, { ...before.jobs }, { ...before.children }]
     const repeated = repeatedIn(records, path, this.#repeat)
+    const { ends, jobs, children, names } = this.#keepUnreached(before, records, path, this.#repeat)
     for (const name of repeated) steps[hashOf(name)] = [next]
-    for (const name of [...records.keys(), ...repeated])
-      for (const kept of [ends, jobs, children]) delete kept[hashOf(name)]
-    // What remains belongs to steps that this generation has not reached.
-    this.#freeBytes -= sizeOf([ends, jobs, children])
+    this.#freeBytes -= sizeOf([ends, jobs, children, names])
     for (const [name, record] of [...records].sort(([, left], [, right]) => left.order - right.order)) {
       const [hash, step] = [hashOf(name), path + name]
       if (repeated.has(name)) {
@@ -122,7 +121,7 @@ export class RemainingEffects {
       else if (record.round) steps[hash] = inherited([generation, record.round])
       if (record.child !== undefined) {
         const child = await this.#keepChild(ended, record.child, step)
-        if (child !== undefined) children[hash] = child
+        if (child !== undefined) children[hash] = { ...child, name }
         continue
       }
       if (isGone(record) || !mayHaveEffect(name, record)) continue
@@ -131,7 +130,9 @@ export class RemainingEffects {
         if (kept !== undefined) jobs[hash] = kept
       } else if (record.hasConfirmation && !('failed' in record.end!) && this.#fits(record.end, step))
         ends[hash] = record.end!
-      if (!this.unprotected.has(step)) this.kept.push(step)
+      if (this.unprotected.has(step)) continue
+      this.kept.push(step)
+      if (names.length < KEPT_NAMES_MAX) names.push(name)
     }
     return {
       generation: next,
@@ -141,7 +142,35 @@ export class RemainingEffects {
       ends,
       jobs,
       children,
+      names,
     }
+  }
+
+  /** Passes on what earlier restarts have kept for the steps that this generation has not reached. */
+  #keepUnreached(
+    before: Omit<KeptKeys, 'generation'>,
+    records: ReadonlyMap<string, StepRecord>,
+    path: string,
+    repeat: ReadonlySet<string>,
+  ) {
+    const [ends, jobs, children] = [{ ...before.ends }, { ...before.jobs }, { ...before.children }]
+    const repeated = repeatedIn(records, path, repeat)
+    const childNames = Object.values(children).flatMap(({ name }) => name ?? [])
+    for (const name of [...(before.names ?? []), ...childNames])
+      if (repeated.has(name)) this.matched.add(path + name)
+    for (const name of [...records.keys(), ...repeated])
+      for (const kept of [ends, jobs, children]) delete kept[hashOf(name)]
+    const names = (before.names ?? []).filter((name) => !records.has(name) && !repeated.has(name))
+    this.kept.push(...names.map((name) => path + name))
+    for (const [hash, child] of Object.entries(children)) {
+      if (child.name === undefined) continue
+      const [inside, none] = [`${path}${child.name}/`, new Map<string, StepRecord>()]
+      const steps = { ...child.kept.steps }
+      for (const name of repeatedIn(none, inside, repeat)) steps[hashOf(name)] = [0]
+      const rest = this.#keepUnreached(child.kept, none, inside, repeat)
+      children[hash] = { ...child, kept: { ...child.kept, ...rest, steps } }
+    }
+    return { ends, jobs, children, names }
   }
 
   async #keepJobs(run: Run, record: StepRecord, step: string): Promise<KeptJobs | undefined> {
@@ -160,23 +189,14 @@ export class RemainingEffects {
       jobs!.outcomes === 'journal'
         ? (end as { readonly result: JobEnd[] }).result
         : await storedOutcomes(this.#context.store, fanOut)
-    const known: JobEnd[] = []
-    stored.forEach((each, index) => {
-      if (!('failed' in each)) known[index] = each
-    })
     try {
-      for await (const [index, found] of lookUpJobs(
-        this.#context,
-        { fanOut, jobs: jobs!, known },
-        this.#call,
-      ))
-        if (typeof found === 'object') known[index] = found
+      const ends = await withLateSuccesses(this.#context, { fanOut, jobs: jobs!, ends: stored }, this.#call)
+      return ends.flatMap((each, index) => ('failed' in each ? [] : [[index, each] as const]))
     } catch (error) {
       // Without a role for the queue, the successes are not all known, and the step is reported as unprotected.
       if (hasCode(error, 'forbidden')) return []
       throw error
     }
-    return known.flatMap((each, index) => [[index, each] as const])
   }
 
   async #keepChild(

@@ -1,9 +1,11 @@
 import { text } from '../../../foundation/bytes.ts'
-import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Comparison, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
+import { parseRow } from '../../core/rows/parse-row.ts'
+import { isJobOf, type RunStatus, sagaRunKey } from '../../core/rows/saga-runs.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { type Callback, callbackRange, isReplayed, readCallbacks } from '../../queue/job-callback.ts'
 import {
@@ -17,6 +19,7 @@ import {
   parseCallback,
   putConfirmed,
   putOutcomes,
+  putReplayed,
   putState,
   readState,
   sourceKey,
@@ -178,7 +181,17 @@ export class JobCollector {
     const { store } = this.#context
     const removals = callbacks.map(({ key }): Operation => ({ kind: 'delete', key }))
     const found = await readState(store, fanOut)
-    if (found === undefined) return (await store.commit({ operations: removals })).committed
+    const replays = replayedSuccesses(callbacks)
+    const notes = replays.length === 0 ? [] : [putReplayed(fanOut, replays)]
+    if (callbacks.some(({ outcome }) => outcome.token !== undefined)) notes.push(putConfirmed(fanOut))
+    if (found === undefined) {
+      // The step has ended. Its `undo` or a restart still needs the replayed results, for as long as the run exists.
+      const run = replays.length === 0 ? undefined : await findOwner(store, fanOut)
+      const commit = run
+        ? { comparisons: [run], operations: [...notes, ...removals] }
+        : { operations: removals }
+      return (await store.commit(commit)).committed
+    }
     const { next, ends, lost } = withOutcomes(found.state, { queue, fanOut }, callbacks)
     const mustReport = hasEnded(next) && !next.isReported
     // Keep one outcome row in the queue until the saga has been notified that its jobs have ended. If this worker dies
@@ -187,13 +200,9 @@ export class JobCollector {
     // Results are kept even if the step fails, so that `run.retry` repeats only the other jobs.
     const kept = ends.filter(([, end]) => next.allSettled || !('failed' in end))
     const outcomes = kept.length === 0 ? [] : [putOutcomes(fanOut, kept)]
-    const replays = next.allSettled ? [] : replayedSuccesses(callbacks)
-    // A callback can be collected twice, which must not replace a larger batch.
-    if (replays.length > 0) outcomes.push(putOutcomes(fanOut, replays, `replayed ${found.row.version}`))
-    if (callbacks.some(({ outcome }) => outcome.token !== undefined)) outcomes.push(putConfirmed(fanOut))
     const result = await store.commit({
       comparisons: [found.row],
-      operations: [putState(fanOut, next), ...outcomes, ...removals],
+      operations: [putState(fanOut, next), ...outcomes, ...notes, ...removals],
     })
     if (!result.committed) return false
     const where = `saga ${fanOut.saga}/${fanOut.id}`
@@ -267,7 +276,15 @@ function withOutcomes(
   }
 }
 
-/** The step has counted these jobs as failed. Their results wait for a retry of the run, which then does not repeat them. */
+/** Returns the row of the run that has added these jobs, unless it has been removed. */
+async function findOwner(store: KeyValueStore, fanOut: FanOutId): Promise<Comparison | undefined> {
+  const key = sagaRunKey(fanOut.saga, fanOut.id)
+  const { value, version } = await store.get(key)
+  const run = value && parseRow<RunStatus>(key, value, ({ phase }) => typeof phase === 'string')
+  return run && isJobOf(run, jobIdOf(fanOut, '')) ? { key, version } : undefined
+}
+
+/** The step has counted these jobs as failed. A retry or a restart of the run does not repeat them, and `undo` sees them. */
 const replayedSuccesses = (callbacks: readonly Callback[]): IndexedEnd[] =>
   callbacks
     .filter(({ callback }) => isReplayed(callback))
