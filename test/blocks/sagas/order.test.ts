@@ -157,3 +157,29 @@ test('the end of a sleep is stored only if other calls are pending', async () =>
   const { steps } = (await run.state())!
   expect(steps.filter(({ endedAtMs }) => !endedAtMs).map(({ name }) => name)).toEqual(['alone', 'go'])
 })
+
+test.for([false, true])(
+  'a replay does not store a report from before a sleep again (replayEachStep: %s)',
+  async (replayEachStep) => {
+    const { dure } = await start()
+    const seen: unknown[] = []
+    const order = dure.saga('order', async (steps) => {
+      await steps.report('waiting')
+      await steps.sleep('cooling-off period', SECOND)
+      await steps.report('shipping')
+      await steps.step('ship', () => dure.sleep(10 * SECOND))
+    })
+    const worker = await order.work({ replayEachStep })
+    const run = await order.start(null, { id: 'o-1' })
+    await using reports = dure.store.watch(prefixRange(utf8('+saga\0order\0report\0')))
+    void (async () => {
+      for await (const change of reports) if (change.kind === 'put') seen.push(JSON.parse(text(change.value)))
+    })()
+    await dure.advance(5 * SECOND)
+    void worker.close({ timeoutMs: 0 })
+    await order.work({ replayEachStep })
+    await dure.advance(2 * MINUTE)
+    await run.result()
+    expect(seen).toEqual(['waiting', 'shipping'])
+  },
+)

@@ -13,6 +13,8 @@ interface Dependencies {
 /** Stores the values of `steps.report`. A replay repeats the old ones, so only the latest is stored, after the replay. */
 export class Reports {
   readonly #dependencies: Dependencies
+  /** Whether the function has reported anything. */
+  hasAny = false
   #unstored: Uint8Array | undefined
   #isScheduled = false
   #stored: Promise<void> = Promise.resolve()
@@ -22,6 +24,7 @@ export class Reports {
   }
 
   add(value: Uint8Array): void {
+    this.hasAny = true
     this.#unstored = value
     this.storeSoon()
   }

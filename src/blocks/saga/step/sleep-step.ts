@@ -26,7 +26,8 @@ export async function sleepStep(
   await scheduler.until(call, record, 'timer')
   const ended: StepRecord = timeline.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
   // If nothing else was pending and its due time gives its rank, a replay needs no record of the end. That saves a commit.
-  if (ended.isConcurrent || ended.rank !== undefined)
+  // After a report it needs one: otherwise it would seem to be over here, and store that report in place of later ones.
+  if (ended.isConcurrent || ended.rank !== undefined || scheduler.reports.hasAny)
     await scheduler.write(call, () => scheduler.journal.write(name, ended))
 }
 
