@@ -106,6 +106,7 @@ class BodyGenerator {
       case 'step':
       case 'flaky':
       case 'declined':
+        return { kind, id, durationMs: this.#workMs(), hasUndo: random.chance(0.6), blocks: [] }
       case 'jobs':
         return { kind, id, durationMs: this.#workMs(), blocks: [] }
       case 'sleep':

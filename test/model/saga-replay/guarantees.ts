@@ -45,10 +45,10 @@ export const guarantees: Guarantees<History> = {
   },
 
   *'exactly the steps of a compensated run are compensated'({ runs, parent }) {
-    for (const [path, { final, begun, compensated }] of runs) {
+    for (const [path, { final, compensable, compensated }] of runs) {
       const { state } = final!
       if (state === 'undone')
-        for (const step of begun) if (!compensated.has(step)) yield `${step} was not compensated`
+        for (const step of compensable) if (!compensated.has(step)) yield `${step} was not compensated`
       if (state === 'done' && compensated.size > 0)
         yield `${nameOf(path)} is done, but has run a compensation`
       if (parent.final!.state === 'undone' && state !== 'undone' && state !== 'stopped')

@@ -8,6 +8,8 @@ export class RunHistory {
   readonly executions: Execution[] = []
   /** The steps whose handlers have begun. */
   readonly begun = new Set<string>()
+  /** Those of them that have a compensation. */
+  readonly compensable = new Set<string>()
   /** The steps whose handlers have succeeded, once for each success. */
   readonly succeeded: string[] = []
   readonly compensated = new Set<string>()

@@ -1,5 +1,5 @@
 import type { ChildOptions, SagaSteps } from '../../../src/blocks/saga/steps.ts'
-import type { Block, Statement } from './program.ts'
+import type { Block, Statement, Work } from './program.ts'
 
 /** The business error. */
 export class Declined extends Error {
@@ -10,11 +10,6 @@ export interface Input {
   readonly body: Block
   /** The prefix of the run's step names: empty for the parent, and unique for each child. */
   readonly path: string
-}
-
-export interface Work {
-  readonly kind: 'step' | 'flaky' | 'declined'
-  readonly durationMs: number
 }
 
 /** What a program can call. `application.ts` implements it with Dure, and `reference.ts` with plain promises. */
@@ -107,7 +102,7 @@ export class Execution {
       case 'step':
       case 'flaky':
       case 'declined':
-        await calls.step(name, { kind: statement.kind, durationMs: statement.durationMs })
+        await calls.step(name, statement)
         return this.#see(name)
       case 'jobs':
         await calls.job(name, statement.durationMs)

@@ -1,13 +1,14 @@
 import { Dure } from '../../../src/app/dure.ts'
+import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { SagaSteps, Step } from '../../../src/blocks/saga/steps.ts'
 import { HOUR_MS } from '../harness/draw.ts'
 import type { Connection } from '../harness/environment.ts'
 import type { History, RunHistory } from './history.ts'
-import { type Calls, Declined, Execution, FLAKY_BACKOFF_MS, type Input, type Work } from './interpreter.ts'
+import { type Calls, Declined, Execution, FLAKY_BACKOFF_MS, type Input } from './interpreter.ts'
 import { COMMIT_MS_MAX } from './modes.ts'
-import type { Program } from './program.ts'
+import { type Program, SECOND_MS, type Work } from './program.ts'
 import { withSlowCommits } from './slow-commits.ts'
 
 /** The error of the service that the steps call, while it is unavailable. */
@@ -29,6 +30,14 @@ export interface ProcessOptions {
 }
 
 const RETRY_FOR_MS = 23 * HOUR_MS
+const POLL_MS_MIN = 15 * SECOND_MS
+
+/** Empty polls would be most of the test's cost. Workers still wake when work is due, or when a watch reports it. */
+const withRarePolls = (runtime: BlockRuntime): BlockRuntime => ({
+  ...runtime,
+  pollTimer: (delayMs, fire, dueInMs, isBackground) =>
+    runtime.pollTimer!(Math.max(delayMs, Math.min(dueInMs, POLL_MS_MIN)), fire, dueInMs, isBackground),
+})
 
 /** One process of the application: the sagas that interpret a program, and the handlers of their steps. */
 export class Process {
@@ -46,7 +55,7 @@ export class Process {
     this.connection = connection
     this.#options = options
     const delay = () => this.sleep(runtime.random.integer(0, COMMIT_MS_MAX / 2))
-    this.dure = new Dure(hasSlowCommits ? withSlowCommits(store, delay) : store, runtime)
+    this.dure = new Dure(hasSlowCommits ? withSlowCommits(store, delay) : store, withRarePolls(runtime))
     const retriesByTime = program.retriesByTime ?? (hasOutage && 'saga')
     const common = {
       retryForMs: retriesByTime === 'saga' ? RETRY_FOR_MS : undefined,
@@ -82,10 +91,7 @@ export class Process {
       child: (name, childInput, options) => steps.call(name, this.child, childInput, options),
       step: (name, work) =>
         steps.step(name, (step) => this.#attempt(run, name, work, step), {
-          undo: () => {
-            this.#callService()
-            run.compensated.add(name)
-          },
+          ...(work.hasUndo && { undo: () => this.#compensate(run, name) }),
           ...(work.kind === 'flaky' && { backoffMs: FLAKY_BACKOFF_MS }),
           ...(this.#options.program.retriesByTime === 'step' && { retryForMs: RETRY_FOR_MS }),
         }),
@@ -95,15 +101,26 @@ export class Process {
     return execution.run()
   }
 
-  async #attempt(run: RunHistory, name: string, { kind, durationMs }: Work, { signal }: Step): Promise<void> {
+  async #attempt(
+    run: RunHistory,
+    name: string,
+    { kind, durationMs, hasUndo }: Work,
+    { signal }: Step,
+  ): Promise<void> {
     const isFirst = !run.begun.has(name)
     run.begun.add(name)
+    if (hasUndo) run.compensable.add(name)
     await this.sleep(durationMs)
     signal.throwIfAborted()
     this.#callService()
     if (kind === 'flaky' && isFirst) throw new Outage('the first attempt fails')
     if (kind === 'declined') throw new Declined()
     run.succeeded.push(name)
+  }
+
+  #compensate(run: RunHistory, name: string): void {
+    this.#callService()
+    run.compensated.add(name)
   }
 
   #callService(): void {

@@ -5,9 +5,18 @@ export const MINUTE_MS = 60 * SECOND_MS
 
 export type Block = readonly Statement[]
 
+/** A step. A `flaky` one fails its first attempt, and a `declined` one throws the business error. */
+export interface Work {
+  readonly kind: 'step' | 'flaky' | 'declined'
+  readonly durationMs: number
+  /** A step without a compensation is not recorded before it ends. */
+  readonly hasUndo: boolean
+}
+
 /** A statement of a generated saga function. `interpreter.ts` has the code that each kind stands for. */
 export type Statement = { readonly id: string; readonly blocks: readonly Block[] } & (
-  | { readonly kind: 'step' | 'flaky' | 'declined' | 'jobs' | 'sleep'; readonly durationMs: number }
+  | Work
+  | { readonly kind: 'jobs' | 'sleep'; readonly durationMs: number }
   | { readonly kind: 'receive'; readonly name: string; readonly waitMs?: number }
   | { readonly kind: 'listen'; readonly name: string }
   | { readonly kind: 'deadline'; readonly name: string; readonly durationMs: number }

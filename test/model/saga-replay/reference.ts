@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ChildOptions } from '../../../src/blocks/saga/steps.ts'
-import { type Calls, Declined, Execution, FLAKY_BACKOFF_MS, type Input, type Work } from './interpreter.ts'
+import { type Calls, Declined, Execution, FLAKY_BACKOFF_MS, type Input } from './interpreter.ts'
 import { describeOutcome } from './outcome.ts'
-import type { Message, Program } from './program.ts'
+import type { Message, Program, Work } from './program.ts'
 import { EXACT_TIMING, ReferenceClock, type Timing } from './reference-clock.ts'
 
 /** A run, or a branch of a race. It is over once the run has ended or the branch has lost. */
@@ -111,10 +111,10 @@ class Reference {
     return this.#at(() => endMs, scope)
   }
 
-  async #step({ kind, durationMs }: Work): Promise<void> {
+  async #step({ kind, durationMs, hasUndo }: Work): Promise<void> {
     const scope = this.#scope
-    // The step does not begin if another branch wins without waiting for anything.
-    await this.#next()
+    // If another branch wins without waiting, a step that is recorded first does not begin. Any other step may.
+    if (hasUndo || this.#timing.jitterMs() > 0) await this.#next()
     if (kind === 'flaky') await this.#after(durationMs + FLAKY_BACKOFF_MS)
     for (;;) {
       const fromMs = this.#clock.nowMs
