@@ -1,12 +1,16 @@
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { isRacing, type PendingCall } from './call-frame.ts'
 
+const END_POSITION = Number.MIN_SAFE_INTEGER
+
 /** When something happened or will happen: a step's end, a message or a timer. */
 export interface EventTime {
   /** The wall-clock time of the event. */
   readonly realMs: number
   /** How late the event's step began, because the run was catching up. The event counts as that much earlier. */
   readonly lagMs?: number | undefined
+  /** When that step began. Events after that time never wait for it. */
+  readonly beganAt?: number | undefined
   /** Orders the events of one millisecond: the ends of steps first, then messages in order of arrival, then timers. */
   readonly position: number
 }
@@ -29,9 +33,13 @@ export interface Event extends EventTime {
   readonly atMs: number
 }
 
-export const timerEventTime = (realMs: number, lagMs: number | undefined): EventTime => ({
-  realMs,
+/** The parts of a step's record that say when its wait ends. */
+export type Deadline = Partial<Pick<StepRecord, 'beganAt' | 'lagMs' | 'untilMs'>>
+
+export const timerEventTime = ({ untilMs, lagMs, beganAt }: Deadline): EventTime => ({
+  realMs: untilMs!,
   lagMs,
+  beganAt,
   position: Number.POSITIVE_INFINITY,
 })
 
@@ -42,7 +50,7 @@ export const endEventTime = (
 ): EventTime => ({
   realMs: Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, nowMs),
   lagMs,
-  position: Number.MIN_SAFE_INTEGER,
+  position: END_POSITION,
 })
 
 export const timeOf = ({ realMs, lagMs = 0 }: EventTime): number =>
@@ -54,18 +62,38 @@ export const timeOf = ({ realMs, lagMs = 0 }: EventTime): number =>
  */
 export class Agenda {
   readonly waiters = new Map<Waiter, () => void>()
-  /** The lags of the handlers that are running. */
-  readonly running = new Set<{ readonly lagMs: number }>()
+  /** The handlers that are running, and began late. */
+  readonly running = new Set<EventTime>()
   /** The time of the latest event that the function has seen. */
   clockMs = 0
+  readonly #originMs: number
   /** The lag of that event's handler. It passes on unchanged, so that the time of commits is not credited too. */
   #handlerLagMs: number | undefined
   #isInRace = false
+  /**
+   * When the last late timer ended. No other timer gets its time until the clock is there, because a periodic timer would
+   * keep the run behind forever.
+   */
+  #lateTimerEndMs = 0
+
+  /** `originMs` is when the function began. A timer that was due before that does not put the run behind. */
+  constructor(originMs: number) {
+    this.#originMs = originMs
+  }
 
   /** Records that the function sees an event. */
-  reached({ frame }: Waiter['call'], time: EventTime, handlerLagMs?: number): void {
-    this.clockMs = Math.max(this.clockMs, timeOf(time))
-    this.#handlerLagMs = handlerLagMs
+  reached(
+    { frame }: Waiter['call'],
+    time: EventTime,
+    {
+      isHandler = false,
+      isTimer = false,
+    }: { readonly isHandler?: boolean | undefined; readonly isTimer?: boolean } = {},
+  ): void {
+    const { realMs, lagMs = 0 } = time
+    if (isTimer && lagMs > 0 && this.clockMs >= this.#lateTimerEndMs) this.#lateTimerEndMs = realMs
+    this.clockMs = Math.max(this.clockMs, this.#originMs, timeOf(time))
+    this.#handlerLagMs = isHandler ? lagMs : undefined
     this.#isInRace = isRacing(frame.branch)
   }
 
@@ -80,37 +108,51 @@ export class Agenda {
 
   /** Returns the earliest event, and when it can be delivered or another one may take its place. */
   next(nowMs: number): { readonly event: Event | undefined; readonly dueAtMs: number } {
-    let event: Event | undefined
-    let otherAtMs = NEVER
-    let lagMs = this.#runningLagMs()
-    for (const waiter of this.waiters.keys()) {
-      const time = waiter.eventTime()
-      const each = { ...time, waiter, atMs: timeOf(time) }
-      // Only in a race, where the order decides the winner, do events wait for a late timer or child that may precede them.
-      if (time.realMs > nowMs && !isRacing(waiter.call.frame.branch))
-        otherAtMs = Math.min(otherAtMs, time.realMs)
-      else if (time.realMs === NEVER) lagMs = Math.max(lagMs, time.lagMs ?? 0)
-      else if (event === undefined || (each.atMs - event.atMs || each.position - event.position) < 0)
-        event = each
-    }
-    const dueAtMs = event === undefined ? NEVER : Math.max(event.realMs, event.atMs + lagMs)
-    return dueAtMs <= nowMs ? { event, dueAtMs } : { event: undefined, dueAtMs: Math.min(dueAtMs, otherAtMs) }
+    const { first, late, laterAtMs } = this.#survey(nowMs)
+    const dueAtMs = first === undefined ? NEVER : heldUntilMs(first, late)
+    return dueAtMs <= nowMs
+      ? { event: first, dueAtMs }
+      : { event: undefined, dueAtMs: Math.min(dueAtMs, laterAtMs) }
   }
 
   /** Whether no other event precedes the end of a handler, or still may. */
   isFirst(end: EventTime, nowMs: number): boolean {
-    const { lagMs = 0 } = end
-    for (const { eventTime, call } of this.waiters.keys()) {
-      const time = eventTime()
-      if (time.realMs > nowMs && !isRacing(call.frame.branch)) continue
-      if (time.realMs === NEVER ? (time.lagMs ?? 0) > lagMs : timeOf(time) < timeOf(end)) return false
-    }
-    return this.#runningLagMs() <= lagMs
+    const { first, late } = this.#survey(nowMs)
+    return (first === undefined || first.atMs >= timeOf(end)) && heldUntilMs(end, late) <= nowMs
   }
 
-  #runningLagMs(): number {
-    let lagMs = 0
-    for (const each of this.running) lagMs = Math.max(lagMs, each.lagMs)
-    return lagMs
+  /** Finds the earliest event that has happened, the late steps that may still precede it, and the next time of another. */
+  #survey(nowMs: number) {
+    let first: Event | undefined
+    let laterAtMs = NEVER
+    const late = [...this.running]
+    for (const waiter of this.waiters.keys()) {
+      const time = waiter.eventTime()
+      if (time.realMs <= nowMs) {
+        const each = { ...time, waiter, atMs: timeOf(time) }
+        if (first === undefined || (each.atMs - first.atMs || each.position - first.position) < 0)
+          first = each
+        continue
+      }
+      laterAtMs = Math.min(laterAtMs, time.realMs)
+      const getsTime =
+        time.realMs === NEVER || waiter.kind === 'retry' || this.clockMs >= this.#lateTimerEndMs
+      // Only in a race, where the order decides the winner, do events wait for a late timer or child.
+      if (time.lagMs && getsTime && isRacing(waiter.call.frame.branch)) late.push(time)
+    }
+    return { first, late, laterAtMs }
   }
+}
+
+/** The time until which an event waits for steps that began late, and whose ends may count as earlier than it. */
+function heldUntilMs(event: EventTime, late: readonly EventTime[]): number {
+  const atMs = timeOf(event)
+  let untilMs = event.realMs
+  for (const { realMs, lagMs = 0, beganAt = NEVER } of late) {
+    // A handler that ends in the millisecond in which the late step began was not overdue then.
+    if (atMs > beganAt || (atMs === beganAt && event.position === END_POSITION)) continue
+    if (realMs === NEVER) untilMs = Math.max(untilMs, atMs + lagMs)
+    else if (realMs - lagMs < atMs) untilMs = Math.max(untilMs, realMs)
+  }
+  return untilMs
 }

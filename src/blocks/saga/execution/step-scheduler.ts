@@ -17,7 +17,7 @@ import {
   type StepEnd,
   type StepRecord,
 } from '../storage/saga-rows.ts'
-import { type EventTime, timerEventTime, type Waiter } from './agenda.ts'
+import { type Deadline, type EventTime, timerEventTime, type Waiter } from './agenda.ts'
 import { hasLost, isInRunningHandler, type PendingCall, withOuter } from './call-frame.ts'
 import type { ExecutionOptions, Residency } from './execution-options.ts'
 import { InFlight, never, type Waiting } from './in-flight.ts'
@@ -27,7 +27,7 @@ import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './re
 import { Reports } from './reports.ts'
 import { StepCalls } from './step-calls.ts'
 import { StopPoint } from './stop-point.ts'
-import { Timelines } from './timelines.ts'
+import { startTimeOf, Timelines } from './timelines.ts'
 
 const STEPS_MAX = 10_000
 const STEPS_WARNING = 8_000
@@ -150,6 +150,7 @@ export class StepScheduler {
       runtime: context.runtime,
       inFlight: this.inFlight,
       branches: this.calls.branches,
+      originMs: startTimeOf(journal, this.nowMs()),
       readInbox: () => this.onMessage(),
       onDelivered: () => {
         this.reports.storeSoon()
@@ -438,11 +439,11 @@ export class StepScheduler {
    */
   until(
     call: PendingCall,
-    { untilMs, lagMs }: Pick<StepRecord, 'lagMs' | 'untilMs'>,
+    deadline: Deadline,
     kind: Waiter['kind'],
     next?: () => EventTime | undefined,
   ): Promise<void> {
-    const eventTime = (): EventTime => next?.() ?? timerEventTime(untilMs!, lagMs)
+    const eventTime = (): EventTime => next?.() ?? timerEventTime(deadline)
     return this.timelines.of(call).wait({ call, kind, eventTime })
   }
 

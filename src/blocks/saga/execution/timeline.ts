@@ -1,7 +1,7 @@
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
-import { Agenda, type Event, endEventTime, type Waiter } from './agenda.ts'
+import { Agenda, type Event, endEventTime, timerEventTime, type Waiter } from './agenda.ts'
 import type { BranchActivity } from './branch-activity.ts'
 import { hasLost, isRacing } from './call-frame.ts'
 import type { InFlight, Waiting } from './in-flight.ts'
@@ -28,6 +28,8 @@ export interface TimelineDependencies {
   readonly runtime: BlockRuntime
   readonly inFlight: InFlight
   readonly ranks: Ranks
+  /** When the function, or the handler that has this timeline, began. */
+  readonly originMs: number
   readonly branches: Pick<BranchActivity, 'untilMs'>
   readonly readInbox: () => Promise<void>
   /** Whether new events are left to the next execution. */
@@ -41,7 +43,7 @@ export interface TimelineDependencies {
  */
 export class Timeline {
   readonly #dependencies: TimelineDependencies
-  readonly #agenda = new Agenda()
+  readonly #agenda: Agenda
   readonly #places = new Map<Call, Place>()
   #pendingCalls = 0
   /** Whether the function has never had two calls pending. Its events then need no pause between them. */
@@ -56,6 +58,7 @@ export class Timeline {
 
   constructor(dependencies: TimelineDependencies) {
     this.#dependencies = dependencies
+    this.#agenda = new Agenda(dependencies.originMs)
   }
 
   /** Whether the function is about to see an event. */
@@ -158,7 +161,7 @@ export class Timeline {
   /** Runs a handler that has begun `lagMs` late. Other events wait for that long, in case its end precedes them. */
   async whileRunning<Value>(lagMs: number, run: () => Promise<Value>): Promise<Value> {
     if (lagMs === 0) return run()
-    const running = { lagMs }
+    const running = timerEventTime({ untilMs: NEVER, lagMs, beganAt: this.#nowMs() })
     this.#agenda.running.add(running)
     try {
       return await run()
@@ -222,12 +225,10 @@ export class Timeline {
     const { rank = this.#deliveredRank, record, isHandler } = this.#places.get(call) ?? {}
     this.#pendingCalls--
     this.#deliveredRank = rank
-    if (record !== undefined)
-      this.#agenda.reached(
-        call,
-        endEventTime(record, this.#nowMs()),
-        isHandler ? (record.lagMs ?? 0) : undefined,
-      )
+    if (record !== undefined) {
+      const time = endEventTime(record, this.#nowMs())
+      this.#agenda.reached(call, time, { isHandler, isTimer: time.realMs === record.untilMs })
+    }
     this.withdraw(call)
     this.#dependencies.onDelivered()
   }

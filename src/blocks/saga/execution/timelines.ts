@@ -1,3 +1,4 @@
+import type { Journal } from '../storage/journal.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
 import { type HandlerCall, isInRunningHandler, type PendingCall } from './call-frame.ts'
 import type { Waiting } from './in-flight.ts'
@@ -23,6 +24,7 @@ export class Timelines {
     this.#create = (handler) =>
       new Timeline({
         ...dependencies,
+        originMs: handler === undefined ? dependencies.originMs : dependencies.runtime.clock.wallMs(),
         ranks: new Ranks(steps, handler?.step, isCalled),
         isOver: () => dependencies.inFlight.isOver && !isInRunningHandler(handler),
       })
@@ -58,4 +60,12 @@ export class Timelines {
   #all(): Timeline[] {
     return [this.main, ...this.#nested.values()]
   }
+}
+
+/** When the function began. Only the first generation stores that, and a later one begins with its first step. */
+export function startTimeOf({ run, steps }: Journal, nowMs: number): number {
+  if (!run.generation) return Math.min(run.startedAt, nowMs)
+  let originMs = nowMs
+  for (const { beganAt } of steps.values()) originMs = Math.min(originMs, beganAt)
+  return originMs
 }

@@ -5,7 +5,7 @@ import { wrapUndo } from '../attempt/call-handler.ts'
 import { type Attempt, attemptStep } from '../attempt/step-attempt.ts'
 import { StepKeys } from '../attempt/step-keys.ts'
 import { decode } from '../attempt/step-result.ts'
-import { endEventTime } from '../execution/agenda.ts'
+import { type Deadline, endEventTime } from '../execution/agenda.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
@@ -59,16 +59,12 @@ export function runStep<Result>(
 }
 
 /** The backoff of a step that is retried by time ends early after `run.retry`, and inside a lock, which rules out a suspension. */
-function retryTimeOf(
-  scheduler: StepScheduler,
-  { frame }: PendingCall,
-  record: StepRecord,
-): Pick<StepRecord, 'lagMs' | 'untilMs'> {
-  const { retrying, untilMs = 0 } = record
-  if (retrying === undefined) return record
+function retryTimeOf(scheduler: StepScheduler, { frame }: PendingCall, record: StepRecord): Deadline {
+  const { retrying, untilMs = 0, lagMs } = record
+  if (retrying === undefined) return { untilMs, lagMs }
   if (retrying.retriedAt !== scheduler.journal.run.retriedAt)
     return { untilMs: Math.min(untilMs, scheduler.nowMs()) }
-  if (frame.lock === undefined) return record
+  if (frame.lock === undefined) return { untilMs, lagMs }
   return { untilMs: Math.min(untilMs, scheduler.nowMs() + HANDLER_BACKOFF.maxMs) }
 }
 

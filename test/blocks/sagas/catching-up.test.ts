@@ -1,0 +1,105 @@
+import { expect, test } from 'vitest'
+import type { SagaSteps } from '../../../src/entries/index.ts'
+import { DAY, HOUR, MINUTE, range, start } from '../jobs/helpers.ts'
+
+/** Starts a run, whose worker is then closed until `resume`. `hours` is the time since the start. */
+async function suspended(body: (steps: SagaSteps, app: App) => unknown) {
+  const app = await open()
+  const saga = app.dure.saga('plan', (steps) => body(steps, app), { undoOn: [] })
+  const worker = await saga.work()
+  const run = await saga.start(null, { id: 'a' })
+  await app.dure.drain()
+  await worker.close()
+  return { ...app, run, resume: () => saga.work() }
+}
+
+type App = Awaited<ReturnType<typeof open>>
+
+async function open() {
+  const { dure } = await start()
+  const term = dure.saga('term', (steps) => steps.sleep('term', 30 * DAY), { undoOn: [] })
+  await term.work()
+  const startMs = Date.now()
+  return { dure, term, startMs, hours: () => Math.round((10 * (Date.now() - startMs)) / HOUR) / 10 }
+}
+
+test('after downtime, periodic branches keep their periods', async () => {
+  const ticks: number[] = []
+  const { dure, resume } = await suspended((steps, { hours }) => {
+    const every = (name: string, periodMs: number) => async () => {
+      for (let number = 0; ; number++) {
+        await steps.sleep(`${name} wait ${number}`, periodMs)
+        await steps.step(`${name} ${number}`, () => void (name === 'slow' && ticks.push(hours())))
+      }
+    }
+    return steps.race('life', { fast: every('fast', HOUR), slow: every('slow', 1.5 * HOUR) })
+  })
+  await dure.advance(8 * HOUR)
+  await resume()
+  await dure.advance(5 * HOUR)
+  expect(ticks).toEqual([8, 9.5, 11, 12.5])
+})
+
+test('messages from a downtime wait for at most one period of a timer', async () => {
+  const handled: number[] = []
+  const { dure, run, resume } = await suspended((steps, { hours }) =>
+    steps.race('life', {
+      async clock() {
+        for (let number = 0; ; number++) await steps.sleep(`tick ${number}`, HOUR)
+      },
+      async listen() {
+        for await (const { number } of steps.messages('in', ['note']))
+          await steps.step(`note ${number}`, () => void handled.push(hours()))
+      },
+    }),
+  )
+  for (const _ of range(5)) await dure.advance(90 * MINUTE).then(() => run.send('note'))
+  await dure.advance(30 * MINUTE)
+  await resume()
+  await dure.advance(2 * HOUR)
+  expect(handled).toEqual([8, 9, 9, 9, 9])
+})
+
+test('a child that began late does not delay the messages that are sent later', async () => {
+  const { dure, run, resume, hours } = await suspended((steps, { term }) =>
+    steps.race('life', {
+      work: () => steps.receive('go').then(() => steps.call('term', term, null)),
+      async listen() {
+        for await (const message of steps.messages('in', ['status'])) await message.reply('ok')
+      },
+    }),
+  )
+  await run.send('go')
+  await dure.advance(MINUTE).then(() => run.send('status'))
+  await dure.advance(2 * HOUR - MINUTE)
+  await resume()
+  await dure.advance(HOUR)
+  const answeredAt = run.ask('status').then(hours)
+  await dure.advance(3 * HOUR)
+  expect(await answeredAt).toBe(3)
+})
+
+test.for([0, 1])('timers in the past do not put generation %i behind', async (generation) => {
+  const { dure, hours } = await open()
+  const began: number[] = []
+  const exportAt = async (steps: SagaSteps, days: number) => {
+    await steps.sleepUntil(`due ${days}`, Date.now() - days * DAY)
+    const run = () => {
+      began.push(hours())
+      return dure.sleep(30 * MINUTE)
+    }
+    await steps.step(`export ${days}`, run, { timeoutMs: HOUR })
+  }
+  const saga = dure.saga(
+    'exports',
+    async (steps, left: number) => {
+      if (left > 0) await steps.sleep('earlier', 5 * DAY).then(() => steps.continueAsNew(0))
+      await Promise.all([1, 2, 3].map((days) => exportAt(steps, days)))
+    },
+    { undoOn: [] },
+  )
+  await saga.work()
+  await saga.start(generation, { id: 'a' })
+  await dure.advance(6 * DAY)
+  expect(began).toEqual(range(3).map(() => generation * 120))
+})
