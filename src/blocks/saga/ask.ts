@@ -7,7 +7,7 @@ import { newIdentity, nextMoment } from '../queue/job-id.ts'
 import { refuseNotRunning } from './messages.ts'
 import type { Message } from './storage/inbox.ts'
 import { deliverIncoming } from './storage/incoming.ts'
-import { endAndRepliesRange, replyKey } from './storage/replies.ts'
+import { endAndRepliesRange, putReply, replyKey, type StoredReply } from './storage/replies.ts'
 import { identityOf, isStopped, readRecord, readRun, rowKey } from './storage/saga-rows.ts'
 import { type Commit, sendMessage } from './storage/update-saga.ts'
 
@@ -25,6 +25,9 @@ interface Question extends AwaitOptions {
   readonly key: string | undefined
 }
 
+const REPLY_EXPIRED =
+  'it got a message with this idempotencyKey from send, or replied to one more than a day ago: use another key'
+
 /** Implements `run.ask`: sends a message that names a row, and waits until the run has stored its reply there. */
 export async function ask(
   context: BlockContext,
@@ -39,7 +42,8 @@ export async function ask(
   const rows = [replyKey(saga, id, replyTo), rowKey(saga, 'run', id)]
   // The run forgets old keys, and those from before a restart. The message is then new, and must get a new reply.
   const commit: Commit = async ({ comparisons, operations }) => {
-    const changes = { comparisons, operations: [...operations, { kind: 'delete', key: rows[0]! } as const] }
+    const pending = key === undefined ? [] : [putReply(rows[0]!, { isPending: true })]
+    const changes = { comparisons, operations: [...operations, ...pending] }
     return (await store.commit(changes, { signal })).committed
   }
   await deliverIncoming(context, saga, { id, signal })
@@ -53,7 +57,13 @@ export async function ask(
       identity ??= run && identityOf(run)
       if (run === undefined || identityOf(run) !== identity)
         throw new DureError('not-acquired', `${name} was removed before it replied to ${message.name}`)
-      if (answer!.exists) return readRecord<{ readonly reply?: unknown }>(answer!, `a reply of ${name}`)
+      const found = answer!.exists ? readRecord<StoredReply>(answer!, `a reply of ${name}`) : undefined
+      const refusal = found === undefined && key !== undefined ? REPLY_EXPIRED : found?.refusal
+      if (refusal !== undefined)
+        throw new DureError('invalid', `${name} does not reply to ${message.name}, because ${refusal}`, {
+          outcome: 'unknown',
+        })
+      if (found !== undefined && !found.isPending) return found
       if (run.endedAt === undefined) return undefined
       const state = isStopped(run) ? 'stopped' : run.phase
       const code = state === 'stopped' || state === 'undone' ? state : 'invalid'

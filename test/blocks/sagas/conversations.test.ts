@@ -67,7 +67,9 @@ test('a question that is repeated with its key is handled once, and gets the sam
   const { dure, saga, worker, run } = await started(cart)
   await dure.advance(MINUTE)
   await worker.close()
-  await expect(run.ask('add', 'tea', { waitMs: 0, idempotencyKey: 'k' })).rejects.toThrow('may still handle it')
+  await expect(run.ask('add', 'tea', { waitMs: 0, idempotencyKey: 'k' })).rejects.toThrow(
+    'may still handle it',
+  )
   await saga.work()
   expect(await run.ask('add', 'tea', { idempotencyKey: 'k' })).toBe(1)
   await run.send('checkout')
@@ -162,3 +164,33 @@ test.for([
     expect((await run.state())!.error).toContain(advice)
   },
 )
+
+test('a question that the schema rejects fails its caller', async () => {
+  const { run } = await started(async (steps) => {
+    for await (const message of steps.messages('in', ['add'], { schemas: { add: z.number() } }))
+      await message.reply('ok')
+  })
+  await expect(run.ask('add', '1')).rejects.toThrow('a message was rejected')
+  expect(await run.ask('add', 1)).toBe('ok')
+})
+
+test('a question fails if its run continues as new without a reply', async () => {
+  const { run } = await started(async (steps) => {
+    for await (const message of steps.messages('in', ['answered', 'dropped'])) {
+      if (message.name === 'dropped') return steps.continueAsNew(0)
+      await message.reply('ok')
+    }
+  })
+  expect(await run.ask('answered', 1, { idempotencyKey: 'a' })).toBe('ok')
+  await expect(run.ask('dropped')).rejects.toThrow('continued as new')
+  expect(await run.ask('answered', 1, { idempotencyKey: 'a' })).toBe('ok')
+})
+
+test('a repeated question fails once its reply has expired', async () => {
+  const { dure, run } = await started(async (steps) => {
+    for await (const message of steps.messages('in', ['add'])) await message.reply('ok')
+  })
+  await run.ask('add', 1, { idempotencyKey: 'a' })
+  await dure.advance(DAY + HOUR)
+  await expect(run.ask('add', 1, { idempotencyKey: 'a' })).rejects.toThrow('more than a day ago')
+})

@@ -43,6 +43,8 @@ export class Mailbox {
   #index: { readonly inbox: Inbox; readonly byName: ReadonlyMap<string, readonly Entry[]> } | undefined
   /** When to offer the messages that this run has refused to another worker's schema. */
   reofferAtMs: number = NEVER
+  /** The questions that message loops have taken: the row for each reply, by the name of the step that stores it. */
+  readonly questions = new Map<string, string>()
 
   constructor(journal: Journal, nowMs: () => number) {
     this.#journal = journal

@@ -72,9 +72,12 @@ function takeMessage(
     }
     const taken = await scheduler.decode<Taken | undefined>(call, end)
     if (taken === undefined) return undefined
+    if (taken.replyTo !== undefined) scheduler.mailbox.questions.set(replyStepOf(step), taken.replyTo)
     return { ...taken, value: await scheduler.decode(call, { result: taken.value }, schemaOf(taken.name)) }
   })
 }
+
+const replyStepOf = (step: string): string => `${step} reply`
 
 function replier(scheduler: StepScheduler, step: string, replyTo: string | undefined): SagaMessage['reply'] {
   let hasReplied = false
@@ -82,7 +85,7 @@ function replier(scheduler: StepScheduler, step: string, replyTo: string | undef
     if (hasReplied) refuseArgument(`the message of the step ${step} has got a reply already`, 'reply once')
     const result = encodeResult(value, `the reply to the step ${step}`)
     hasReplied = true
-    return replyTo === undefined ? Promise.resolve() : reply(scheduler, `${step} reply`, replyTo, result)
+    return replyTo === undefined ? Promise.resolve() : reply(scheduler, replyStepOf(step), replyTo, result)
   }
 }
 
@@ -102,6 +105,6 @@ function reply(scheduler: StepScheduler, name: string, replyTo: string, result: 
       endedAt: nowMs,
       occurredAt: scheduler.timelines.of(call).clockMs || nowMs,
     }
-    await scheduler.end(call, ended, [putReply(replyKey(saga, id, replyTo), result)])
+    await scheduler.end(call, ended, [putReply(replyKey(saga, id, replyTo), { reply: result })])
   })
 }

@@ -9,6 +9,7 @@ import type { ReceiveOptions } from '../steps.ts'
 import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
 import { NEVER, type StepEnd, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
 import { checkReceive } from './check-steps.ts'
+import { refuseQuestion } from './refuse-question.ts'
 
 /** Implements `steps.receive`. */
 export function receiveStep<Message>(
@@ -120,7 +121,7 @@ async function take(
       endedAt: scheduler.nowMs(),
       occurredAt: delivery.sentAtMs,
     }),
-    (err: unknown): StepRecord | undefined => {
+    async (err: unknown): Promise<StepRecord | undefined> => {
       refused.add(contentOf(delivery))
       scheduler.mailbox.refused(delivery)
       if (typeof delivery.source === 'object' && delivery.source.isRefused) return undefined
@@ -130,6 +131,7 @@ async function take(
         { event: 'message-refused', where, step: name, err },
         `${where}: step ${name}: ${error}`,
       )
+      if (delivery.replyTo !== undefined) await refuseQuestion(scheduler, delivery.replyTo, error)
       return { ...record, error }
     },
   )

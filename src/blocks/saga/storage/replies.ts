@@ -18,9 +18,17 @@ export function endAndRepliesRange(saga: string, id: string): KeyRange {
   return { from, to: concatBytes([from, Uint8Array.of(1)]) }
 }
 
-export const putReply = (key: Uint8Array, reply: unknown): Operation => ({
+export interface StoredReply {
+  readonly reply?: unknown
+  /** Why the run will not reply. */
+  readonly refusal?: string
+  /** Marks a question with an idempotency key until its reply, so that a missing row means an expired reply. */
+  readonly isPending?: true
+}
+
+export const putReply = (key: Uint8Array, reply: StoredReply): Operation => ({
   kind: 'put',
   key,
-  value: utf8(JSON.stringify({ reply })),
-  ttlMs: REPLY_TTL_MS,
+  value: utf8(JSON.stringify(reply)),
+  ...(!reply.isPending && { ttlMs: REPLY_TTL_MS }),
 })

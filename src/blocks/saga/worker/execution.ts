@@ -19,6 +19,7 @@ import { messagesStep } from '../step/messages-step.ts'
 import { Patches } from '../step/patched.ts'
 import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
+import { refuseOpenQuestions } from '../step/refuse-question.ts'
 import { report } from '../step/report.ts'
 import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
@@ -139,6 +140,10 @@ export class Execution implements SagaSteps {
   /** A new step that may not begin, because it is in the run's past. */
   get addedStep(): string | undefined {
     return [...this.#scheduler.deferred.keys()].find(({ frame }) => !hasLost(frame.branch))?.name
+  }
+
+  refuseOpenQuestions(): Promise<void> {
+    return refuseOpenQuestions(this.#scheduler)
   }
 
   /** See `StopPoint.missingWait`. */

@@ -295,8 +295,9 @@ export class SagaRunner {
     if ('error' in returned)
       return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)
     await execution.abandonChildren()
-    if ('nextInput' in returned) return startNextGeneration(this.#context, journal, returned.nextInput)
-    return this.#end(journal, 'done', utf8(returned.json))
+    if (!('nextInput' in returned)) return this.#end(journal, 'done', utf8(returned.json))
+    await execution.refuseOpenQuestions()
+    return startNextGeneration(this.#context, journal, returned.nextInput)
   }
 
   /**
