@@ -15,7 +15,7 @@ test('workloads are found by their names, several, or all', () => {
 
 test('a wrong name is answered with the right one and all that there are', () => {
   expect(() => findWorkloads('bank,list-apend')).toThrow(
-    /there is no workload "list-apend"\. Did you mean list-append\? The workloads are register, .*sagas, reservations\./,
+    /there is no workload "list-apend"\. Did you mean list-append\? The workloads are register, .*sagas, conversations, reservations\./,
   )
 })
 

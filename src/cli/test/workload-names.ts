@@ -50,5 +50,6 @@ export const workloadNames = [
   'databases',
   'flows',
   'sagas',
+  'conversations',
   'reservations',
 ] as const

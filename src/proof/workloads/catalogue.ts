@@ -5,6 +5,7 @@ import { blobs } from './blobs/blobs.ts'
 import { cache } from './cache/cache.ts'
 import { elections, locks, permits, remoteLocks } from './claims/claims.ts'
 import { contention } from './contention/contention.ts'
+import { conversations } from './conversations/conversations.ts'
 import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
@@ -93,6 +94,7 @@ export const workloads: readonly Workload[] = [
   databases,
   flows,
   sagas,
+  conversations,
   reservations,
 ]
 

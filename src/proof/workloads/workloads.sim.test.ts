@@ -83,6 +83,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   databases: ['lost-update'],
   flows: ['torn-commit'],
   sagas: ['stale-read', 'repeated-write'],
+  conversations: ['torn-commit'],
   reservations: ['torn-commit'],
 }
 
@@ -108,6 +109,7 @@ const fewCalls: Readonly<Record<string, number>> = {
   'remote-jobs': 10_000,
   flows: 15_000,
   sagas: 15_000,
+  conversations: 15_000,
   reservations: 15_000,
 }
 
