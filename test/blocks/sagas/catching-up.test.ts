@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { SagaSteps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../jobs/helpers.ts'
 
@@ -102,4 +102,21 @@ test.for([0, 1])('timers in the past do not put generation %i behind', async (ge
   await saga.start(generation, { id: 'a' })
   await dure.advance(6 * DAY)
   expect(began).toEqual(range(3).map(() => generation * 120))
+})
+
+test('timers that are due together are stored concurrently, so that an engine can batch them', async () => {
+  const { dure, run, resume } = await suspended((steps) =>
+    Promise.all(range(300).map((index) => steps.sleep(`wait ${index}`, HOUR + index))),
+  )
+  await dure.advance(2 * HOUR)
+  const commit = dure.store.commit.bind(dure.store)
+  let [open, openMax] = [0, 0]
+  vi.spyOn(dure.store, 'commit').mockImplementation((...args) => {
+    openMax = Math.max(openMax, ++open)
+    return commit(...args).finally(() => open--)
+  })
+  await resume()
+  await dure.advance(MINUTE)
+  expect(await run.result({ waitMs: 0 })).toHaveLength(300)
+  expect(openMax).toBeGreaterThanOrEqual(100)
 })

@@ -146,3 +146,25 @@ test('a patch that answers false and then true in one run is logged', async () =
   await dure.advance(2 * DAY)
   expect(logged('patch-changed')).toHaveLength(1)
 })
+
+test.for([true, false])(
+  'a deadline warns only if it interrupts the handling of a message (%s)',
+  async (isLate) => {
+    const { dure, logged } = await start()
+    const saga = dure.saga('plan', (steps) =>
+      steps.race('period', {
+        over: () => steps.sleep('a day', DAY),
+        async listen() {
+          for await (const { number } of steps.messages('changes', ['upgrade']))
+            await steps.sleep(`wait ${number}`, HOUR)
+        },
+      }),
+    )
+    await saga.work()
+    const run = await saga.start(null, { id: 'a' })
+    await dure.advance(isLate ? DAY - HOUR / 2 : HOUR)
+    await run.send('upgrade')
+    await dure.advance(2 * DAY)
+    expect(logged('message-interrupted').map(({ step }) => step)).toEqual(isLate ? ['changes 1'] : [])
+  },
+)

@@ -122,12 +122,12 @@ test('an operator can retry, skip or cancel a run whose step is being retried', 
   ])
 })
 
-test('a step inside a lock is retried without a suspension', async () => {
-  const { dure, run } = await inOutage(HOUR, (steps, mail, dure) =>
+test('a step inside a lock is retried without a suspension, and is reported once', async () => {
+  const { dure, run, logged } = await inOutage(HOUR, (steps, mail, dure) =>
     dure.lock('mail', () => steps.step('mail', mail)),
   )
   await dure.advance(HOUR + 2 * MINUTE)
-  expect(await run.result({ waitMs: 0 })).toBe('sent')
+  expect([await run.result({ waitMs: 0 }), logged('stuck').length]).toEqual(['sent', 1])
 })
 
 test.for([

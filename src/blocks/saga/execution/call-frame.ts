@@ -17,6 +17,8 @@ export interface Branch {
   readonly key: string
   /** The steps that the branch has called, including those of the races inside it. */
   readonly steps: string[]
+  /** The turns of `steps.messages` whose messages it is handling. */
+  readonly openMessages: Set<string>
 }
 
 /** A call of `dure.lock` by the saga function itself, outside any step. */

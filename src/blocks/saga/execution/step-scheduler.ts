@@ -46,6 +46,7 @@ export class StepScheduler {
   readonly isDryRun: boolean
   readonly undoOn: UndoOn | undefined
   readonly retryForMs: number | undefined
+  readonly onFailingInLock: ExecutionOptions['onFailingInLock']
   readonly stopPoint: StopPoint
   /**
    * The calls that may not begin in the run's past. They wait, because a parallel branch may yet get back. In a dry run
@@ -104,6 +105,7 @@ export class StepScheduler {
       residency,
       undoOn,
       retryForMs,
+      onFailingInLock,
     }: ExecutionOptions,
   ) {
     this.context = context
@@ -116,6 +118,7 @@ export class StepScheduler {
     this.isDryRun = isDryRun
     this.undoOn = undoOn
     this.retryForMs = retryForMs
+    this.onFailingInLock = onFailingInLock
     this.#residency = residency
     this.stopPoint = new StopPoint(journal)
     this.calls = new StepCalls(context, journal.claimed.saga, {

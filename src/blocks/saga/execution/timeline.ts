@@ -10,6 +10,8 @@ import { type Ranks, rankOf } from './ranks.ts'
 
 type Call = Waiter['call']
 
+const TIMER_BATCH_MS = 100
+
 /** The position of an event that the function has yet to see. */
 interface Place {
   readonly rank: number
@@ -245,14 +247,12 @@ export class Timeline {
       return this.whileWriting(this.#dependencies.readInbox)
     }
     this.#admit(event)
-    // Handlers that have ended get their ranks together, as they do when no other event is due.
-    if (event.waiter.kind === 'ended')
-      for (
-        let next = this.#agenda.next(nowMs);
-        next.event?.waiter.kind === 'ended';
-        next = this.#agenda.next(nowMs)
-      )
-        this.#admit(next.event)
+    for (
+      let next = this.#agenda.next(nowMs).event;
+      next && sharesCommit(event, next);
+      next = this.#agenda.next(nowMs).event
+    )
+      this.#admit(next)
     this.advance()
   }
 
@@ -300,3 +300,14 @@ export class Timeline {
 
 /** A branch that has lost its race sees no new event, except the end of a handler that it had begun. */
 const isObsolete = ({ call, kind }: Waiter): boolean => kind !== 'ended' && hasLost(call.frame.branch)
+
+/**
+ * Whether two consecutive events get their ranks together, so that their commits can be batched: the ends of handlers, as when
+ * no other event is due, and timers of about the same time, unless one of them may decide a race.
+ */
+function sharesCommit(first: Event, next: Event): boolean {
+  const isFreeTimer = ({ waiter: { kind, call } }: Event): boolean =>
+    kind === 'timer' && !isRacing(call.frame.branch)
+  if (first.waiter.kind === 'ended') return next.waiter.kind === 'ended'
+  return isFreeTimer(first) && isFreeTimer(next) && next.atMs - first.atMs <= TIMER_BATCH_MS
+}

@@ -1,6 +1,7 @@
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import { decode } from '../attempt/step-result.ts'
+import { frames, withOuter } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { MessagesOptions, SagaMessage } from '../steps.ts'
 import { encodeResult } from '../storage/journal.ts'
@@ -42,7 +43,18 @@ export function messagesStep(
         const step = `${name} ${number}`
         const taken = await takeMessage(scheduler, step, loop)
         if (taken === undefined) return
-        yield { name: taken.name, value: taken.value, number, reply: replier(scheduler, step, taken.replyTo) }
+        const branches = withOuter(frames.getStore()?.branch)
+        for (const { openMessages } of branches) openMessages.add(step)
+        try {
+          yield {
+            name: taken.name,
+            value: taken.value,
+            number,
+            reply: replier(scheduler, step, taken.replyTo),
+          }
+        } finally {
+          for (const { openMessages } of branches) openMessages.delete(step)
+        }
       }
     },
   }

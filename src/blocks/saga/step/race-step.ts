@@ -30,7 +30,7 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     }
     const race: Race = { name, winner, decidedAtMs: existing?.endedAt }
     const branches = Object.keys(functions).map(
-      (key): Branch => ({ outer: call.frame.branch, race, key, steps: [] }),
+      (key): Branch => ({ outer: call.frame.branch, race, key, steps: [], openMessages: new Set() }),
     )
     const values = new Map(
       branches.map((branch) => [branch.key, runBranch(scheduler, call, branch, functions[branch.key]!)]),
@@ -129,6 +129,12 @@ async function leaveLoser(scheduler: StepScheduler, branch: Branch): Promise<voi
       'message-returned',
       branch.race.name,
       `the branch ${branch.key} has lost the race ${branch.race.name}, and gives back the message of the step ${branch.steps[received]}, although the step ${acted} has acted on it. It can be received again: to handle each message once, use steps.messages`,
+    )
+  for (const step of branch.openMessages)
+    calls.warnOnce(
+      'message-interrupted',
+      step,
+      `the branch ${branch.key} has lost the race ${branch.race.name} while it was handling the message of the step ${step}, so the rest of the loop's body does not run: move the steps that must complete behind the race`,
     )
   for (const call of calls.pending)
     if (journal.steps.get(call.name)?.child && withOuter(call.frame.branch).includes(branch))

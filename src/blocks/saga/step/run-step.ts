@@ -52,6 +52,8 @@ export function runStep<Result>(
       record = await scheduler.inFlight.track(() =>
         attemptAndStore(scheduler, call, record, { run, options, isFirst, isInternal }),
       )
+      if (call.frame.lock && record.retrying && record.failures === DEFAULT_ATTEMPTS)
+        scheduler.onFailingInLock?.(name)
     }
     if (record.isConfirmed) await rankInTurn(scheduler, call, record)
     return scheduler.decode(call, record.end, options.schema)

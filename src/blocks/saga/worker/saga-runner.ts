@@ -164,6 +164,7 @@ export class SagaRunner {
       isStepwise: replaysEachStep,
       isRetried: (error) => !replaysEachStep || originOf(error) === 'transient',
       residency: resident,
+      onFailingInLock: (step) => this.#stuck.reportFailing(journal, step),
     })
     let outcome = await this.#execute(execution, journal, resident)
     if (outcome.kind === 'waits' && execution.replayFailure)

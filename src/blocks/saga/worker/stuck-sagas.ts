@@ -95,8 +95,8 @@ export class StuckSagas {
 
   /** Suspends a run as `stuck`, because one of its steps keeps failing. The step's outage is reported once. */
   async awaitRetry(journal: Journal, suspended: RunRecord, step: string): Promise<boolean> {
-    const { error, errorDetails: details, failures, retrying } = journal.steps.get(step)!
-    const reason = `the step ${step} has failed ${failures} times, and is being retried: ${error}`
+    const { errorDetails: details, retrying } = journal.steps.get(step)!
+    const reason = describeRetries(journal, step)
     const stuck = { phase: 'running', reason, errorDetails: details, isRetrying: true } as const
     const { sinceMs } = retrying!
     const { reportedSinceMs = -1 } = journal.run
@@ -107,9 +107,18 @@ export class StuckSagas {
       reportedSinceMs: Math.max(sinceMs, reportedSinceMs),
     } as const
     if (!(await journal.release(run))) return false
-    const cause = details && errorFromDetails(details)
-    if (sinceMs > reportedSinceMs) this.report(journal.claimed.id, reason, cause, 'a retry succeeds')
+    if (sinceMs > reportedSinceMs) this.reportFailing(journal, step)
     return true
+  }
+
+  reportFailing(journal: Journal, step: string): void {
+    const { errorDetails: details } = journal.steps.get(step)!
+    this.report(
+      journal.claimed.id,
+      describeRetries(journal, step),
+      details && errorFromDetails(details),
+      'a retry succeeds',
+    )
   }
 
   async awaitOperator(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
@@ -158,3 +167,8 @@ export const failingStep = ({ steps }: Journal, waiting: readonly string[]): str
     const { retrying, failures = 0, end } = steps.get(name) ?? {}
     return retrying !== undefined && end === undefined && failures >= DEFAULT_ATTEMPTS
   })
+
+function describeRetries({ steps }: Journal, step: string): string {
+  const { error, failures } = steps.get(step)!
+  return `the step ${step} has failed ${failures} times, and is being retried: ${error}`
+}
