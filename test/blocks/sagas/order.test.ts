@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { SagaSteps } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
@@ -183,3 +183,26 @@ test.for([false, true])(
     expect(seen).toEqual(['waiting', 'shipping'])
   },
 )
+
+test('of two calls that wait for the same message, the first gets it, although its commit is slower', async () => {
+  const { dure } = await start()
+  const commit = dure.store.commit.bind(dure.store)
+  vi.spyOn(dure.store, 'commit').mockImplementation(async (transaction, options) => {
+    const result = await commit(transaction, options)
+    if (transaction.operations.some(({ key }) => text(key).endsWith('\0first'))) await dure.sleep(50)
+    return result
+  })
+  const pair = dure.saga('pair', (steps) =>
+    Promise.all(
+      ['first', 'second'].map((name) => steps.receive(name, { sentAs: 'seat', waitMs: 30 * SECOND })),
+    ),
+  )
+  await pair.work()
+  const run = await pair.start(null, { id: 'p-1' })
+  for (const seat of ['1A', '1B']) {
+    await dure.advance(SECOND)
+    await run.send('seat', seat)
+  }
+  await dure.advance(SECOND)
+  expect(await run.result()).toEqual(['1A', '1B'])
+})

@@ -25,6 +25,8 @@ export interface Waiter {
   readonly kind: 'ended' | 'message' | 'retry' | 'shared' | 'timer'
   /** It is called each time that the next event is chosen, because a new message changes the time. */
   readonly eventTime: () => EventTime
+  /** The `order` of its step. Of two calls that wait for the same message or time, the one that began first gets it. */
+  readonly order?: number | undefined
 }
 
 export interface Event extends EventTime {
@@ -34,7 +36,7 @@ export interface Event extends EventTime {
 }
 
 /** The parts of a step's record that say when its wait ends. */
-export type Deadline = Partial<Pick<StepRecord, 'beganAt' | 'lagMs' | 'untilMs'>>
+export type Deadline = Partial<Pick<StepRecord, 'beganAt' | 'lagMs' | 'order' | 'untilMs'>>
 
 export const timerEventTime = ({ untilMs, lagMs, beganAt }: Deadline): EventTime => ({
   realMs: untilMs!,
@@ -55,6 +57,11 @@ export const endEventTime = (
 
 export const timeOf = ({ realMs, lagMs = 0 }: EventTime): number =>
   realMs === NEVER ? NEVER : realMs - lagMs
+
+function precedes(left: Event, right: Event): boolean {
+  const orderOf = ({ waiter }: Event): number => waiter.order ?? 0
+  return (left.atMs - right.atMs || left.position - right.position || orderOf(left) - orderOf(right)) < 0
+}
 
 /**
  * The events that the calls of a run wait for, by time. After downtime many are overdue, and the run goes through them as
@@ -130,8 +137,7 @@ export class Agenda {
       const time = waiter.eventTime()
       if (time.realMs <= nowMs) {
         const each = { ...time, waiter, atMs: timeOf(time) }
-        if (first === undefined || (each.atMs - first.atMs || each.position - first.position) < 0)
-          first = each
+        if (first === undefined || precedes(each, first)) first = each
         continue
       }
       laterAtMs = Math.min(laterAtMs, time.realMs)

@@ -447,7 +447,7 @@ export class StepScheduler {
     next?: () => EventTime | undefined,
   ): Promise<void> {
     const eventTime = (): EventTime => next?.() ?? timerEventTime(deadline)
-    return this.timelines.of(call).wait({ call, kind, eventTime })
+    return this.timelines.of(call).wait({ call, kind, eventTime, order: deadline.order })
   }
 
   /** Runs a request to the store for a call. If it fails, the run ends as `lost`. */
