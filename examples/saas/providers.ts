@@ -1,7 +1,7 @@
 import { env } from './connections.ts'
 
 /** With the default backoff, these attempts outlast an outage of about an hour. The default of 5 lasts seconds. */
-export const PROVIDER_ATTEMPTS = 100
+const PROVIDER_ATTEMPTS = 100
 
 /** The provider has rejected the request itself, such as a declined card, so a retry cannot succeed. */
 export class Declined extends Error {}

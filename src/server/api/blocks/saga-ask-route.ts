@@ -1,8 +1,7 @@
+import { randomUUID } from 'node:crypto'
 import * as z from 'zod'
-import { newIdentity, nextMoment } from '../../../blocks/queue/job-id.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { idempotencyKeyHeader } from '../schemas.ts'
-import { contextOf } from './conversions.ts'
 import { transactOnce } from './idempotency.ts'
 import { type Route, route } from './route.ts'
 import { remoteSaga, runParams, signal } from './saga-routes.ts'
@@ -45,7 +44,6 @@ export const sagaAskRoute: Route = route({
   ),
   response: answer,
   async handle({ dure, user, params: { saga, id }, body: { wait_ms, ...message }, call, idempotencyKey }) {
-    const { runtime } = contextOf(dure)
     // The saga neither compares messages nor separates users. So the request's key is recorded with a new key for the
     // message, and nobody gets the reply to a different question.
     const messageKey =
@@ -54,7 +52,7 @@ export const sagaAskRoute: Route = route({
         : await transactOnce<string>(
             { idempotencyKey, scope: ['ask', user, saga, id], body: message },
             (key, record) =>
-              dure.transact(() => record(newIdentity(runtime, nextMoment(runtime))), {
+              dure.transact(() => record(randomUUID()), {
                 idempotencyKey: key,
                 ...call,
               }),
