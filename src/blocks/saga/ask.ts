@@ -25,6 +25,9 @@ interface Question extends AwaitOptions {
   readonly key: string | undefined
 }
 
+/** The run goes on, but will not reply. */
+export class QuestionRefused extends DureError {}
+
 const REPLY_EXPIRED =
   'it got a message with this idempotencyKey from send, or replied to one more than a day ago: use another key'
 
@@ -60,9 +63,13 @@ export async function ask(
       const found = answer!.exists ? readRecord<StoredReply>(answer!, `a reply of ${name}`) : undefined
       const refusal = found === undefined && key !== undefined ? REPLY_EXPIRED : found?.refusal
       if (refusal !== undefined)
-        throw new DureError('invalid', `${name} does not reply to ${message.name}, because ${refusal}`, {
-          outcome: 'unknown',
-        })
+        throw new QuestionRefused(
+          'invalid',
+          `${name} does not reply to ${message.name}, because ${refusal}`,
+          {
+            outcome: 'unknown',
+          },
+        )
       if (found !== undefined && !found.isPending) return found
       if (run.endedAt === undefined) return undefined
       const state = isStopped(run) ? 'stopped' : run.phase

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import * as z from 'zod'
+import { QuestionRefused } from '../../../blocks/saga/ask.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { idempotencyKeyHeader } from '../schemas.ts'
 import { transactOnce } from './idempotency.ts'
@@ -7,11 +8,12 @@ import { type Route, route } from './route.ts'
 import { remoteSaga, runParams, signal } from './saga-routes.ts'
 
 const answer = z.object({
-  status: z.enum(['replied', 'pending', 'ended']).meta({
+  status: z.enum(['replied', 'pending', 'refused', 'ended']).meta({
     description:
-      '`pending`: the run has the message, and may still reply. `ended`: the run has ended without a reply.',
+      '`pending`: the run has the message, and may still reply. `refused`: the run goes on, but will not reply. `ended`: the run has ended without a reply.',
   }),
   reply: z.unknown().optional().meta({ description: 'What the run passed to `message.reply`.' }),
+  reason: z.string().optional().meta({ description: 'With `refused`: why, such as the error of a schema.' }),
   state: z
     .enum(['done', 'undone', 'stopped'])
     .optional()
@@ -68,6 +70,7 @@ export const sagaAskRoute: Route = route({
 function answerWithoutReply(error: unknown): AskAnswer {
   if (!(error instanceof DureError)) throw error
   const { code, message, outcome, retryable } = error
+  if (error instanceof QuestionRefused) return { status: 'refused', reason: message }
   if (code === 'not-acquired') return { status: retryable ? 'pending' : 'ended' }
   if (code === 'undone' || code === 'stopped') return { status: 'ended', state: code }
   if (code === 'invalid' && outcome === 'unknown') return { status: 'ended', state: 'done' }

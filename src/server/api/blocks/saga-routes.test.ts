@@ -192,7 +192,8 @@ async function startCounter() {
   onTestFinished(() => dure.close())
   const trip = dure.saga('trip', async (steps) => {
     let runningTotal = 0
-    for await (const message of steps.messages('input', ['add', 'slow', 'return', 'throw'])) {
+    for await (const message of steps.messages('input', ['add', 'slow', 'return', 'throw', 'renew'])) {
+      if (message.name === 'renew') return steps.continueAsNew(undefined)
       if (message.name === 'return') return
       if (message.name === 'throw') throw new Error('declined')
       if (message.name === 'slow') await steps.sleep(`pause ${message.number}`, 60_000)
@@ -243,6 +244,14 @@ test.for([
 ])('a question that makes the run %s reports that it is %s', async ([name, state]) => {
   const { ask } = await startCounter()
   expect(await ask({ name })).toEqual({ status: 200, body: { status: 'ended', state } })
+})
+
+test('a question that the run drops is refused, with the reason', async () => {
+  const { ask } = await startCounter()
+  expect((await ask({ name: 'renew' })).body).toEqual({
+    status: 'refused',
+    reason: expect.stringContaining('continued as new'),
+  })
 })
 
 test('an aborted wait does not claim that the message was not sent', async () => {

@@ -58,7 +58,7 @@ export function Reply({ run }: { readonly run: RunDetails }) {
   if (latest.value?.question.path !== pathOf(run)) return null
   const { question, answer } = latest.value
   const text = sagaText.value.ask
-  const notes = { replied: text.empty, pending: text.pending, ended: text.ended }
+  const notes = { replied: text.empty, pending: text.pending, refused: answer.reason, ended: text.ended }
   return (
     <section>
       <h2>{text.reply(question.name)}</h2>
