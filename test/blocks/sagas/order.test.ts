@@ -206,3 +206,19 @@ test('of two calls that wait for the same message, the first gets it, although i
   await dure.advance(SECOND)
   expect(await run.result()).toEqual(['1A', '1B'])
 })
+
+test('a race after a sleep does not start its deadline while the worker has no slot for its step', async () => {
+  const { dure } = await start()
+  const quote = dure.saga('quote', async (steps, isHog: boolean) => {
+    if (isHog) return steps.step('long', () => dure.sleep(20 * SECOND))
+    await steps.sleep('pause', SECOND)
+    const priced = () => steps.step('price', () => dure.sleep(4 * SECOND))
+    return (await steps.race('end', { priced, late: () => steps.sleep('limit', 22 * SECOND) })).name
+  })
+  await quote.work({ concurrency: 1 })
+  const run = await quote.start(false, { id: 'mine' })
+  await dure.advance(100)
+  await quote.start(true, { id: 'hog' })
+  await dure.advance(MINUTE)
+  expect(await run.result()).toBe('priced')
+})

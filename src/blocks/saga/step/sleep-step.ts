@@ -24,6 +24,8 @@ export async function sleepStep(
     return timeline.replay(call, existing, { isRanked: false })
   const record = await scheduler.begin(call, isStale ? withoutWait(stored) : existing, fields)
   await scheduler.until(call, record, 'timer')
+  // A run that has waited in memory needs its slot back first, or it would start deadlines while its steps cannot begin.
+  await scheduler.mayBegin(call)
   const ended: StepRecord = timeline.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
   // If nothing else was pending and its due time gives its rank, a replay needs no record of the end. That saves a commit.
   // After a report it needs one: otherwise it would seem to be over here, and store that report in place of later ones.
