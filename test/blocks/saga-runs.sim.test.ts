@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
-import { enqueueSaga, rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
+import { enqueueSaga } from '../../src/blocks/saga/storage/saga-queues.ts'
+import { rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
 import type { Dure } from '../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../src/entries/testing.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'

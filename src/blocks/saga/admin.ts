@@ -1,4 +1,5 @@
 import { assert } from '../../foundation/assert.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -9,6 +10,9 @@ import type { Tx } from '../transaction/tx.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { checkSagaId } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/update-saga.ts'
+
+/** The error of `run.ask` if the run goes on, but will not reply. */
+export class QuestionRefused extends DureError {}
 
 interface AddressedMessage {
   readonly saga: string

@@ -1,10 +1,11 @@
-import { createHash } from 'node:crypto'
 import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
 import { newIdentity, nextMoment } from '../queue/job-id.ts'
+import { QuestionRefused } from './admin.ts'
 import { refuseNotRunning } from './messages.ts'
+import { replyNameOf } from './storage/derived-ids.ts'
 import type { Message } from './storage/inbox.ts'
 import { deliverIncoming } from './storage/incoming.ts'
 import { endAndRepliesRange, putReply, replyKey, type StoredReply } from './storage/replies.ts'
@@ -25,9 +26,6 @@ interface Question extends AwaitOptions {
   readonly key: string | undefined
 }
 
-/** The run goes on, but will not reply. */
-export class QuestionRefused extends DureError {}
-
 const REPLY_EXPIRED =
   'it got a message with this idempotencyKey from send, or replied to one more than a day ago: use another key'
 
@@ -38,10 +36,7 @@ export async function ask(
 ): Promise<unknown> {
   const { store, runtime } = context
   const { signal } = options
-  const replyTo =
-    key === undefined
-      ? newIdentity(runtime, nextMoment(runtime))
-      : createHash('sha256').update(key).digest('base64url')
+  const replyTo = key === undefined ? newIdentity(runtime, nextMoment(runtime)) : replyNameOf(key)
   const rows = [replyKey(saga, id, replyTo), rowKey(saga, 'run', id)]
   // The run forgets old keys, and those from before a restart. The message is then new, and must get a new reply.
   const commit: Commit = async ({ comparisons, operations }) => {
@@ -82,6 +77,16 @@ export async function ask(
     },
     timeoutMessage: (waitMs) =>
       `${name} has not replied to ${message.name} within ${waitMs} ms. It has accepted the message, and may still handle it: to wait again, repeat the call with the same idempotencyKey`,
-  })
+  }).catch(throwAfterSending)
   return reply
+}
+
+/** The run has the message, so no error of the wait means that nothing has happened. */
+function throwAfterSending(error: unknown): never {
+  if (!(error instanceof DureError) || error.outcome === 'unknown' || error.code === 'invalid') throw error
+  throw new DureError(error.code, error.message, {
+    cause: error,
+    outcome: 'unknown',
+    retryable: error.retryable,
+  })
 }

@@ -24,6 +24,7 @@ import { type StepState, stepStateOf } from './step-state.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { type FoundRun, newestRuns, runsById, usesIndex } from './storage/find-runs.ts'
 import { entryKey, isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
+import { parseQueueName } from './storage/saga-queues.ts'
 import {
   awaitsRepair,
   identityOf,
@@ -33,7 +34,6 @@ import {
   NEVER,
   PATCH_PREFIX,
   type Phase,
-  parseQueueName,
   REPAIR_MARKER,
   readEnd,
   readRun,

@@ -14,10 +14,10 @@ import { callbackPrefix, jobIdPrefix, tokenPrefix } from './storage/fan-out.ts'
 import { type FoundRun, readRuns } from './storage/find-runs.ts'
 import { deliverIncoming } from './storage/incoming.ts'
 import { markRemoving, removeRun } from './storage/remove-run.ts'
+import { jobOfSaga } from './storage/saga-queues.ts'
 import {
   identityOf,
   isStopped,
-  jobOfSaga,
   logRange,
   NEVER,
   REPAIR_MARKER,

@@ -17,14 +17,8 @@ import type { Creation } from '../transaction/creations.ts'
 import type { OptionalWrites, Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
 import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
-import {
-  checkSagaId,
-  enqueueSaga,
-  jobOfSaga,
-  type Parent,
-  type RunRecord,
-  rowKey,
-} from './storage/saga-rows.ts'
+import { enqueueSaga, jobOfSaga } from './storage/saga-queues.ts'
+import { checkSagaId, type Parent, type RunRecord, rowKey } from './storage/saga-rows.ts'
 
 /** The part of a saga's definition that is needed to start it. */
 export interface SagaType {

@@ -85,6 +85,8 @@ function phraseOf(
         return of(`records the start of step "${step}" of`)
       if (row === 'log') return of(step === '' ? 'starts' : `records step "${step}" of`)
       if (row === 'in') return of('updates the messages of')
+      if (row === 'end' && step !== undefined) return of('stores a reply of')
+      if (row === 'report') return of('stores the progress of')
       return row === 'end' ? of('ends') : row === 'run' ? of('stores the state of') : undefined
     }
     case '+topic':

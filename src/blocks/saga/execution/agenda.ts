@@ -55,8 +55,7 @@ export const endEventTime = (
   position: END_POSITION,
 })
 
-export const timeOf = ({ realMs, lagMs = 0 }: EventTime): number =>
-  realMs === NEVER ? NEVER : realMs - lagMs
+const timeOf = ({ realMs, lagMs = 0 }: EventTime): number => (realMs === NEVER ? NEVER : realMs - lagMs)
 
 function precedes(left: Event, right: Event): boolean {
   const orderOf = ({ waiter }: Event): number => waiter.order ?? 0

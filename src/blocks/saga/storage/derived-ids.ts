@@ -64,3 +64,6 @@ export function childId({ id, step, generation, round }: Parent): string {
   const whole = `${withGeneration(id, generation, round)}/${step}`
   return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
+
+/** The name of the row for the reply to a question with this idempotency key. */
+export const replyNameOf = (key: string): string => createHash('sha256').update(key).digest('base64url')

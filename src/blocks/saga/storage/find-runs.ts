@@ -28,7 +28,8 @@ import {
   STATE_LISTS,
   sentinelKey,
 } from './run-index.ts'
-import { NEVER, queueOf, queuePrefixOf, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { queueOf, queuePrefixOf } from './saga-queues.ts'
+import { NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 const SCAN_ROWS = 500
 const RUNS_PER_READ = 100

@@ -26,9 +26,9 @@ import {
 } from './inbox.ts'
 import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
 import { asIndexed, isUnlisted, putRun, sentinelKey } from './run-index.ts'
+import { enqueueSaga } from './saga-queues.ts'
 import {
   DATA_BYTES_MAX,
-  enqueueSaga,
   logRange,
   REPAIR_MARKER,
   type RunRecord,

@@ -4,7 +4,8 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { ClaimedSaga } from './journal.ts'
 import { putRun, sentinelKey } from './run-index.ts'
-import { enqueueSaga, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { enqueueSaga } from './saga-queues.ts'
+import { NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 /**
  * Marks a saga as stuck without relying on its journal, which may be malformed. `run.retry()` resumes it once its rows

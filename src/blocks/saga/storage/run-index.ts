@@ -4,16 +4,8 @@ import type { KeyValueStore, Operation, ReadOptions } from '../../../ports/key-v
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { encodeJob, jobKey } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
-import {
-  endedQueueOf,
-  isCancelled,
-  NEVER,
-  PHASES,
-  type Phase,
-  type RunRecord,
-  rowKey,
-  wakeAtOf,
-} from './saga-rows.ts'
+import { endedQueueOf } from './saga-queues.ts'
+import { isCancelled, NEVER, PHASES, type Phase, type RunRecord, rowKey, wakeAtOf } from './saga-rows.ts'
 
 /** Each run is in one of these lists, by start time. */
 export const STATE_LISTS: readonly StateList[] = ['waiting', ...PHASES]

@@ -9,7 +9,8 @@ import { jobKey, rowKey as queueKey } from '../../queue/job-rows.ts'
 import { jobIdPrefix, sourceKey, tokenPrefix } from './fan-out.ts'
 import { type FoundRun, foundRun, scanRuns } from './find-runs.ts'
 import { lastPartOf } from './run-index.ts'
-import { identityOf, type RunRecord, rowKey, usedIdQueueOf } from './saga-rows.ts'
+import { usedIdQueueOf } from './saga-queues.ts'
+import { identityOf, type RunRecord, rowKey } from './saga-rows.ts'
 
 // Children and jobs can outlive the retention of their run. For that long, a tombstone keeps
 // what `purge` needs to find them.

@@ -13,13 +13,12 @@ import { hashOf } from '../../queue/keys/group-rows.ts'
 import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import { putRun } from './run-index.ts'
+import { enqueueSaga, jobOfSaga } from './saga-queues.ts'
 import {
   awaitsRepair,
   describeCleanup,
-  enqueueSaga,
   hasFailed,
   identityOf,
-  jobOfSaga,
   type RunRecord,
   readRun,
   readStep,

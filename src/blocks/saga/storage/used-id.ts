@@ -3,7 +3,8 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { enqueue } from '../../queue/job-moves.ts'
-import { type RunRecord, rowKey, usedIdQueueOf } from './saga-rows.ts'
+import { usedIdQueueOf } from './saga-queues.ts'
+import { type RunRecord, rowKey } from './saga-rows.ts'
 
 // The idempotency records of a run's steps can outlive the run. For that long, a marker tells the next run with this
 // id to scope its keys (`step/step-keys.ts`).

@@ -11,9 +11,8 @@ import { fitKey } from '../storage/derived-ids.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { removeRun } from '../storage/remove-run.ts'
+import { endedQueueOf, enqueueSaga, stuckQueueOf, usedIdQueueOf } from '../storage/saga-queues.ts'
 import {
-  endedQueueOf,
-  enqueueSaga,
   identityOf,
   NEVER,
   type Parent,
@@ -22,8 +21,6 @@ import {
   readRun,
   readStep,
   rowKey,
-  stuckQueueOf,
-  usedIdQueueOf,
 } from '../storage/saga-rows.ts'
 import { deleteTombstone, putTombstone } from '../storage/tombstone.ts'
 import { replayAgain, sendMessage } from '../storage/update-saga.ts'

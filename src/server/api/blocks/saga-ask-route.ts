@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import * as z from 'zod'
-import { QuestionRefused } from '../../../blocks/saga/ask.ts'
+import { QuestionRefused } from '../../../blocks/saga/admin.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { idempotencyKeyHeader } from '../schemas.ts'
 import { transactOnce } from './idempotency.ts'
@@ -74,7 +74,5 @@ function answerWithoutReply(error: unknown): AskAnswer {
   if (code === 'not-acquired') return { status: retryable ? 'pending' : 'ended' }
   if (code === 'undone' || code === 'stopped') return { status: 'ended', state: code }
   if (code === 'invalid' && outcome === 'unknown') return { status: 'ended', state: 'done' }
-  if (code === 'invalid' || code === 'forbidden') throw error
-  // The error may come from the wait, after the message was sent.
-  throw new DureError(code, message, { cause: error, outcome: 'unknown', retryable })
+  throw error
 }
