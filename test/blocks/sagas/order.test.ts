@@ -222,3 +222,25 @@ test('a race after a sleep does not start its deadline while the worker has no s
   await dure.advance(MINUTE)
   expect(await run.result()).toBe('priced')
 })
+
+test('a loop yields the oldest message first, also if a losing branch has given it back', async () => {
+  const { dure } = await start()
+  const form = dure.saga('form', async (steps) => {
+    await steps.race('complete', {
+      all: () => Promise.all(['name', 'mail', 'never'].map((field) => steps.receive(field))),
+      late: () => steps.sleep('limit', MINUTE),
+    })
+    const fields: string[] = []
+    for await (const { name } of steps.messages('rest', ['name', 'mail', 'phone'], { waitMs: SECOND }))
+      fields.push(name)
+    return fields
+  })
+  await form.work()
+  const run = await form.start(null, { id: 'f-1' })
+  for (const field of ['phone', 'mail', 'name']) {
+    await dure.advance(SECOND)
+    await run.send(field)
+  }
+  await dure.advance(HOUR)
+  expect(await run.result()).toEqual(['phone', 'mail', 'name'])
+})

@@ -63,7 +63,7 @@ export class Mailbox {
     let found: Delivery | undefined
     for (const name of names) {
       const each = this.#returned(name) ?? this.#inInbox(name, reconsiders)
-      if (each !== undefined && (found === undefined || each.position < found.position)) found = each
+      if (each !== undefined && (found === undefined || isOlder(each, found))) found = each
     }
     const hasNoTime = typeof found?.source === 'object' && found.source.sentAt === undefined
     return found !== undefined && (hasNoTime || found.sentAtMs <= untilMs) ? found : undefined
@@ -130,6 +130,12 @@ export class Mailbox {
       ?.find(({ source }) => !source.isRefused || reconsiders?.(source))
     return found && { ...found, sentAtMs: Math.min(found.sentAtMs, this.#nowMs()) }
   }
+}
+
+/** The inbox has the order of arrival. A message that was given back has left it, so only its time shows its place. */
+function isOlder(left: Delivery, right: Delivery): boolean {
+  const areInInbox = typeof left.source === 'object' && typeof right.source === 'object'
+  return ((areInInbox ? 0 : left.sentAtMs - right.sentAtMs) || left.position - right.position) < 0
 }
 
 /** Groups the messages by name, the oldest first. */
