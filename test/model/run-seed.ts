@@ -7,7 +7,7 @@ import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
 import { scenarios } from './harness/scenario.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
-import { Violation } from './harness/verify.ts'
+import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
 import { projections } from './projections/application.ts'
@@ -62,11 +62,6 @@ export function seedsLike(seed: number, count: number): number[] {
   const names = (each: number): string => Object.keys(featuresOf(each)).join()
   const all = Array.from({ length: count * MIXES.length }, (_, at) => seed - (seed % MILLION) + at + 1)
   return all.filter((each) => names(each) === names(seed)).slice(0, count)
-}
-
-export interface Failure {
-  readonly guarantee: string
-  readonly report: string
 }
 
 interface SeedOptions {

@@ -14,3 +14,8 @@ export function verify<History>(guarantees: Guarantees<History>, history: Histor
   for (const [guarantee, violations] of Object.entries(guarantees))
     for (const found of violations(history)) throw new Violation(guarantee, found)
 }
+
+export interface Failure {
+  readonly guarantee: string
+  readonly report: string
+}

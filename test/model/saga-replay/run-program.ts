@@ -1,6 +1,5 @@
 import { inspect } from 'node:util'
-import { Violation } from '../harness/verify.ts'
-import type { Failure } from '../run-seed.ts'
+import { type Failure, Violation } from '../harness/verify.ts'
 import { checkProgram } from './check.ts'
 import { generateProgram } from './generator.ts'
 import { MODES, type Mode } from './modes.ts'
@@ -26,7 +25,7 @@ export async function runProgram(seed: number, shrinkRuns: number): Promise<Fail
   return undefined
 }
 
-export async function find(program: Program, mode: Mode): Promise<Finding | undefined> {
+async function find(program: Program, mode: Mode): Promise<Finding | undefined> {
   try {
     return void (await checkProgram(program, mode))
   } catch (error) {
@@ -35,7 +34,7 @@ export async function find(program: Program, mode: Mode): Promise<Finding | unde
   }
 }
 
-export async function shrink(finding: Finding, mode: Mode, runsMax: number): Promise<Finding> {
+async function shrink(finding: Finding, mode: Mode, runsMax: number): Promise<Finding> {
   let runs = 0
   for (const program of smallerPrograms(finding.program)) {
     if (++runs > runsMax) break
