@@ -16,7 +16,7 @@ test('a job added by a clock that was ahead is not a stall, and does not hide on
     advanceClock(3_600_000)
     await control.debounce(1, 1_000)
     advanceClock(-3_600_000)
-    await expect(readAsStalled()).rejects.toThrow('3 jobs or debounce rows are left')
+    await expect(readAsStalled()).rejects.toThrow('unfinished jobs and debounce rows: 3')
     await control.add(2, 1_000)
     expect((await readAsStalled()).get('left')).toBe(4)
   }))
