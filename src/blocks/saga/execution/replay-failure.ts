@@ -62,9 +62,18 @@ export function bugAfterCrash(
 ): string | undefined {
   const last = [...called.keys()].at(-1)
   const isResumed = claimed.isRecovered || run.replayFailures !== undefined
-  return isResumed && last !== undefined && steps.get(last)?.end !== undefined && isBug(error)
+  return isResumed && last !== undefined && isBug(error) && hasEnded(steps, last)
     ? `after ${last}`
     : undefined
+}
+
+/** A sleep outside a race does not count. It stores its end only at times, and that must not decide how a run fails. */
+function hasEnded(steps: Journal['steps'], step: string): boolean {
+  const { end, kind, order = 0 } = steps.get(step) ?? {}
+  if (end === undefined || kind !== 'sleep') return end !== undefined
+  return [...steps.values()].some(
+    ({ firstOrder = Infinity, order: last }) => firstOrder <= order && order < last,
+  )
 }
 
 const WAYS_OUT =
