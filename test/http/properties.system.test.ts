@@ -86,6 +86,12 @@ async function createKnownValues(): Promise<void> {
   etag = String(put.etag)
 }
 
+/** The example run has been stopped by now, and only a run that has not ended accepts a question. */
+async function startRunToAsk(): Promise<void> {
+  const start = apiRoutes.find(({ operationId }) => operationId === 'startSaga')!
+  expect((await send(exampleRequest(start, 'asked'))).status).toBeLessThan(400)
+}
+
 /** Generated requests may have slowed down the node's disk. */
 afterEach(async () => {
   expect((await send({ method: 'DELETE', path: '/v1/faults' })).status).toBe(200)
@@ -101,6 +107,8 @@ describe('every generated request gets a response that the OpenAPI document desc
       let succeeded = 0
       const route = blockRouteOf(operation)
       if (route === undefined) await createKnownValues()
+      const isAsk = operation.operationId === 'askSagaRun'
+      if (isAsk) await startRunToAsk()
       await fc.assert(
         fc.asyncProperty(requestsOf(method, path, item, operation, known), async (request) => {
           const answer = await send(request)
@@ -115,7 +123,7 @@ describe('every generated request gets a response that the OpenAPI document desc
             {
               numRuns: operation.operationId === 'receiveEvents' ? Math.ceil(BLOCK_RUNS / 4) : BLOCK_RUNS,
               ...(process.env.DURE_HTTP_RUNS === undefined && { seed: 1 }),
-              examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]],
+              examples: [[{ ...exampleRequest(route, isAsk ? 'asked' : 'demo'), isValid: true }]],
             },
       )
       // Otherwise the generated requests no longer test anything.

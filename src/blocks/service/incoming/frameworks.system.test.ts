@@ -27,12 +27,11 @@ let laterCall: () => Promise<number>
 class Counted {
   #runs = 0
 
-  /** Waits until the deadline of the request has passed, unless that is far off. */
+  /** Waits until the caller's deadline has passed, and returns the code with which the signal has aborted by then. */
   async waited(): Promise<string> {
     const { signal, leftMs } = currentCall()!
-    if (leftMs > 1_000) return 'later'
-    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
-    return (signal.reason as DureError).code
+    await new Promise((resolve) => setTimeout(resolve, leftMs + 100))
+    return signal.aborted ? (signal.reason as DureError).code : 'later'
   }
 
   respond({ status }: { readonly status?: number }): { readonly status: number; readonly body: object } {
