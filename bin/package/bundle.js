@@ -45,7 +45,14 @@ export async function bundle(dist) {
     ...INPUT,
     input: Object.fromEntries(names.map((name) => [name, join(src, `${name}.ts`)])),
     transform: { target: TARGET, define: { 'import.meta.url': 'dureHost.url' } },
-    plugins: [await embedWriterThread(), relocate(), readCommandIndex, importKafka, esmEntries],
+    plugins: [
+      await embedWriterThread(),
+      relocate(),
+      deferRoutedDatabase,
+      readCommandIndex,
+      importKafka,
+      esmEntries,
+    ],
   })
   const { output } = await build.write({
     ...OUTPUT,
@@ -107,6 +114,25 @@ function relocate() {
     return code
   }
   return { name: 'relocate', transform: { filter: { code: 'import.meta' }, handler } }
+}
+
+const ROUTED_DATABASE = 'chunks/routed-database.cjs'
+
+/** Few applications route SQL, but `dure.databases` is synchronous and cannot use `import()`. So its first call requires the code. */
+const deferRoutedDatabase = {
+  name: 'defer-routed-database',
+  buildStart() {
+    this.emitFile({ type: 'chunk', id: join(src, 'sql/routed-database.ts'), fileName: ROUTED_DATABASE })
+  },
+  resolveId: {
+    filter: { id: /^\.\.?\/(chunks\/)?routed-database\.(ts|cjs)$/ },
+    handler: (id) => (id.endsWith('.ts') ? '\0routed-database' : { id, external: 'absolute' }),
+  },
+  load: {
+    filter: { id: /^\0routed-database$/ },
+    handler: () =>
+      `export const createRoutedDatabase = (...args) => require('../${ROUTED_DATABASE}').createRoutedDatabase(...args)`,
+  },
 }
 
 const COMMAND_INDEX = 'command-index.cjs'

@@ -2,18 +2,9 @@ import type { BlockContext } from '../blocks/core/block-context.ts'
 import type { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { logOf } from '../blocks/core/monitor.ts'
 import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
-import {
-  ReplicatedMariadb,
-  type ReplicatedMariadbOptions,
-} from './dialects/mariadb/replicas/replicated-mariadb.ts'
-import { ShardedMariadb, type ShardedMariadbOptions } from './dialects/mariadb/shards/sharded-mariadb.ts'
-import {
-  ReplicatedDatabase,
-  type ReplicatedDatabaseOptions,
-} from './dialects/postgres/replicas/replicated-database.ts'
-import { ShardedDatabase, type ShardedDatabaseOptions } from './dialects/postgres/shards/sharded-database.ts'
 import { DatabaseReporter } from './replicas/database-report.ts'
 import { SqlSessions } from './replicas/sql-sessions.ts'
+import { createRoutedDatabase, type RoutedDatabase, type RoutedDatabaseOptions } from './routed-database.ts'
 import type { ShardDependencies } from './shards/shard-router.ts'
 import { DecisionCleaner } from './two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from './two-phase/joined-databases.ts'
@@ -22,19 +13,9 @@ import { JoinedDatabases } from './two-phase/joined-databases.ts'
 const MOVE_LOCK_WAIT_MS = 60_000
 
 /** The argument of `dure.databases`. */
-export type DatabasesOptions =
-  | ReplicatedDatabaseOptions
-  | ReplicatedMariadbOptions
-  | ShardedDatabaseOptions
-  | ShardedMariadbOptions
-  | Readonly<Record<string, JoinableDatabase>>
+export type DatabasesOptions = RoutedDatabaseOptions | Readonly<Record<string, JoinableDatabase>>
 
-export type Databases =
-  | ReplicatedDatabase
-  | ReplicatedMariadb
-  | ShardedDatabase
-  | ShardedMariadb
-  | JoinedDatabases
+export type Databases = RoutedDatabase | JoinedDatabases
 
 interface Dependencies {
   /** Loads an optional npm package. `purpose` appears in the error if it is not installed. */
@@ -71,17 +52,7 @@ export class DatabaseFactory {
         this.sessions.recordUnroutedWrite(),
       )
     }
-    if (isMariadb(options)) {
-      const dependencies = this.#dependenciesFor('mysql2', 'databases on MariaDB')
-      return 'shards' in options
-        ? new ShardedMariadb(options, dependencies)
-        : new ReplicatedMariadb(options, dependencies)
-    }
-    const dependencies = this.#dependenciesFor('pg', 'databases')
-    // Options that are not an object go to `ReplicatedDatabase`, which rejects them with an error.
-    return options !== null && typeof options === 'object' && 'shards' in options
-      ? new ShardedDatabase(options, dependencies)
-      : new ReplicatedDatabase(options, dependencies)
+    return createRoutedDatabase(options, (driver, purpose) => this.#dependenciesFor(driver, purpose))
   }
 
   /** Removes the decision rows of finished two-phase commits. Call it before the store closes. */
@@ -117,6 +88,3 @@ export class DatabaseFactory {
 
 const areJoinable = (options: object): options is Readonly<Record<string, JoinableDatabase>> =>
   Object.values(options ?? {}).some((each) => typeof each?.branches?.begin === 'function')
-
-const isMariadb = (options: object): options is ReplicatedMariadbOptions | ShardedMariadbOptions =>
-  ['mariadb', 'mysql'].includes((options as ReplicatedMariadbOptions)?.kind)
