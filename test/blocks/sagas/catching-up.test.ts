@@ -40,7 +40,7 @@ test('after downtime, periodic branches keep their periods', async () => {
   expect(ticks).toEqual([8, 9.5, 11, 12.5])
 })
 
-test('messages from a downtime wait for at most one period of a timer', async () => {
+test('a loop handles the messages from a downtime at once, beside a periodic timer', async () => {
   const handled: number[] = []
   const { dure, run, resume } = await suspended((steps, { hours }) =>
     steps.race('life', {
@@ -57,7 +57,46 @@ test('messages from a downtime wait for at most one period of a timer', async ()
   await dure.advance(30 * MINUTE)
   await resume()
   await dure.advance(2 * HOUR)
-  expect(handled).toEqual([8, 9, 9, 9, 9])
+  expect(handled).toEqual([8, 8, 8, 8, 8])
+})
+
+test.for([
+  ['a deadline', (steps: SagaSteps) => steps.sleep('deadline', 5 * HOUR)],
+  ['a message', (steps: SagaSteps) => steps.receive('cancel')],
+] as const)('after downtime, a branch that polls gets all its time before %s', async ([, rival]) => {
+  const { dure, run, resume } = await suspended((steps) =>
+    steps.race('delivery', {
+      async poll() {
+        for (const number of range(4)) {
+          await steps.sleep(`wait ${number}`, HOUR)
+          await steps.step(`check ${number}`, () => number)
+        }
+      },
+      rival: () => rival(steps),
+    }),
+  )
+  await dure.advance(5 * HOUR).then(() => run.send('cancel'))
+  await dure.advance(3 * HOUR)
+  await resume()
+  await dure.advance(4 * HOUR)
+  expect(await run.result({ waitMs: 0 })).toMatchObject({ name: 'poll' })
+})
+
+test('after downtime, the sleeps of a loop get their time before a deadline', async () => {
+  const { dure, run, resume } = await suspended((steps) =>
+    steps.race('vote', {
+      async approved() {
+        for await (const _ of steps.messages('votes', ['yes'])) break
+        for (const number of range(2)) await steps.sleep(`cool off ${number}`, HOUR)
+      },
+      late: () => steps.sleep('deadline', 5 * HOUR),
+    }),
+  )
+  await dure.advance(HOUR).then(() => run.send('yes'))
+  await dure.advance(7 * HOUR)
+  await resume()
+  await dure.advance(3 * HOUR)
+  expect(await run.result({ waitMs: 0 })).toMatchObject({ name: 'approved' })
 })
 
 test('a child that began late does not delay the messages that are sent later', async () => {

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { rowKey } from '../../../src/blocks/queue/job-rows.ts'
 import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
+import { text, utf8 } from '../../../src/foundation/bytes.ts'
 
 const MINUTE = 60_000
 const DAY = 86_400_000
@@ -138,18 +140,26 @@ test('a run that continues as new leaves the dead letters of its earlier generat
   expect([(await app.run.state())!.generation, (await app.letters()).length]).toEqual([3, 4])
 })
 
-test('the dead letter of a held run can be replayed, and a retry of the run uses the result', async () => {
-  await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
-  app.fix()
-  expect(await app.queue.replayDeadLetters()).toBe(1)
-  await app.dure.advance(1_000)
-  await app.run.retry()
-  await app.dure.advance(MINUTE)
-  expect([await app.run.result(), app.booked]).toEqual([
-    ['A', 'B'],
-    ['A', 'B'],
-  ])
-})
+test.for(['this release', '0.4.0'])(
+  'a retry of a held run uses the result of a replayed dead letter of %s',
+  async (writer) => {
+    await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
+    if (writer === '0.4.0') {
+      const key = rowKey('seats', 'dead', (await app.letters())[0]!.id)
+      const stored = text((await app.dure.store.get(key)).value!)
+      await app.dure.store.put(key, utf8(stored.replace(/,"sagaRun":\{.*?\}/, '')))
+    }
+    app.fix()
+    expect(await app.queue.replayDeadLetters()).toBe(1)
+    await app.dure.advance(1_000)
+    await app.run.retry()
+    await app.dure.advance(MINUTE)
+    expect([await app.run.result(), app.booked]).toEqual([
+      ['A', 'B'],
+      ['A', 'B'],
+    ])
+  },
+)
 
 test.for([0, 3 * DAY])('the dead letter of a completed run can be replayed after %i ms', async (afterMs) => {
   await using app = await trip((book) => book(['B', 'C'], true), { keepMs: DAY })

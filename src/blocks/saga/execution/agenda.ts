@@ -2,6 +2,7 @@ import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { isRacing, type PendingCall } from './call-frame.ts'
 
 const END_POSITION = Number.MIN_SAFE_INTEGER
+export const TIMER_POSITION = Number.POSITIVE_INFINITY
 
 /** When something happened or will happen: a step's end, a message or a timer. */
 export interface EventTime {
@@ -35,6 +36,9 @@ export interface Event extends EventTime {
   readonly atMs: number
 }
 
+/** The end of a step that began late, and has not ended yet. */
+type LateStep = EventTime & { readonly isTimer?: boolean }
+
 /** The parts of a step's record that say when its wait ends. */
 export type Deadline = Partial<Pick<StepRecord, 'beganAt' | 'lagMs' | 'order' | 'untilMs'>>
 
@@ -42,7 +46,7 @@ export const timerEventTime = ({ untilMs, lagMs, beganAt }: Deadline): EventTime
   realMs: untilMs!,
   lagMs,
   beganAt,
-  position: Number.POSITIVE_INFINITY,
+  position: TIMER_POSITION,
 })
 
 /** The time of a step's end. It is capped, because the clock of the worker that stored it may have been ahead. */
@@ -72,15 +76,15 @@ export class Agenda {
   readonly running = new Set<EventTime>()
   /** The time of the latest event that the function has seen. */
   clockMs = 0
+  /**
+   * Whether the function has a `steps.messages` loop. Only timers then wait for a late timer, because a periodic one would
+   * delay every reply for as long as the downtime has lasted.
+   */
+  hasLoop = false
   readonly #originMs: number
   /** The lag of that event's handler. It passes on unchanged, so that the time of commits is not credited too. */
   #handlerLagMs: number | undefined
   #isInRace = false
-  /**
-   * When the last late timer ended. No other timer gets its time until the clock is there, because a periodic timer would
-   * keep the run behind forever.
-   */
-  #lateTimerEndMs = 0
 
   /** `originMs` is when the function began. A timer that was due before that does not put the run behind. */
   constructor(originMs: number) {
@@ -88,18 +92,9 @@ export class Agenda {
   }
 
   /** Records that the function sees an event. */
-  reached(
-    { frame }: Waiter['call'],
-    time: EventTime,
-    {
-      isHandler = false,
-      isTimer = false,
-    }: { readonly isHandler?: boolean | undefined; readonly isTimer?: boolean } = {},
-  ): void {
-    const { realMs, lagMs = 0 } = time
-    if (isTimer && lagMs > 0 && this.clockMs >= this.#lateTimerEndMs) this.#lateTimerEndMs = realMs
+  reached({ frame }: Waiter['call'], time: EventTime, isHandler = false): void {
     this.clockMs = Math.max(this.clockMs, this.#originMs, timeOf(time))
-    this.#handlerLagMs = isHandler ? lagMs : undefined
+    this.#handlerLagMs = isHandler ? (time.lagMs ?? 0) : undefined
     this.#isInRace = isRacing(frame.branch)
   }
 
@@ -115,7 +110,7 @@ export class Agenda {
   /** Returns the earliest event, and when it can be delivered or another one may take its place. */
   next(nowMs: number): { readonly event: Event | undefined; readonly dueAtMs: number } {
     const { first, late, laterAtMs } = this.#survey(nowMs)
-    const dueAtMs = first === undefined ? NEVER : heldUntilMs(first, late)
+    const dueAtMs = first === undefined ? NEVER : this.#heldUntilMs(first, late)
     return dueAtMs <= nowMs
       ? { event: first, dueAtMs }
       : { event: undefined, dueAtMs: Math.min(dueAtMs, laterAtMs) }
@@ -124,14 +119,14 @@ export class Agenda {
   /** Whether no other event precedes the end of a handler, or still may. */
   isFirst(end: EventTime, nowMs: number): boolean {
     const { first, late } = this.#survey(nowMs)
-    return (first === undefined || first.atMs >= timeOf(end)) && heldUntilMs(end, late) <= nowMs
+    return (first === undefined || first.atMs >= timeOf(end)) && this.#heldUntilMs(end, late) <= nowMs
   }
 
   /** Finds the earliest event that has happened, the late steps that may still precede it, and the next time of another. */
   #survey(nowMs: number) {
     let first: Event | undefined
     let laterAtMs = NEVER
-    const late = [...this.running]
+    const late: LateStep[] = [...this.running]
     for (const waiter of this.waiters.keys()) {
       const time = waiter.eventTime()
       if (time.realMs <= nowMs) {
@@ -140,24 +135,25 @@ export class Agenda {
         continue
       }
       laterAtMs = Math.min(laterAtMs, time.realMs)
-      const getsTime =
-        time.realMs === NEVER || waiter.kind === 'retry' || this.clockMs >= this.#lateTimerEndMs
       // Only in a race, where the order decides the winner, do events wait for a late timer or child.
-      if (time.lagMs && getsTime && isRacing(waiter.call.frame.branch)) late.push(time)
+      if (time.lagMs && isRacing(waiter.call.frame.branch))
+        late.push({ ...time, isTimer: time.realMs < NEVER && waiter.kind !== 'retry' })
     }
     return { first, late, laterAtMs }
   }
-}
 
-/** The time until which an event waits for steps that began late, and whose ends may count as earlier than it. */
-function heldUntilMs(event: EventTime, late: readonly EventTime[]): number {
-  const atMs = timeOf(event)
-  let untilMs = event.realMs
-  for (const { realMs, lagMs = 0, beganAt = NEVER } of late) {
-    // A handler that ends in the millisecond in which the late step began was not overdue then.
-    if (atMs > beganAt || (atMs === beganAt && event.position === END_POSITION)) continue
-    if (realMs === NEVER) untilMs = Math.max(untilMs, atMs + lagMs)
-    else if (realMs - lagMs < atMs) untilMs = Math.max(untilMs, realMs)
+  /** The time until which an event waits for steps that began late, and whose ends may count as earlier than it. */
+  #heldUntilMs(event: EventTime, late: readonly LateStep[]): number {
+    const atMs = timeOf(event)
+    const waitsForTimers = !this.hasLoop || event.position === TIMER_POSITION
+    let untilMs = event.realMs
+    for (const { realMs, lagMs = 0, beganAt = NEVER, isTimer } of late) {
+      if (isTimer && !waitsForTimers) continue
+      // A handler that ends in the millisecond in which the late step began was not overdue then.
+      if (atMs > beganAt || (atMs === beganAt && event.position === END_POSITION)) continue
+      if (realMs === NEVER) untilMs = Math.max(untilMs, atMs + lagMs)
+      else if (realMs - lagMs < atMs) untilMs = Math.max(untilMs, realMs)
+    }
+    return untilMs
   }
-  return untilMs
 }

@@ -1,7 +1,7 @@
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
-import { Agenda, type Event, endEventTime, timerEventTime, type Waiter } from './agenda.ts'
+import { Agenda, type Event, endEventTime, TIMER_POSITION, timerEventTime, type Waiter } from './agenda.ts'
 import type { BranchActivity } from './branch-activity.ts'
 import { hasLost, isRacing } from './call-frame.ts'
 import type { InFlight, Waiting } from './in-flight.ts'
@@ -89,6 +89,11 @@ export class Timeline {
 
   lagMs(call: Call): number {
     return this.#agenda.lagMs(call, this.#nowMs())
+  }
+
+  /** Records that the function has a `steps.messages` loop. */
+  markLoop(): void {
+    this.#agenda.hasLoop = true
   }
 
   /** Runs a call of the function, and holds back its outcome until it is the next event. */
@@ -227,10 +232,7 @@ export class Timeline {
     const { rank = this.#deliveredRank, record, isHandler } = this.#places.get(call) ?? {}
     this.#pendingCalls--
     this.#deliveredRank = rank
-    if (record !== undefined) {
-      const time = endEventTime(record, this.#nowMs())
-      this.#agenda.reached(call, time, { isHandler, isTimer: time.realMs === record.untilMs })
-    }
+    if (record !== undefined) this.#agenda.reached(call, endEventTime(record, this.#nowMs()), isHandler)
     this.withdraw(call)
     this.#dependencies.onDelivered()
   }
@@ -267,7 +269,7 @@ export class Timeline {
 
   /** Whether a timer must wait for a read of the inbox, because the watch may not have reported an earlier message yet. */
   #mayHideMessage({ waiter, position, realMs }: Event): boolean {
-    if (position !== Number.POSITIVE_INFINITY || realMs <= this.#inboxReadAtMs) return false
+    if (position !== TIMER_POSITION || realMs <= this.#inboxReadAtMs) return false
     return [...this.#agenda.waiters.keys()].some((other) => other !== waiter && other.kind === 'message')
   }
 

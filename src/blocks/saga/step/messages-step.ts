@@ -67,6 +67,7 @@ function takeMessage(
 ): Promise<Taken | undefined> {
   return scheduler.track(step, async (call) => {
     const existing = scheduler.register(call)
+    scheduler.timelines.of(call).markLoop()
     let end = existing?.end
     if (end !== undefined) scheduler.timelines.of(call).replay(call, existing!)
     else {
