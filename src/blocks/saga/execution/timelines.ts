@@ -14,20 +14,18 @@ type Dependencies = Omit<TimelineDependencies, 'isOver' | 'ranks'>
 export class Timelines {
   readonly main: Timeline
   readonly #nested = new Map<HandlerCall, Timeline>()
-  readonly #create: (handler?: HandlerCall) => Timeline
+  readonly #steps: ReadonlyMap<string, StepRecord>
+  readonly #isCalled: (step: string) => boolean
+  readonly #dependencies: Dependencies
 
   constructor(
     steps: ReadonlyMap<string, StepRecord>,
     isCalled: (step: string) => boolean,
     dependencies: Dependencies,
   ) {
-    this.#create = (handler) =>
-      new Timeline({
-        ...dependencies,
-        originMs: handler === undefined ? dependencies.originMs : dependencies.runtime.clock.wallMs(),
-        ranks: new Ranks(steps, handler?.step, isCalled),
-        isOver: () => dependencies.inFlight.isOver && !isInRunningHandler(handler),
-      })
+    this.#steps = steps
+    this.#isCalled = isCalled
+    this.#dependencies = dependencies
     this.main = this.#create()
   }
 
@@ -55,6 +53,18 @@ export class Timelines {
 
   close(): void {
     for (const timeline of this.#all()) timeline.close()
+  }
+
+  // V8 allocates a function that is assigned to a property in the old generation. As a field, this one would keep
+  // every execution alive until a major collection.
+  #create(handler?: HandlerCall): Timeline {
+    const dependencies = this.#dependencies
+    return new Timeline({
+      ...dependencies,
+      originMs: handler === undefined ? dependencies.originMs : dependencies.runtime.clock.wallMs(),
+      ranks: new Ranks(this.#steps, handler?.step, this.#isCalled),
+      isOver: () => dependencies.inFlight.isOver && !isInRunningHandler(handler),
+    })
   }
 
   #all(): Timeline[] {
