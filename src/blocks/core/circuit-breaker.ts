@@ -87,6 +87,7 @@ export class CircuitBreaker {
   #hasSucceeded = false
   #openedAtMs = 0
   #probes = 0
+  #probeIntervalMs = 0
   #probeAtMs = 0
 
   /** The breaker is disabled if `outageMs` is 0. */
@@ -129,23 +130,23 @@ export class CircuitBreaker {
   }
 
   /**
-   * Closes the breaker for this name, and for those that have not failed recently. For the others a probe may start at
-   * once, so that they stay open only while they keep failing. If no job succeeded and the breaker was open for this
-   * name too, the names probably share one outage, so it closes for all.
+   * Closes the breaker for this name, and for those that have not failed recently. If no job succeeded and the breaker
+   * was open for this name too, the names probably share one outage, so it closes for all.
    */
   succeeded(name = ''): void {
     this.#hasSucceeded = true
     if (this.#failed.size === 0 && !this.#isGeneral) return
     const nowMs = this.#clock.monotonicMs()
     const isOver = this.#isGeneral && this.#openFor.has(name)
+    // A name that is held back fails only in a probe, and the probe of a job with a key may start late.
+    const recentMs = Math.max(RECENT_FAILURE_MS, this.isOpen ? 3 * this.#probeIntervalMs : 0)
     this.#forget(name)
     for (const [other, { latestAtMs }] of this.#failed) {
-      if (!isOver && nowMs - latestAtMs < RECENT_FAILURE_MS) break
+      if (!isOver && nowMs - latestAtMs < recentMs) break
       this.#forget(other)
     }
     this.#sinceSuccess = []
     this.#isGeneral = false
-    if (this.isOpen) this.#probeAtMs = nowMs
   }
 
   #forget(name: string): void {
@@ -218,6 +219,7 @@ export class CircuitBreaker {
       backoffMs(PROBE_BACKOFF, this.#probes++),
       PROBE_SHARE * (nowMs - this.#openedAtMs),
     )
-    this.#probeAtMs = nowMs + Math.min(intervalMs, PROBE_INTERVAL_MS_MAX)
+    this.#probeIntervalMs = Math.min(intervalMs, PROBE_INTERVAL_MS_MAX)
+    this.#probeAtMs = nowMs + this.#probeIntervalMs
   }
 }

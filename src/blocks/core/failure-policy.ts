@@ -7,6 +7,8 @@ import { callHook, logOf } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
+/** A handler that is retried by time has no limit of attempts, but must not crash its workers for all that time. */
+export const CRASHES_MAX = 5
 /**
  * The default of `outageMs`: how long a job's failures are exempt from the retry limit while the circuit breaker is
  * open. One hour covers most outages. Without a limit, a queue in which every job is broken would look like an endless
@@ -78,6 +80,10 @@ export type FailureDecision =
 /** The options of a handler that concern its failures. `Item` is the job, event or step. */
 interface FailureOptions<Item> {
   readonly attempts?: number | undefined
+  /** How long the handler is retried after its first failure. Its attempts are then unlimited by default. */
+  readonly retryForMs?: number | undefined
+  /** How many crashes use no attempt. With `retryForMs`, one more ends the work. */
+  readonly crashes?: number | undefined
   readonly outageMs?: number | undefined
   readonly backoffMs?: BackoffMs | undefined
   readonly onError?: ((error: unknown, item: Item) => unknown) | undefined
@@ -89,8 +95,6 @@ interface Handler {
    * The kind and name of the block that runs the handler, as shown in log and error messages, such as `queue mails`.
    */
   readonly where: string
-  /** How long the handler is retried after its first failure. Its attempts are then unlimited by default. */
-  readonly retryForMs?: number | undefined
 }
 
 export type RecordFailure = ((isLast: boolean) => boolean) | 'invalid-data'
@@ -111,7 +115,32 @@ export class FailurePolicy<Item> {
   }
 
   get attempts(): number {
-    return this.#options.attempts ?? (this.#handler.retryForMs === undefined ? DEFAULT_ATTEMPTS : Infinity)
+    return this.#options.attempts ?? (this.#options.retryForMs === undefined ? DEFAULT_ATTEMPTS : Infinity)
+  }
+
+  /** The `outageMs` of the circuit breaker. It is 0, which disables the breaker, if only `retryForMs` is set. */
+  get outageMs(): number {
+    return this.#options.outageMs ?? (this.#options.retryForMs === undefined ? DEFAULT_OUTAGE_MS : 0)
+  }
+
+  /** How many crashes use no attempt. */
+  get freeCrashes(): number {
+    return this.#options.crashes ?? 0
+  }
+
+  /** The number of crashes that ends the work, whatever attempts are left. */
+  get crashesMax(): number {
+    const { retryForMs, crashes = CRASHES_MAX - 1 } = this.#options
+    return retryForMs === undefined ? Infinity : crashes + 1
+  }
+
+  /** Whether an attempt that starts at this time is the last. `counts` includes that attempt. */
+  isLast(counts: AttemptCounts, startedAtMs: number): boolean {
+    return counts.counted >= this.attempts || this.#isOutOfTime(counts, startedAtMs)
+  }
+
+  #isOutOfTime({ failedAt }: AttemptCounts, startedAtMs: number): boolean {
+    return startedAtMs >= (failedAt ?? startedAtMs) + (this.#options.retryForMs ?? Infinity)
   }
 
   /** Returns the policy for a job, whose own options replace those of its worker. */
@@ -147,8 +176,14 @@ export class FailurePolicy<Item> {
    * Applies the limits of attempts and time to the requested action. `counts` includes the attempt that has just failed.
    * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
    * whether the breaker is open. Pass `'invalid-data'` instead for a failure that says nothing about an outage.
+   * With the `startedAtMs` that `isLast` got, only an attempt that knew itself to be the last runs out of time.
    */
-  decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: RecordFailure): FailureDecision {
+  decide(
+    requested: FailureAction,
+    counts: AttemptCounts,
+    recordFailure?: RecordFailure,
+    startedAtMs = this.#context.runtime.clock.wallMs(),
+  ): FailureDecision {
     if (requested === 'fail' || requested === 'skip') return { action: requested, counts }
     if (requested !== 'retry' && 'snoozeMs' in requested) {
       const { counted, spared, failedAt } = counts
@@ -159,18 +194,18 @@ export class FailurePolicy<Item> {
         isSnoozed: true,
       }
     }
-    const isLast = counts.counted >= this.attempts
+    const isLast = this.isLast(counts, startedAtMs)
     const isInvalid = recordFailure === 'invalid-data'
     const isOutage = this.attempts > 1 && !isInvalid && recordFailure?.(isLast) === true
     // The handler knew that this was its last attempt, so it is not repeated even in an outage.
-    if (isLast) return { action: 'fail', counts }
+    if (isLast)
+      return { action: 'fail', counts, ...(counts.counted < this.attempts && { isOutOfTime: true }) }
     const { runtime } = this.#context
-    const { retryForMs } = this.#handler
+    const { retryForMs } = this.#options
     const { failedAt, ...attempts } = this.#countFailure(counts, isOutage)
     // Without the time of a failure, an open breaker neither holds the retry back nor spends a probe on it.
-    const next = isInvalid ? attempts : { ...attempts, failedAt }
-    const leftMs = failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs()
-    if (leftMs <= 0) return { action: 'fail', counts, isOutOfTime: true }
+    const next = isInvalid && retryForMs === undefined ? attempts : { ...attempts, failedAt }
+    const leftMs = Math.max(0, failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs())
     if (requested !== 'retry') return { action: 'retry', counts: next, delayMs: requested.retryInMs }
     const backoff = retryForMs === undefined ? HANDLER_BACKOFF : TIMED_BACKOFF
     const delayMs = this.#backoffMs(counts.counted) ?? retryDelayMs(runtime, next.counted, backoff)
@@ -210,10 +245,9 @@ export class FailurePolicy<Item> {
 
   #countFailure(counts: AttemptCounts, isOutage: boolean): AttemptCounts & { readonly failedAt: number } {
     const nowMs = this.#context.runtime.clock.wallMs()
-    const { outageMs = DEFAULT_OUTAGE_MS } = this.#options
     const { counted, spared = 0, failedAt = nowMs } = counts
     if (!isOutage) return { counted, spared, failedAt }
-    if (nowMs - failedAt < outageMs) return { counted: counted - 1, spared: spared + 1, failedAt }
+    if (nowMs - failedAt < this.outageMs) return { counted: counted - 1, spared: spared + 1, failedAt }
     // The exempt failures count now, but they leave the last attempt.
     return { counted: Math.min(counted + spared, this.attempts - 1), spared: 0, failedAt }
   }
@@ -232,6 +266,28 @@ export function checkDelay(name: string, value: unknown): void {
     refuseArgument(`${name} is ${described(value)}`, 'use a number of milliseconds from 0, up to 1,000 years')
 }
 
+/** Throws `invalid` unless a timer can wait this long. */
+export function checkTimeout(name: string, value: unknown): void {
+  if (!(typeof value === 'number' && value > 0 && value <= TIMEOUT_MS_MAX))
+    refuseArgument(
+      `${name} is ${described(value)}`,
+      `use milliseconds above 0, and at most ${TIMEOUT_MS_MAX}`,
+    )
+}
+
+/** Options that earlier releases lacked, for the `recent` of `checkOptionNames`. */
+export const RETRY_LIMITS = ['retryForMs', 'crashes'] as const
+
+/** Validates the limits of a worker or a subscription besides `attempts`. */
+export function checkRetryLimits({
+  retryForMs,
+  crashes,
+}: { readonly [Name in (typeof RETRY_LIMITS)[number]]?: unknown }): void {
+  if (retryForMs !== undefined) checkDelay('retryForMs', retryForMs)
+  if (crashes !== undefined && !(Number.isSafeInteger(crashes) && (crashes as number) >= 0))
+    refuseArgument(`crashes is ${described(crashes)}`, 'use an integer from 0')
+}
+
 /**
  * Validates the failure-handling options of a handler, and throws `invalid` for a malformed one. `attempts` is checked
  * by each block instead, because its limit differs between blocks.
@@ -245,14 +301,7 @@ export function checkFailureOptions(
       `backoffMs is ${described(backoff)}`,
       'use milliseconds, or a function from the attempt to milliseconds',
     )
-  if (
-    timeoutMs !== undefined &&
-    !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)
-  )
-    refuseArgument(
-      `timeoutMs is ${described(timeoutMs)}`,
-      `use milliseconds above 0, and at most ${TIMEOUT_MS_MAX}`,
-    )
+  if (timeoutMs !== undefined) checkTimeout('timeoutMs', timeoutMs)
   if (onError !== undefined && typeof onError !== 'function') {
     refuseArgument(`onError is ${described(onError)}`, 'pass a function')
   }

@@ -7,11 +7,18 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Claim } from '../core/claim/claim.ts'
-import { type AfterError, type BackoffMs, checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
+import {
+  type AfterError,
+  type BackoffMs,
+  checkDelay,
+  checkFailureOptions,
+  checkRetryLimits,
+  RETRY_LIMITS,
+} from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
+import { checkPositiveInteger } from '../core/job-settings.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { Limiter } from '../limiter/limiter.ts'
-import { checkPositiveInteger } from './job-options.ts'
 import type { EncodedOutcome } from './job-outcome.ts'
 import type { StoredJob } from './job-rows.ts'
 import { foreignWorkOptions } from './option-advice.ts'
@@ -25,9 +32,9 @@ export interface Job<Data> extends Claim {
   readonly data: Data
   /** The key that the job was added with, if any. */
   readonly key?: string | undefined
-  /** The number of this attempt, starting at 1. An attempt whose worker died counts too. */
+  /** The number of this attempt, starting at 1. An attempt whose worker died counts too, unless `crashes` allows it. */
   readonly attempt: number
-  /** Whether the job is dead-lettered if this attempt fails. A job that runs out of attempts has exactly one such attempt. */
+  /** Whether the job is dead-lettered if this attempt fails. A job that runs out of attempts or time has exactly one such attempt. */
   readonly isLastAttempt?: AddedLater<boolean>
   /** When the job was added or replayed, in milliseconds since 1970. */
   readonly addedAtMs?: AddedLater<number>
@@ -61,9 +68,19 @@ export interface QueueWorker extends Closable {
 export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
   /** Maximum number of jobs that run at a time (default 1). */
   readonly concurrency?: number
-  /** Maximum attempts before the job is dead-lettered (default 5), unless the job has its own limit. */
+  /**
+   * Retries a job for this long after its first failure, whatever other jobs do, and then makes one last attempt. Attempts
+   * are unlimited unless `attempts` is set, and the circuit breaker is off unless `outageMs` is set.
+   */
+  readonly retryForMs?: number | undefined
+  /** Maximum attempts before the job is dead-lettered (default 5, or unlimited with `retryForMs`), unless the job has its own limit. */
   readonly attempts?: number
-  /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
+  /**
+   * How often a job may lose its worker without using an attempt (default 0). With `retryForMs`, one more crash dead-letters
+   * the job; by default the fifth does.
+   */
+  readonly crashes?: number | undefined
+  /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60, or to 5 minutes with `retryForMs`. */
   readonly backoffMs?: BackoffMs | undefined
   /**
    * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, and the attempt fails with
@@ -101,7 +118,9 @@ export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
 
 const workNames: Names<Omit<WorkOptions, 'limiter' | 'cost'>> = {
   concurrency: true,
+  retryForMs: true,
   attempts: true,
+  crashes: true,
   backoffMs: true,
   timeoutMs: true,
   graceMs: true,
@@ -126,7 +145,12 @@ export function checkWorkOptions<Data>(
   // BullMQ's `limiter: { max, duration }` remains an unknown option, with advice.
   const hasQuota = options?.limiter?.[internal] !== undefined || options?.cost !== undefined
   const names = { ...workNames, ...more, ...(hasQuota && { limiter: true, cost: true }) }
-  checkOptionNames<object>(context, options, { call, names, foreign: foreignWorkOptions })
+  checkOptionNames<object>(context, options, {
+    call,
+    names,
+    foreign: foreignWorkOptions,
+    recent: RETRY_LIMITS,
+  })
   checkWorkLimits(options)
   if (!hasQuota) return
   const { limiter, cost } = options
@@ -149,6 +173,7 @@ export function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
     refuseArgument(`perSecond is ${described(perSecond)}`, 'use a number above 0')
   }
   if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
+  checkRetryLimits(options)
   checkFailureOptions(options)
 }
 

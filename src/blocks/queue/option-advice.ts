@@ -25,6 +25,7 @@ const retention: Advice = {
 export const foreignAddOptions: Advice = {
   ...retries('queue.add, or to queue.work for all jobs'),
   ...retention,
+  ...advising('pass it to queue.work', 'retryForMs', 'crashes'),
   ...advising('use "runAt" or "delayMs"', 'startAfter', 'scheduledAt', 'processAt'),
   ...advising(
     'use "uniqueKey" for one pending job per key, or "idempotencyKey" to choose the id and drop duplicates for a day after the job',
@@ -40,7 +41,7 @@ export const foreignAddOptions: Advice = {
   ...advising('use "tx" to add the job inside a transaction', 'db', 'client', 'trx', 'transaction'),
   ...advising('use queue.schedules or dure.schedule', 'repeat', 'cron'),
   ...advising('use "key"', 'group', 'groupId', 'queueName'),
-  ...advising('pass "timeoutMs" to queue.work', 'expireInSeconds'),
+  ...advising('use "handlerTimeoutMs", or pass "timeoutMs" to queue.work', 'expireInSeconds'),
 }
 
 export const foreignWorkOptions: Advice = {
@@ -51,11 +52,21 @@ export const foreignWorkOptions: Advice = {
   ...retention,
   ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'limiter', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
+  ...advising('use "crashes"', 'maxStalledCount'),
 }
 
 export const foreignQueueOptions: Advice = {
   ...retries('queue.work'),
-  ...advising('pass it to queue.work', 'concurrency', 'perSecond', 'outageMs', 'onError', 'onTrouble'),
+  ...advising(
+    'pass it to queue.work',
+    'concurrency',
+    'perSecond',
+    'retryForMs',
+    'crashes',
+    'outageMs',
+    'onError',
+    'onTrouble',
+  ),
   ...retention,
   ...advising('pass the options to each queue.add', 'defaultJobOptions'),
 }

@@ -6,6 +6,7 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { JOB_SETTINGS } from '../core/job-settings.ts'
 import { logOf } from '../core/monitor.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
@@ -52,7 +53,7 @@ export type AddManyOptions<Data> = {
 } & { readonly idempotencyKey?: (data: Data) => AddedLater<string | undefined> } & PerJobOptions<Data>
 
 const addNames = { ...jobNames, ...callNames, tx: true } as const
-const RECENT_NAMES = ['name', 'attempts', 'backoffMs', 'uniqueKey']
+const RECENT_NAMES = [...JOB_SETTINGS, 'uniqueKey']
 
 export function checkQueueOptions<Data>(context: BlockContext, options: QueueOptions<Data>): void {
   checkOptionNames(context, options, {

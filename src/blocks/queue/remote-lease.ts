@@ -9,6 +9,8 @@ export interface RemoteLease {
   readonly leaseMs: number
   readonly attempts: number
   readonly backoffMs?: number | undefined
+  readonly retryForMs?: number | undefined
+  readonly crashes?: number | undefined
 }
 
 export interface StoredLease extends RemoteLease {
@@ -23,14 +25,11 @@ export const REMOTE_WORKER = 'remote'
  * Creates or renews a remote worker's lease, which is a session row with a TTL. The job claims that name this row are
  * valid until it expires.
  */
-export const putLease = (
-  key: Uint8Array,
-  { leaseMs, attempts, backoffMs, claimedAt }: StoredLease,
-): Operation => ({
+export const putLease = (key: Uint8Array, lease: StoredLease): Operation => ({
   kind: 'put',
   key,
-  value: utf8(JSON.stringify({ leaseMs, attempts, backoffMs, claimedAt })),
-  ttlMs: leaseMs,
+  value: utf8(JSON.stringify(lease)),
+  ttlMs: lease.leaseMs,
 })
 
 export const decodeLease = (value: Uint8Array): StoredLease => JSON.parse(text(value)) as StoredLease

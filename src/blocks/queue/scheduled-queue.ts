@@ -3,7 +3,6 @@ import type { ScheduledQueue } from '../schedule/stored/scheduled-queue.ts'
 import { hasAbortedHandler } from './aborted-handlers.ts'
 import { findJob } from './find-job.ts'
 import { nextMoment } from './job-id.ts'
-import { handlingOptionsOf } from './job-options.ts'
 import { isExpired, kindOf, peekJob, rowKey } from './job-rows.ts'
 import { newJob } from './new-jobs.ts'
 
@@ -11,7 +10,6 @@ import { newJob } from './new-jobs.ts'
 export const scheduledQueue = (context: BlockContext, name: string): ScheduledQueue => ({
   name,
   rowKey: (kind, rest) => rowKey(name, kind, rest),
-  jobSettingsOf: (options) => handlingOptionsOf(context, options),
   newJob({ data, key, isExclusive, ...options }) {
     const { runtime } = context
     return newJob(runtime, name, { data, moment: nextMoment(runtime), group: key, isExclusive }, options)

@@ -109,6 +109,7 @@ const unclaimed = (saga: string, id: string, task: BackgroundTask): ClaimedSaga 
   task,
   isRecovered: false,
   isLimited: false,
+  closing: AbortSignal.abort(),
   losses: 0,
   graceMs: 0,
   keyTargets: new Set(),

@@ -2,6 +2,7 @@ import type { AddedLater } from '../../foundation/added-later.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { BackoffMs, RetryLater } from '../core/failure-policy.ts'
+import type { JobSettings } from '../core/job-settings.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import type { JobOptions } from '../queue/job-options.ts'
 import type { Queue } from '../queue/queue.ts'
@@ -113,10 +114,7 @@ export interface ChildOptions {
 }
 
 export interface JobsOptions<Results = unknown>
-  extends Pick<
-    JobOptions,
-    'name' | 'attempts' | 'backoffMs' | 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'
-  > {
+  extends Pick<JobOptions, keyof JobSettings | 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'> {
   /** Waits for all jobs even if some fail, and returns their outcomes as `Promise.allSettled` does. */
   readonly allSettled?: boolean
   /** The step's compensation. Unfinished jobs are cancelled before it runs. */

@@ -72,7 +72,7 @@ const rowOf = (job: JobState): Cell[] => [
   labelCell(job.name, NAME_CHARACTERS_MAX),
   labelCell(job.key, KEY_CHARACTERS_MAX),
   { text: job.state, tone: tones[job.state] },
-  { text: String(job.attempts) },
+  { text: job.runs === job.attempts ? String(job.attempts) : `${job.attempts} (${job.runs} runs)` },
   { text: timeOf(job) },
   detailOf(job),
 ]

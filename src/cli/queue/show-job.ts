@@ -70,6 +70,7 @@ function renderJob(job: JobState, style: Style): string {
     'unique key': printable(job.uniqueKey ?? ''),
     priority: job.priority ? String(job.priority) : '',
     attempts: String(job.attempts),
+    runs: job.runs === job.attempts ? '' : String(job.runs),
     added: time(job.addedAtMs),
     due: state === 'delayed' ? time(job.dueAtMs) : '',
     ended: time(job.endedAtMs),

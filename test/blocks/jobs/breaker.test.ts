@@ -47,7 +47,8 @@ test.for([{}, { key: 'acme' }])(
     for (const _ of range(60)) await tasks.add('', { name: 'resize' }).then(() => dure.advance(10_000))
     expect([logged('resting').length, logged('breaker-closed').length]).toEqual([1, 0])
     isDown = false
-    for (const _ of range(13)) await tasks.add('', { name: 'resize' }).then(() => dure.advance(10_000))
+    // The next probe is due within a fifth of the outage's ten minutes, and a job with a key may take a minute more.
+    for (const _ of range(19)) await tasks.add('', { name: 'resize' }).then(() => dure.advance(10_000))
     expect(await tasks.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
   },
 )

@@ -49,6 +49,8 @@ export class ClaimSession {
   #borrowerCount = 0
   #returnedAtMs = 0
   #idleTimer: Timer | undefined
+  /** When a new session last replaced a lost one, on the monotonic clock. The store had probably been unreachable until then. */
+  replacedAtMs = Number.NEGATIVE_INFINITY
 
   /** The session for callers that hold claims only between `borrow` and `giveBack`. */
   readonly borrowed: SessionSource = {
@@ -194,7 +196,7 @@ export class ClaimSession {
     const key = sessionKey(runtime.random.id().toString(36))
     try {
       const { version } = await store.put(key, encodeSessionRow(lease), { lease })
-      this.#logLoss()
+      this.#recordLoss()
       watchEventLoop(this.#context, ttlMs, lease.signal)
       this.#current = { lease, fencingRow: { key, version } }
       return this.#current
@@ -206,11 +208,12 @@ export class ClaimSession {
   }
 
   /**
-   * Logs that the previous session's lease was lost. It is called when the next session opens, rather than when the
+   * Records that the previous session's lease was lost. It is called when the next session opens, rather than when the
    * lease ends, so that a normal shutdown is not logged as a loss.
    */
-  #logLoss(): void {
+  #recordLoss(): void {
     if (this.#current === undefined) return
+    this.replacedAtMs = this.#context.runtime.clock.monotonicMs()
     const err: unknown = this.#current.lease.signal.reason
     logOf(this.#context).warn(
       { event: 'session-lost', err },

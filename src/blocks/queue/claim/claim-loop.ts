@@ -17,9 +17,11 @@ import type { NewJob } from '../new-jobs.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { ClaimerOptions } from './claimer-options.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
+import { type CrashLimits, isSuspect, NO_LIMITS, withFreeCrashes } from './crashed-jobs.ts'
 import { type AddOutcome, JobClaimer } from './job-claimer.ts'
 import { type Completion, JobCompleter, type WriteOutcome } from './job-completer.ts'
-import { awaitTurn, isSuspect, markClaimed } from './suspects.ts'
+import { claimsInFlight } from './job-recovery.ts'
+import { awaitTurn, markClaimed } from './suspects.ts'
 
 /** Receives what a `ClaimLoop` claims. It is also the owner of its jobs in `asHandler`. */
 export interface ClaimRunner {
@@ -48,8 +50,8 @@ interface ClaimLoopOptions
   readonly block: Pick<WorkerHealth, 'kind' | 'name'>
   readonly concurrency: number
   readonly onTrouble?: OnTrouble | undefined
-  /** The runner's attempt limit (none by default). A job that another crash would take over it is a suspect. */
-  readonly attempts?: number
+  /** The runner's limits (none by default). A job that another crash would take over them is a suspect. */
+  readonly limits?: CrashLimits
   readonly outageMs?: number | undefined
   /** Whether the runner can afford a probe of the circuit breaker now. */
   readonly mayProbe?: () => boolean
@@ -68,7 +70,8 @@ export class ClaimLoop {
   readonly #context: BlockContext
   readonly #options: ClaimLoopOptions
   readonly #runner: ClaimRunner
-  readonly #attempts: number
+  readonly #limits: CrashLimits
+  readonly #claimsInFlight: Set<ClaimedJob>
   readonly #claimer: JobClaimer
   readonly #slots: ConcurrencySlots
   readonly #resuming: BackgroundTask
@@ -98,16 +101,17 @@ export class ClaimLoop {
   /** Starts to claim. The runner is not called before the caller's synchronous code has ended. */
   constructor(context: BlockContext, session: ClaimSession, runner: ClaimRunner, options: ClaimLoopOptions) {
     const { block, concurrency, batches, onTrouble } = options
-    const { attempts = Number.POSITIVE_INFINITY, outageMs } = options
+    const { limits = NO_LIMITS, outageMs } = options
     const where = `${block.kind} ${block.name}`
     this.#context = context
     this.#options = options
     this.#runner = runner
-    this.#attempts = attempts
-    this.breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
+    this.#limits = limits
+    this.#claimsInFlight = claimsInFlight(session)
+    this.breaker = new CircuitBreaker(context.runtime.clock, { attempts: limits.attempts, outageMs })
     this.background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
     const reporting = { where, parent: this.background, onTrouble }
-    this.completer = new JobCompleter(context, reporting)
+    this.completer = new JobCompleter(context, reporting, this.closing)
     this.#resuming = new BackgroundTask(context, { ...reporting, action: 'resume recovered jobs' })
     this.#concurrency = concurrency
     this.#slotsPerCall = batches?.size ?? 1
@@ -291,8 +295,20 @@ export class ClaimLoop {
     else await this.#scope.runInAsyncScope(() => this.#start(claimed))
   }
 
-  #start(job: ClaimedJob): Promise<void> {
-    const release = this.#slots.releaser()
+  async #start(job: ClaimedJob): Promise<void> {
+    const slot = this.#occupy(job, this.#slots.releaser())
+    this.#claimsInFlight.add(job)
+    try {
+      await asHandler(
+        () => (job.isRecovering ? this.#recover(job, slot) : this.#runner.run(job, slot)),
+        this.#runner,
+      )
+    } finally {
+      this.#claimsInFlight.delete(job)
+    }
+  }
+
+  #occupy(job: ClaimedJob, release: () => void): Slot {
     const member = this.#options.batches?.join(job)
     const isProbe = this.breaker.isOpen && this.breaker.holdsBack({ ...job, counted: job.begun - 1 })
     if (isProbe) this.breaker.startProbe()
@@ -304,19 +320,27 @@ export class ClaimLoop {
       member?.leave()
       release()
     }
-    const slot = { free, member }
-    return asHandler(
-      () => (job.isRecovering ? this.#recover(job, slot) : this.#runner.run(job, slot)),
-      this.#runner,
-    )
+    return { free, member }
   }
 
   /** Runs a job whose last worker died, apart from other jobs that may have been the cause. */
-  async #recover(found: ClaimedJob, slot: Slot): Promise<void> {
+  async #recover(recovered: ClaimedJob, slot: Slot): Promise<void> {
+    const { runtime } = this.#context
+    const job = withFreeCrashes(recovered, this.#limits)
+    if (!isSuspect(job, this.#limits)) return this.#resume(job, slot)
+    using _turnInQueue = await awaitTurn(runtime, job, this.closing, this)
+    // A worker that allows crashes expects kills, so one is no reason to wait for other queues.
+    if (job.losses === 1 && this.#limits.freeCrashes > 0) return await this.#resume(job, slot)
+    // The queue's other jobs use the slot while those of other queues have their turns.
+    slot.free()
+    using turn = await awaitTurn(runtime, job, this.closing)
+    const regained = this.#occupy(job, await this.acquireSlot())
+    using _laterTurn = turn.hasExpired() ? await awaitTurn(runtime, job, this.closing) : undefined
+    await this.#resume(job, regained)
+  }
+
+  async #resume(found: ClaimedJob, slot: Slot): Promise<void> {
     const { queue } = this.#options
-    using _turn = isSuspect(found, found.attempts ?? this.#attempts)
-      ? await awaitTurn(this.#context.runtime, found, this.closing)
-      : undefined
     if (this.closing.aborted) {
       slot.free()
       const stored = await this.complete(found, { operations: unclaim(queue, found) })

@@ -2,7 +2,7 @@ import type { Comparison, Operation } from '../../../ports/key-value/key-value-s
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { BackgroundTask, type TaskOptions } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
-import { hasCode } from '../../core/classify-error.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 
@@ -41,10 +41,16 @@ interface Pending extends Omit<Completion, 'report'> {
 export class JobCompleter {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
+  readonly #closing: AbortSignal
   #pending: Pending[] = []
   #isWriting = false
 
-  constructor(context: BlockContext, reporting: Omit<TaskOptions, 'action'>) {
+  /**
+   * Until `closing` fires, an outcome is retried even after its lease has ended. The claim's row still fences it, so it is
+   * stored unless another worker has taken the job.
+   */
+  constructor(context: BlockContext, reporting: Omit<TaskOptions, 'action'>, closing = AbortSignal.abort()) {
+    this.#closing = closing
     this.#context = context
     this.#task = new BackgroundTask(context, { ...reporting, action: 'store the outcome of jobs' })
   }
@@ -128,12 +134,18 @@ export class JobCompleter {
     } catch (error) {
       if (hasCode(error, 'closed')) return abandon(batch, batch)
       for (const completion of batch) completion.mayBeWritten = true
-      await pause(this.#context.runtime, this.#task.failed(error), batch[0]!.lease.signal)
-      // Stop retrying the outcomes whose lease has ended: other workers can then claim those jobs, whether or not this
-      // commit succeeded.
+      const closing = this.#closing
+      await pause(
+        this.#context.runtime,
+        this.#task.failed(error),
+        closing.aborted ? batch[0]!.lease.signal : closing,
+      )
+      // Other workers can claim the jobs whose lease has ended, so those must not hold up a shutdown.
+      const keepsTrying = ({ claimed }: Pending): boolean =>
+        claimed !== undefined && isTransient(error) && !closing.aborted
       return abandon(
         batch,
-        batch.filter(({ lease }) => lease.signal.aborted),
+        batch.filter((each) => each.lease.signal.aborted && !keepsTrying(each)),
       )
     }
   }

@@ -2,9 +2,12 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import { DEFAULT_GRACE_MS } from '../../core/handler-run.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { enqueue } from '../job-moves.ts'
 import {
+  crashesOf,
   decodeJobOrError,
   kindOf,
   LABEL_BYTES_MAX,
@@ -14,11 +17,25 @@ import {
   withoutLabel,
 } from '../job-rows.ts'
 import { putNotice } from '../keys/group-rows.ts'
+import type { ClaimedJob } from './claim-writer.ts'
 import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 
 /** Maximum number of job rows read at once, which bounds the memory for their data. */
 const ROWS_PER_READ = 32
 const SWEEP_INTERVAL_MS_MAX = 10_000
+/**
+ * An outage of the store ends the sessions of live workers too. They get this long to store their outcomes, which covers a
+ * request that times out and the backoff after it.
+ */
+const AFTER_OUTAGE_MS = 8_000
+
+const inFlight = new WeakMap<ClaimSession, Set<ClaimedJob>>()
+
+/** The jobs that the workers of a process are running, or whose outcomes they are storing. */
+export function claimsInFlight(session: ClaimSession): Set<ClaimedJob> {
+  if (!inFlight.has(session)) inFlight.set(session, new Set())
+  return inFlight.get(session)!
+}
 
 /** The operations that move one row, usually from a claim back to the queue. They apply only if `row` is unchanged. */
 export interface Requeue {
@@ -34,10 +51,14 @@ export interface Requeue {
  */
 export class JobRecovery {
   readonly #context: BlockContext
+  readonly #session: ClaimSession
   readonly #queue: string
   #sweepAtMs = Number.NEGATIVE_INFINITY
+  /** When a sweep first found each ended session that still has claims. */
+  #endedAtMs = new Map<string, number>()
 
-  constructor(context: BlockContext, queue: string) {
+  constructor(context: BlockContext, session: ClaimSession, queue: string) {
+    this.#session = session
     this.#context = context
     this.#queue = queue
   }
@@ -67,7 +88,9 @@ export class JobRecovery {
     }
     const endMs = runtime.clock.monotonicMs()
     const sessions = await Promise.all([...claims.keys()].map((holder) => store.get(utf8(holder))))
-    const abandoned = [...claims.values()].filter((_, at) => !sessions[at]!.exists).flat()
+    const ended = [...claims.keys()].filter((_, at) => !sessions[at]!.exists)
+    this.#endedAtMs = new Map(ended.map((holder) => [holder, this.#endedAtMs.get(holder) ?? endMs]))
+    const abandoned = ended.flatMap((holder) => this.#abandonedBy(holder, claims.get(holder)!))
     for (let at = 0; at < abandoned.length; at += ROWS_PER_READ) {
       const rows = abandoned.slice(at, at + ROWS_PER_READ)
       const found = await getMany(
@@ -83,6 +106,17 @@ export class JobRecovery {
     const intervalMs = Math.max(HOLDER_POLL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
     this.#sweepAtMs = endMs + Math.min(intervalMs, SWEEP_INTERVAL_MS_MAX)
     return { hasOtherHolders: claims.size > 0, hasRequeued: abandoned.length > 0 }
+  }
+
+  /** Returns those claims of an ended session whose jobs are not about to be completed after all. */
+  #abandonedBy(holder: string, claims: readonly Comparison[]): readonly Comparison[] {
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    const endedForMs = nowMs - this.#endedAtMs.get(holder)!
+    if (Math.max(endedForMs, nowMs - this.#session.replacedAtMs) < AFTER_OUTAGE_MS) return []
+    if (endedForMs >= DEFAULT_GRACE_MS) return claims
+    const own = [...claimsInFlight(this.#session)].filter(({ session }) => session === holder)
+    const keys = new Set(own.map(({ key }) => text(key)))
+    return claims.filter(({ key }) => !keys.has(text(key)))
   }
 
   /**
@@ -110,6 +144,7 @@ export class JobRecovery {
     const lost = {
       ...job,
       begun: job.begun + 1,
+      crashes: crashesOf(job) + 1,
       losses: (job.losses ?? 0) + 1,
       isLost: true,
       isRecovering: true,

@@ -1,4 +1,3 @@
-import { UNRESPONSIVE_CAUSES } from '../../core/claim/event-loop-watch.ts'
 import { logOf } from '../../core/monitor.ts'
 import { postponedUntil, readDebounced, startDebounced } from '../debounce.ts'
 import { postpone } from '../job-moves.ts'
@@ -63,25 +62,3 @@ export async function prepareJob(
   if (!found.hasProgress && !found.isLost) return started
   return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
 }
-
-/** The error of a job that was claimed with no attempt left. That claim is not an attempt. */
-export class AttemptsUsed extends Error {}
-
-/**
- * Whether a claimed job has lost its last attempt with its worker. If the limit was lowered after a normal failure, the job
- * is over it too, but has yet to run an attempt that it knows to be its last.
- */
-export const isExhausted = ({ begun, isLost, attempts }: ClaimedJob, workerAttempts: number): boolean =>
-  isLost === true && begun > (attempts ?? workerAttempts)
-
-/** Throws if a claimed job has already used all its attempts. The job is then dead-lettered with that error. */
-export function refuseIfExhausted(job: ClaimedJob, workerAttempts: number): void {
-  if (!isExhausted(job, workerAttempts)) return
-  const used = `the job has used its ${job.begun - 1} attempt${job.begun === 2 ? '' : 's'}`
-  throw new AttemptsUsed(
-    `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,
-  )
-}
-
-export const isLastAttempt = ({ begun, attempts }: ClaimedJob, workerAttempts: number): boolean =>
-  begun >= (attempts ?? workerAttempts)

@@ -13,32 +13,37 @@ import type { ClaimedJob } from './claim-writer.ts'
  */
 const TURN_MS = { first: 60_000, factor: 8, max: 60 * 60_000 } as const
 
-/** One crash is usually a deploy or a lost machine. A job is a suspect after two, or if another would dead-letter it. */
-export const isSuspect = ({ losses = 0, begun }: ClaimedJob, attempts: number): boolean =>
-  begun === attempts ? losses > 0 : begun < attempts && losses > 1
+const lastTurns = new WeakMap<object, Promise<unknown>>()
 
-const lastTurns = new WeakMap<BlockRuntime, Promise<unknown>>()
+/** Disposing ends the turn. */
+export interface Turn extends Disposable {
+  /** Whether the next suspect may have started. */
+  readonly hasExpired: () => boolean
+}
 
-/** Waits until no other suspect of any queue runs in this process, or the signal fires. Disposing ends the turn. */
+/** Waits until no other suspect runs, or the signal fires. Those with the same `scope` take turns: by default, the whole process. */
 export async function awaitTurn(
   runtime: BlockRuntime,
   { losses = 0 }: Pick<ClaimedJob, 'losses'>,
   signal: AbortSignal,
-): Promise<Disposable> {
-  const previous = lastTurns.get(runtime) ?? Promise.resolve()
+  scope: object = runtime,
+): Promise<Turn> {
+  const previous = lastTurns.get(scope) ?? Promise.resolve()
   const own = withResolvers<void>()
   lastTurns.set(
-    runtime,
+    scope,
     previous.then(() => own.promise),
   )
   // Only the signal rejects, and the caller checks it.
   await unlessAborted(previous, signal).catch(() => undefined)
   const ended = new AbortController()
   const { first, factor, max } = TURN_MS
-  void pause(runtime, Math.min(first * factor ** Math.max(0, losses - 2), max), ended.signal).then(
-    own.resolve,
-  )
-  return { [Symbol.dispose]: () => ended.abort() }
+  let hasExpired = false
+  void pause(runtime, Math.min(first * factor ** Math.max(0, losses - 2), max), ended.signal).then(() => {
+    hasExpired = true
+    own.resolve()
+  })
+  return { hasExpired: () => hasExpired, [Symbol.dispose]: () => ended.abort() }
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Operation, RangeOptions, StoredRow } from '../../../ports/key-valu
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
+import { withJobSettings } from '../../core/job-settings.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { debounceKey } from '../debounce.ts'
@@ -18,6 +19,7 @@ import {
   partRange,
   type QueueRef,
   rowKey,
+  runsOf,
   type StoredJob,
 } from '../job-rows.ts'
 
@@ -64,16 +66,14 @@ export function deadLetterOf(
     identity: identityOf(job),
     addedIn: job.addedIn,
     debounce: job.debounce && { key: job.debounce.key, latestAt: 0 },
-    name: job.name,
-    attempts: job.attempts,
-    backoffMs: job.backoffMs,
+    uncounted: runsOf(job) - begun || undefined,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
     callback: job.callback,
     isReplayable: job.isReplayable,
     ...(job.callback && !job.isReplayable && { sagaRun: ownerOf(job.callback) }),
   }
-  const letter = putLetter(queue, metadata, job.data, failedAt)
+  const letter = putLetter(queue, withJobSettings(metadata, job), job.data, failedAt)
   if (job.debounce === undefined) return [letter]
   return [letter, { kind: 'put', key: debounceKey(queue, job.debounce.key, 'dead'), value: utf8(id), ttlMs }]
 }

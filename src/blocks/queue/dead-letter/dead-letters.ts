@@ -6,6 +6,7 @@ import { callNames } from '../../../ports/key-value/names.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
+import { runsOf } from '../job-rows.ts'
 import { type DeadLetterMetadata, decodeLetter, pagesOf } from './dead-letter-rows.ts'
 import { type DiscardOptions, resolveDeadLetter } from './resolve-dead-letters.ts'
 
@@ -58,9 +59,10 @@ function letterOf<Data>(
   context: BlockContext,
   queue: string,
   row: StoredRow,
-  { id, errors = ['', ''], begun, details, group, name, addedAt, failedAt, sagaRun }: DeadLetterMetadata,
+  metadata: DeadLetterMetadata,
   data: Data,
 ): DeadLetter<Data> {
+  const { id, errors = ['', ''], begun, details, group, name, addedAt, failedAt, sagaRun } = metadata
   return {
     id,
     data,
@@ -68,6 +70,7 @@ function letterOf<Data>(
     ...(name !== undefined && { name }),
     ...(sagaRun && { sagaRun }),
     attempts: begun,
+    runs: runsOf(metadata),
     firstError: errors[0],
     error: errors[1],
     ...(details && { errorDetails: details }),

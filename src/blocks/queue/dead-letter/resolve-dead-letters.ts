@@ -273,7 +273,14 @@ async function changeOf(
   }
   const callback =
     run?.exists !== false && metadata.callback ? replayedCallback(metadata.callback) : undefined
-  const kept = { ...metadata, callback, failedAt: undefined, details: undefined, trace: undefined }
+  const kept = {
+    ...metadata,
+    callback,
+    uncounted: 0,
+    failedAt: undefined,
+    details: undefined,
+    trace: undefined,
+  }
   const job = { ...kept, id, dueAt: atMs, order, addedAt: atMs, begun: 0, isMoved: true, errors, data }
   operations.push(
     ...enqueue(queue, debounce ? { ...job, data: new Uint8Array() } : job),

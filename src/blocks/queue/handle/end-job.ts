@@ -42,6 +42,8 @@ export async function cancellationOf(
   const { job: stored, session } = decodeLive(live!)
   const debounced = stored.debounce && (await readDebounced(context, queue, stored, options))
   const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
+  // A claimed job that still waits for its turn or its quota has not started this attempt.
+  if (session !== undefined && job.isRecovering) job.begun--
   const hasExpired = isExpired(job, runtime.clock.wallMs())
   // The handler may store progress between our read and this cancellation, so the progress row is deleted even if the
   // read did not find it.

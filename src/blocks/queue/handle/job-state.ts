@@ -1,3 +1,4 @@
+import type { AddedLater } from '../../../foundation/added-later.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
@@ -15,6 +16,7 @@ import {
   type JobMetadata,
   kindOf,
   type QueueRef,
+  runsOf,
   type StoredJob,
   withoutLabel,
 } from '../job-rows.ts'
@@ -52,6 +54,11 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly priority?: number
   /** The number of attempts that have started and count toward the limit. */
   readonly attempts: number
+  /**
+   * How often the handler has started. Unlike `attempts`, it includes snoozes, shutdowns, the crashes that `crashes` allows,
+   * and failures while the circuit breaker was open.
+   */
+  readonly runs?: AddedLater<number>
   /** The first failed attempt, and up to nine of the latest. */
   readonly failures: readonly FailedAttempt[]
   /** The latest error, or the reason of a cancellation. */
@@ -189,6 +196,7 @@ async function commonState<Data>(
     uniqueKey: job.uniqueKey,
     data: await readDeadLetterData(data, read),
     attempts,
+    runs: runsOf(job),
     failures,
     error: errors?.[1],
     errorDetails,
@@ -198,7 +206,11 @@ async function commonState<Data>(
 }
 
 function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): JobState<never> {
-  const { result, error, lost, details, ended, job, name, progress } = decodeOutcome(queue, id, row.value)
+  const { result, error, lost, details, ended, job, name, progress, runs } = decodeOutcome(
+    queue,
+    id,
+    row.value,
+  )
   const [addedAtMs, endedAtMs, attempts = 0, key, failures] = job ?? []
   return {
     id,
@@ -206,6 +218,7 @@ function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): 
     name,
     key: key ?? undefined,
     attempts,
+    runs: runs ?? attempts,
     failures: failures ?? [],
     error: error ?? lost,
     errorDetails: details,

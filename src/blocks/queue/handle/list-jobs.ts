@@ -9,9 +9,9 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
+import { checkJobName } from '../../core/job-settings.ts'
 import { isOfEarlierJob } from '../find-job.ts'
 import { displacedId } from '../job-id.ts'
-import { checkJobName } from '../job-options.ts'
 import type { JobOutcome } from '../job-outcome.ts'
 import {
   encodePosition,

@@ -13,12 +13,14 @@ import { logOf } from '../../core/monitor.ts'
 import { runSchedules } from '../../schedule/stored/schedule-runner.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { ConcurrencySlots } from '../claim/concurrency-slots.ts'
+import { isSuspect, withFreeCrashes } from '../claim/crashed-jobs.ts'
 import { JobClaimer } from '../claim/job-claimer.ts'
-import { isSuspect } from '../claim/suspects.ts'
 import { deadLetterMalformed } from '../dead-letter/dead-letter-rows.ts'
 import { rowKey } from '../job-rows.ts'
 import { scheduledQueue } from '../scheduled-queue.ts'
+import { isLastAttempt } from '../worker/job-failures.ts'
 import { JobHandover, type Offer, type Recipient } from './job-handover.ts'
+import { remoteRules } from './remote-failures.ts'
 import type { DeliveredRemoteJob } from './remote-types.ts'
 
 /**
@@ -279,9 +281,12 @@ class JobDispatcher {
       if (poll.isServed || jobs.length === 0) continue
       poll.isServed = true
       // A job that may crash its worker is handed over alone.
-      const suspectAt = jobs.findIndex((job) => isSuspect(job, poll.lease.attempts))
+      const { policy } = remoteRules(poll.reader, poll.lease)
+      const suspectAt = jobs.findIndex((job) => isSuspect(withFreeCrashes(job, policy), policy))
       const share = suspectAt === -1 ? poll.max : Math.min(poll.max, Math.max(1, suspectAt))
-      const offers = Promise.all(jobs.splice(0, share).map((job) => this.#handover.prepare(job, poll)))
+      const offers = Promise.all(
+        jobs.splice(0, share).map((job) => this.#handover.prepare(withFreeCrashes(job, policy), poll)),
+      )
       preparing.push(offers)
       this.#track(
         offers.then((all) =>
@@ -298,11 +303,21 @@ class JobDispatcher {
   }
 
   async #serve(poll: Poll, offers: readonly Offer[]): Promise<void> {
-    const handed = this.#polls.has(poll) ? await this.#handover.transfer(offers, poll.lease) : offers
+    const claimedAt = Math.floor(poll.reader.context.runtime.clock.wallMs())
+    const handed = this.#polls.has(poll)
+      ? await this.#handover.transfer(offers, { ...poll.lease, claimedAt })
+      : offers
     if (!this.#polls.has(poll)) {
       await Promise.all(handed.map(({ claimed }) => this.#handover.giveBack(claimed)))
     } else if (handed.length > 0) {
-      return poll.end(handed.map(({ job, claimed }) => ({ ...job, token: claimed.version })))
+      const { policy } = remoteRules(poll.reader, poll.lease)
+      return poll.end(
+        handed.map(({ job, claimed }) => ({
+          ...job,
+          isLastAttempt: isLastAttempt(claimed, policy, claimedAt),
+          token: claimed.version,
+        })),
+      )
     }
     poll.isServed = false
     this.#pollsChanged()

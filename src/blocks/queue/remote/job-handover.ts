@@ -7,13 +7,14 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { sessionKey } from '../../core/claim/session-rows.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
+import { refuseIfExhausted } from '../claim/crashed-jobs.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
-import { isLastAttempt, needsPreparation, prepareJob, refuseIfExhausted } from '../claim/prepare-job.ts'
+import { needsPreparation, prepareJob } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import { identityOf, locationInId } from '../job-id.ts'
 import { putLocator, putRunning, unclaim } from '../job-moves.ts'
 import { encodePosition, type Holder, withoutLabel } from '../job-rows.ts'
-import { putLease, REMOTE_WORKER, type RemoteLease } from '../remote-lease.ts'
+import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
 import type { DeliveredRemoteJob } from './remote-types.ts'
@@ -27,7 +28,7 @@ export interface Recipient<Data = unknown> {
 /** A job that is ready to run. */
 export interface Offer {
   readonly claimed: ClaimedJob
-  readonly job: Omit<DeliveredRemoteJob<unknown>, 'token'>
+  readonly job: Omit<DeliveredRemoteJob<unknown>, 'isLastAttempt' | 'token'>
 }
 
 interface Dependencies {
@@ -71,14 +72,16 @@ export class JobHandover {
       addedAt: addedAtMs,
       trace: traceparent,
     } = prepared
+    const rules = remoteRules(reader, lease)
     try {
-      refuseIfExhausted(prepared, lease.attempts)
+      refuseIfExhausted(prepared, rules.policy)
       const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
       const data = await reader.read(prepared.data)
       const job = { id, name, data, key, attempt, addedAtMs, progress, traceparent }
-      return { claimed: prepared, job: { ...job, isLastAttempt: isLastAttempt(prepared, lease.attempts) } }
+      const { handlerTimeoutMs } = prepared
+      return { claimed: prepared, job: { ...job, ...(handlerTimeoutMs && { handlerTimeoutMs }) } }
     } catch (error) {
-      return this.#store(found, failureCompletion(remoteRules(reader, lease), prepared, error, 'retry'))
+      return this.#store(found, failureCompletion(rules, prepared, error, 'retry'))
     }
   }
 
@@ -86,7 +89,7 @@ export class JobHandover {
    * Transfers the claims on these jobs from this process to the remote worker's lease. Returns the jobs with their new
    * row versions, except those that were cancelled meanwhile.
    */
-  async transfer(offers: readonly Offer[], lease: RemoteLease): Promise<Offer[]> {
+  async transfer(offers: readonly Offer[], lease: StoredLease): Promise<Offer[]> {
     const commits: Promise<Offer[]>[] = []
     for (let remaining = offers; remaining.length > 0; ) {
       const id = this.#context.runtime.random.id().toString(36)
@@ -129,13 +132,10 @@ export class JobHandover {
   async #commit(
     all: readonly { readonly offer: Offer; readonly operations: readonly Operation[] }[],
     holder: Holder,
-    lease: RemoteLease,
+    lease: StoredLease,
   ): Promise<Offer[]> {
-    const { store, runtime } = this.#context
-    const leaseRow = putLease(utf8(holder.session), {
-      ...lease,
-      claimedAt: Math.floor(runtime.clock.wallMs()),
-    })
+    const { store } = this.#context
+    const leaseRow = putLease(utf8(holder.session), lease)
     let batch = all
     const transferred = ({ offer: { claimed, job } }: (typeof all)[number], version: Version): Offer => ({
       claimed: { ...claimed, version, isMoved: claimed.isMoved || !hasPositionInId(claimed) || undefined },

@@ -7,7 +7,7 @@ import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { type Claim, type Confirmation, claimOf } from '../../core/claim/claim.ts'
-import { checkDelay, DEFAULT_ATTEMPTS, type FailureAction } from '../../core/failure-policy.ts'
+import { checkDelay, DEFAULT_ATTEMPTS, type FailureAction, RETRY_LIMITS } from '../../core/failure-policy.ts'
 import { unmarkAborted } from '../aborted-handlers.ts'
 import { recordAttempt } from '../activity/record-activity.ts'
 import type { QueueReader } from '../handle/job-state.ts'
@@ -38,7 +38,9 @@ const claimNames: Names<RemoteClaimOptions> = {
   max: true,
   waitMs: true,
   leaseMs: true,
+  retryForMs: true,
   attempts: true,
+  crashes: true,
   backoffMs: true,
   perSecond: true,
   ...callNames,
@@ -73,23 +75,30 @@ export class RemoteJobs<Data, Result> {
   async claim(options: RemoteClaimOptions = {}): Promise<readonly DeliveredRemoteJob<Data>[]> {
     const reader = this.#reader
     const { context, queue } = reader
-    checkOptionNames(context, options, { call: 'queue.remote.claim', names: claimNames })
+    checkOptionNames(context, options, {
+      call: 'queue.remote.claim',
+      names: claimNames,
+      recent: RETRY_LIMITS,
+    })
     const {
       max = 1,
       waitMs = 0,
       leaseMs = remoteLimits.leaseMsDefault,
-      attempts = DEFAULT_ATTEMPTS,
+      retryForMs,
+      // JSON has no Infinity.
+      attempts = retryForMs === undefined ? DEFAULT_ATTEMPTS : Number.MAX_SAFE_INTEGER,
     } = options
-    const { backoffMs, perSecond, signal, timeoutMs } = options
+    const { backoffMs, crashes, perSecond, signal, timeoutMs } = options
     validateCallOptions({ signal, timeoutMs })
     checkInteger('max', max, 1, remoteLimits.jobsMax)
     checkInteger('waitMs', waitMs, 0, remoteLimits.waitMsMax)
     checkInteger('leaseMs', leaseMs, remoteLimits.leaseMsMin, remoteLimits.leaseMsMax)
-    checkWorkLimits({ attempts, perSecond })
+    checkWorkLimits({ attempts: options.attempts, retryForMs, crashes, perSecond })
     if (backoffMs !== undefined) checkDelay('backoffMs', backoffMs)
     if (this.#perKey !== undefined)
       await storeLimits(context, { queue, where: `queue ${queue}` }, this.#perKey)
-    const request = { reader, lease: { leaseMs, attempts, backoffMs }, max, waitMs, signal, timeoutMs }
+    const lease = { leaseMs, attempts, backoffMs, retryForMs, crashes }
+    const request = { reader, lease, max, waitMs, signal, timeoutMs }
     return (await dispatcherOf(context, queue, perSecond).poll(request)) as DeliveredRemoteJob<Data>[]
   }
 
@@ -148,7 +157,7 @@ export class RemoteJobs<Data, Result> {
     const tickets = checkTickets(jobs, options)
     const failures = jobs.map((job) => [job.error, actionOf(job)] as const)
     const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => {
-      const rules = remoteRules(this.#reader, held.lease)
+      const rules = { ...remoteRules(this.#reader, held.lease), startedAtMs: held.lease.claimedAt }
       const { operations, prepare, report } = failureCompletion(rules, held.job, ...failures[at]!)
       // Count the attempt as failed in the statistics, unless the job was snoozed, in which case `report` is undefined.
       const reportFailure = (): void => {

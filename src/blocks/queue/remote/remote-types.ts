@@ -18,8 +18,12 @@ export interface RemoteClaimOptions extends CallOptions {
   readonly waitMs?: number | undefined
   /** How long the claims last without a heartbeat, from 100 ms to a day (default 30 seconds). */
   readonly leaseMs?: number | undefined
-  /** Maximum attempts before a job is dead-lettered (default 5). An attempt whose lease ended counts too. */
+  /** Retries a job for this long after its first failure, and then makes one last attempt. */
+  readonly retryForMs?: number | undefined
+  /** Maximum attempts before a job is dead-lettered (default 5, or unlimited with `retryForMs`). An attempt whose lease ended counts too. */
   readonly attempts?: number | undefined
+  /** How often the lease of a job may end without using an attempt (default 0), as in `queue.work`. */
+  readonly crashes?: number | undefined
   /** A fixed delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
   readonly backoffMs?: number | undefined
   /** Rate limit in jobs per second, shared by all workers that set it. */
@@ -47,6 +51,8 @@ export interface RemoteJob<Data> extends JobTicket {
   readonly addedAtMs?: AddedLater<number>
   /** The latest progress that an earlier attempt reported. */
   readonly progress?: unknown
+  /** The job's own limit for the duration of an attempt. Dure cannot stop a remote worker, so the worker enforces it. */
+  readonly handlerTimeoutMs?: number | undefined
   /** The W3C `traceparent` of the span that added the job. */
   readonly traceparent?: string | undefined
 }

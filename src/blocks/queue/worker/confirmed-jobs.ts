@@ -22,7 +22,7 @@ import {
   withToken,
 } from '../job-outcome.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
-import type { Attempt, JobSettings, Outcome } from './handler-job.ts'
+import type { Attempt, Outcome, WorkerSettings } from './handler-job.ts'
 import { type FailureRules, reportJob } from './job-failures.ts'
 
 /** Finishes the jobs that their handlers have completed with `tx.confirm`. */
@@ -32,7 +32,7 @@ export class ConfirmedJobs {
   readonly #completer: JobCompleter
   readonly #failureRules: FailureRules
 
-  constructor({ ref, isBatched }: JobSettings, completer: JobCompleter, failureRules: FailureRules) {
+  constructor({ ref, isBatched }: WorkerSettings, completer: JobCompleter, failureRules: FailureRules) {
     this.#ref = ref
     this.#isBatched = isBatched
     this.#completer = completer

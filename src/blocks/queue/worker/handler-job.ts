@@ -1,10 +1,10 @@
 import { internal } from '../../../foundation/internal.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { ClaimState, Confirmation } from '../../core/claim/claim.ts'
-import { checkDelay } from '../../core/failure-policy.ts'
+import { checkDelay, type FailurePolicy } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
-import { isExhausted, isLastAttempt } from '../claim/prepare-job.ts'
+import { isExhausted } from '../claim/crashed-jobs.ts'
 import type { DeliveredJob } from '../job-handler.ts'
 import {
   type Confirmed,
@@ -14,7 +14,7 @@ import {
   readConfirmed,
 } from '../job-outcome.ts'
 import type { QueueRef } from '../job-rows.ts'
-import { Snooze } from './job-failures.ts'
+import { isLastAttempt, Snooze } from './job-failures.ts'
 import { ProgressWriter } from './job-progress.ts'
 import type { Refusal } from './job-quota.ts'
 import type { RunningJob } from './running-jobs.ts'
@@ -29,6 +29,7 @@ const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
 export interface Attempt extends RunningJob {
   readonly run: HandlerRun
   readonly claimed: ClaimedJob
+  readonly startedAtMs: number
   readonly refusal: Refusal | undefined
   confirmed?: Confirmed | undefined
   hasJoinedSql?: boolean
@@ -37,6 +38,8 @@ export interface Attempt extends RunningJob {
   /** The writes of the latest `tx.confirm`, which may not have committed. */
   offered?: { readonly operations: readonly Operation[]; readonly hasResult: boolean }
   progress?: ProgressWriter
+  /** Whether the handler was called. */
+  hasStarted?: boolean
   hasEnded: boolean
   /** Set once the handler has snoozed the job. It takes effect even if the handler catches the error. */
   snooze?: Snooze
@@ -46,18 +49,18 @@ export interface Attempt extends RunningJob {
 export type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
 /** What the jobs of one worker have in common. */
-export interface JobSettings {
+export interface WorkerSettings {
   readonly ref: QueueRef
-  readonly attempts: number
+  readonly policy: FailurePolicy<never>
   readonly isBatched: boolean
 }
 
 /** The claim of a job. Its rows and its confirmation are created on demand, because few handlers use them. */
 class JobClaim implements ClaimState {
   readonly attempt: Attempt
-  readonly settings: JobSettings
+  readonly settings: WorkerSettings
 
-  constructor(attempt: Attempt, settings: JobSettings) {
+  constructor(attempt: Attempt, settings: WorkerSettings) {
     this.attempt = attempt
     this.settings = settings
   }
@@ -124,7 +127,7 @@ const SIGNAL: PropertyDescriptor = {
 /** The job that a handler receives. The worker fills in its data and its progress. */
 export function handlerJob<Data>(
   attempt: Attempt,
-  settings: JobSettings,
+  settings: WorkerSettings,
 ): DeliveredJob<Data> & { data: Data; progress: unknown } {
   const { claimed } = attempt
   const claim = new JobClaim(attempt, settings)
@@ -134,8 +137,8 @@ export function handlerJob<Data>(
     name: claimed.name ?? settings.ref.queue,
     key: claimed.group,
     addedAtMs: claimed.addedAt,
-    attempt: isExhausted(claimed, settings.attempts) ? claimed.begun - 1 : claimed.begun,
-    isLastAttempt: isLastAttempt(claimed, settings.attempts),
+    attempt: isExhausted(claimed, settings.policy) ? claimed.begun - 1 : claimed.begun,
+    isLastAttempt: isLastAttempt(claimed, settings.policy, attempt.startedAtMs),
     data: undefined as Data,
     progress: undefined,
     report: (progress) => report(claim, progress),

@@ -7,12 +7,21 @@ import { type FailureAction, type FailurePolicy, retryDelayMs } from '../../core
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import type { ClaimedJob } from '../claim/claim-writer.ts'
+import { AttemptsUsed, isExhausted } from '../claim/crashed-jobs.ts'
 import type { Completion } from '../claim/job-completer.ts'
-import { AttemptsUsed } from '../claim/prepare-job.ts'
 import { deadLetterOf, displaceDeadLetter, letterTtlMs } from '../dead-letter/dead-letter-rows.ts'
 import { postpone, reschedule } from '../job-moves.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
-import { describeJob, type FailedAttempt, logFieldsOf, type QueueRef, type StoredJob } from '../job-rows.ts'
+import {
+  crashesOf,
+  describeJob,
+  type FailedAttempt,
+  logFieldsOf,
+  type QueueRef,
+  type StoredJob,
+  withAttempts,
+} from '../job-rows.ts'
 
 /** Maximum number of failed attempts recorded with a job: its first one and its latest ones. */
 const FAILURES_MAX = 10
@@ -45,12 +54,18 @@ export class Rebatch extends Snooze {}
 export class Unclaim extends Snooze {}
 
 export interface FailureRules extends QueueRef {
-  readonly policy: Pick<FailurePolicy<never>, 'overriddenBy'>
+  readonly policy: FailurePolicy<never>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
   readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
+  /** When the attempt started, which decides whether it is the last (default: now). */
+  readonly startedAtMs?: number
   readonly hasInvalidData?: boolean | undefined
   readonly onTrouble?: OnTrouble | undefined
 }
+
+export const isLastAttempt = (job: ClaimedJob, policy: FailurePolicy<never>, startedAtMs: number): boolean =>
+  isExhausted(job, policy) ||
+  policy.overriddenBy(job).isLast({ counted: job.begun, failedAt: job.failedAt }, startedAtMs)
 
 /**
  * Returns the writes that turn a failed attempt into a retry, a snooze, a dead letter or a skipped job. The attempt count
@@ -62,7 +77,7 @@ export function failureCompletion(
   error: unknown,
   requested: FailureAction,
 ): Completion {
-  const isExhausted = error instanceof AttemptsUsed
+  const hasNoAttempt = error instanceof AttemptsUsed
   const { failOn } = found
   const listedAs =
     failOn &&
@@ -71,8 +86,8 @@ export function failureCompletion(
       .find(Boolean)
   // A business error is an answer for the job's saga, so it needs neither a retry nor a dead letter.
   const isAnswer = listedAs !== undefined && requested === 'retry'
-  const action = isAnswer ? 'skip' : isExhausted && requested !== 'skip' ? 'fail' : requested
-  const claimed = { ...found, expiresAt: undefined, begun: isExhausted ? found.begun - 1 : found.begun }
+  const action = isAnswer ? 'skip' : hasNoAttempt && requested !== 'skip' ? 'fail' : requested
+  const claimed = { ...found, expiresAt: undefined, begun: hasNoAttempt ? found.begun - 1 : found.begun }
   const { context, queue, policy, recordFailure } = rules
   const where = `queue ${queue}`
   const { runtime } = context
@@ -86,9 +101,18 @@ export function failureCompletion(
     rules.hasInvalidData
       ? 'invalid-data'
       : (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
+    rules.startedAtMs,
   )
   const { counted: begun, spared, failedAt } = decision.counts
-  const counted = { ...claimed, begun, spared, failedAt, isLost: false, losses: 0, isRecovering: false }
+  const counted = {
+    ...withAttempts(claimed, begun),
+    crashes: crashesOf(claimed) || undefined,
+    spared,
+    failedAt,
+    isLost: false,
+    losses: 0,
+    isRecovering: false,
+  }
   const retry = (job: StoredJob, delayMs: number): Operation[] =>
     job.isUnordered ? postpone(runtime, queue, job, nowMs + delayMs) : reschedule(queue, job, nowMs + delayMs)
   if (decision.action === 'retry' && decision.isSnoozed)
@@ -117,7 +141,8 @@ export function failureCompletion(
       report: warn('and will be retried'),
     }
   }
-  const isFinal = requested === 'fail' || requested === 'skip' || jobPolicy.attempts === 1
+  const isFinal =
+    requested === 'fail' || requested === 'skip' || jobPolicy.attempts === 1 || 'isOutOfTime' in decision
   const outcome = failureOf(last, details, { listedAs, ...(isFinal && job.callback && { isFinal }) })
   if (decision.action === 'skip')
     return {

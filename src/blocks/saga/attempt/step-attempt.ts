@@ -1,6 +1,6 @@
 import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { FailurePolicy } from '../../core/failure-policy.ts'
+import { CRASHES_MAX, FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { keptOf } from '../storage/derived-ids.ts'
@@ -20,9 +20,6 @@ import { StepConfirmation } from './step-confirmation.ts'
 import type { StepKeys } from './step-keys.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 import type { UndoOn } from './undo-on.ts'
-
-/** A step that is retried by time has no limit of attempts, but must not crash its workers for all that time. */
-const CRASHES_MAX = 5
 
 /** What a handler returned, or undefined if that cannot be stored. */
 type Outcome = StepEnd | undefined
@@ -148,7 +145,7 @@ export async function attemptStep(
   const { error, step } = called
   journal.claimed.signal.throwIfAborted()
   if (signal.aborted) return undefined
-  const policy = new FailurePolicy(context, { kind: 'step', where, retryForMs: options.retryForMs }, options)
+  const policy = new FailurePolicy(context, { kind: 'step', where }, options)
   const requested = await policy.requestedAction(error, step)
   const listedAs = undoOn?.match(error, journal.steps)
   const { retriedAt } = journal.run

@@ -5,12 +5,12 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { JOB_SETTINGS, jobSettingNames, withJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { isCompensated } from '../../core/rows/saga-runs.ts'
 import { awaitAbortedHandlers } from '../../queue/aborted-handlers.ts'
 import type { JobSource } from '../../queue/job-callback.ts'
-import { handlingNames } from '../../queue/job-options.ts'
 import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { participantOf } from '../../transaction/participant.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
@@ -57,7 +57,7 @@ const OWN_OPERATIONS = 3
 const optionNames: Names<JobsOptions> = {
   allSettled: true,
   undo: true,
-  ...handlingNames,
+  ...jobSettingNames,
   key: true,
   priority: true,
   delayMs: true,
@@ -66,7 +66,7 @@ const optionNames: Names<JobsOptions> = {
 }
 const misplaced = {
   concurrency: 'set it on queue.work',
-  timeoutMs: 'set it on queue.work, or use steps.race for a deadline',
+  timeoutMs: 'use handlerTimeoutMs for each attempt, or steps.race for a deadline',
   idempotencyKey: 'each job is added exactly once without it',
   debounce: 'each input gets a job of its own',
   tx: 'the jobs are added together with the journal of the saga',
@@ -168,7 +168,7 @@ function checkJobs({ context }: StepScheduler, { name, queue, inputs, options }:
     call: 'steps.jobs',
     names: optionNames,
     misplaced,
-    recent: Object.keys(handlingNames),
+    recent: JOB_SETTINGS,
   })
   const { allSettled = false, undo } = options
   if (typeof allSettled !== 'boolean')
@@ -206,8 +206,8 @@ async function addJobs(
   const { name } = call
   if (existing?.jobs !== undefined && existing.jobs.added === existing.jobs.count)
     return scheduler.begin(call, existing)
-  const { allSettled = false, key, priority, delayMs, runAt, expiresInMs, attempts, backoffMs } = options
-  const jobOptions = { name: options.name, attempts, backoffMs, key, priority, delayMs, runAt, expiresInMs }
+  const { allSettled = false, key, priority, delayMs, runAt, expiresInMs } = options
+  const jobOptions = withJobSettings({ key, priority, delayMs, runAt, expiresInMs }, options)
   const prefix = tokenPrefix(journal.run) || Math.floor(scheduler.nowMs()).toString(36)
   const token = prefix + context.runtime.random.id().toString(36)
   let jobs: JobsRecord = existing?.jobs ?? {

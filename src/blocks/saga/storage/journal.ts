@@ -65,6 +65,8 @@ export interface ClaimedSaga {
    * gives up the claim.
    */
   readonly signal: AbortSignal
+  /** Aborts when the worker closes. Until then, a write is retried even if the claim may be lost. */
+  readonly closing: AbortSignal
   /** The background task through which store errors are reported. All sagas of the worker share it. */
   readonly task: BackgroundTask
   /** Whether the previous worker lost its claim. */
@@ -430,7 +432,7 @@ export class Journal {
       version,
     }))
     this.#unconfirmedCommits++
-    const version = await this.withRetries(async (isRetry) => {
+    const version = await this.#retryWrite(async (isRetry) => {
       const result = await this.#context.store.commit({ comparisons, operations })
       if (result.committed) return result.version
       const [claimed, found] = result.found
@@ -445,6 +447,26 @@ export class Journal {
     this.#unconfirmedCommits--
     if (equalBytes(own.key, this.#runRow().key)) this.#writtenRunVersion = version
     return version
+  }
+
+  /**
+   * Like `withRetries`, but outlasts an outage that ends the lease. The claim's row fences the write, so a finished step is
+   * kept unless another worker has taken the saga. The run then goes on under a new claim.
+   */
+  async #retryWrite<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
+    const { task, signal, closing } = this.claimed
+    let hasOutlastedLease = false
+    const value = await retry(this.#context.runtime, (attempt) => request(attempt > 1), {
+      onSuccess: () => task.succeeded(),
+      onFailure: (error) => {
+        if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
+        hasOutlastedLease = signal.aborted
+        if (signal.aborted && closing.aborted) throw claimLost(this.claimed)
+        return task.failed(error)
+      },
+    })
+    if (hasOutlastedLease) throw claimLost(this.claimed)
+    return value
   }
 
   /** Retries transient errors until the request succeeds, or the claim may have been lost. */

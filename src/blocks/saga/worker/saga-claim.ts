@@ -6,6 +6,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
+import type { ClaimLoop } from '../../queue/claim/claim-loop.ts'
 import type { ClaimedJob } from '../../queue/claim/claim-writer.ts'
 import { dequeue } from '../../queue/job-moves.ts'
 import type { ClaimedSaga } from '../storage/journal.ts'
@@ -24,6 +25,7 @@ export class SagaClaim implements ClaimedSaga {
   readonly saga: string
   readonly id: string
   readonly claim: Comparison
+  readonly closing: AbortSignal
   readonly task: BackgroundTask
   readonly isRecovered: boolean
   readonly isLimited: boolean
@@ -38,7 +40,7 @@ export class SagaClaim implements ClaimedSaga {
   readonly signal: AbortSignal = this.#controller.signal
   readonly #slot = withResolvers<void>()
   readonly #end = withResolvers<void>()
-  readonly #acquireSlot: () => Promise<() => void>
+  readonly #loop: Pick<ClaimLoop, 'acquireSlot'>
   /** Frees the slot that the saga has regained after a wait in memory. */
   #freeRegained: (() => void) | undefined
   #hasEnded = false
@@ -50,9 +52,10 @@ export class SagaClaim implements ClaimedSaga {
     { name, version, graceMs }: SagaDefinition,
     job: ClaimedJob,
     task: BackgroundTask,
-    acquireSlot: () => Promise<() => void>,
+    loop: Pick<ClaimLoop, 'acquireSlot' | 'closing'>,
   ) {
-    this.#acquireSlot = acquireSlot
+    this.#loop = loop
+    this.closing = loop.closing
     this.isLimited = job.slot !== undefined
     this.#context = context
     this.#job = job
@@ -87,7 +90,7 @@ export class SagaClaim implements ClaimedSaga {
   }
 
   async regainSlot(): Promise<void> {
-    this.#freeRegained = await this.#acquireSlot()
+    this.#freeRegained = await this.#loop.acquireSlot()
     if (this.#hasEnded) this.freeSlot()
   }
 

@@ -204,9 +204,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
 
   /** Runs a claimed saga. Resolves when it frees its slot, which an idle saga does before its claim ends. */
   async run(job: ClaimedJob, slot: Slot): Promise<void> {
-    const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing, () =>
-      this.loop.acquireSlot(),
-    )
+    const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing, this.loop)
     this.#claims.add(claimed)
     void claimed.ended.then(() => this.#claims.delete(claimed))
     if (this.#releaseReason !== undefined) void claimed.release(this.#releaseReason)

@@ -4,6 +4,7 @@ import type { Comparison, Operation } from '../../../ports/key-value/key-value-s
 import { limits } from '../../../ports/key-value/limits.ts'
 import { expectRecheck } from '../../core/await-idle.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { withJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { type Occurrences, occurrenceId } from '../occurrences.ts'
@@ -59,12 +60,10 @@ export function jobOf(
   idempotencyKey: string | undefined,
   expiresInMs: number | undefined = settings.expiresInMs,
 ): JobRows {
-  const { name, attempts, backoffMs, key, priority } = settings
+  const { key, priority } = settings
   return queue.newJob({
     data,
-    name,
-    attempts,
-    backoffMs,
+    ...withJobSettings({}, settings),
     key,
     priority,
     expiresInMs,

@@ -5,6 +5,7 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { JOB_SETTINGS, type JobSettings, jobSettingNames } from '../../core/job-settings.ts'
 import type { JoinOptions } from '../../transaction/join.ts'
 import {
   belongInWhen,
@@ -16,7 +17,6 @@ import {
   timingOf,
   type When,
 } from '../due-times.ts'
-import type { JobSettings } from './scheduled-queue.ts'
 import type { Settings } from './stored-schedule-rows.ts'
 
 export interface ScheduleWriteOptions extends CallOptions {
@@ -52,7 +52,6 @@ const scheduleNames = {
   key: true,
   expiresInMs: true,
 } as const
-const jobSettingNames: Names<JobSettings> = { name: true, attempts: true, backoffMs: true }
 const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...jobSettingNames, ...writeNames }
 
 const advise = (names: readonly string[], advice: string): Misplaced =>
@@ -83,7 +82,7 @@ export function parsePutOptions(
     call: 'schedules.put',
     names: putNames,
     misplaced: notInOptions,
-    recent: Object.keys(jobSettingNames),
+    recent: JOB_SETTINGS,
   })
   const { overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs } = options
   const timing = timingOf(times, options)

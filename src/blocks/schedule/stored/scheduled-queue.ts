@@ -1,14 +1,5 @@
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
-
-/** The options of `queue.add` that a schedule passes on to its jobs unchanged. */
-export interface JobSettings {
-  /** The name of the jobs, as in `queue.add`. */
-  readonly name?: string | undefined
-  /** Maximum attempts of each job. It replaces the worker's `attempts`. */
-  readonly attempts?: number | undefined
-  /** The delay before each retry. It replaces the worker's `backoffMs`. */
-  readonly backoffMs?: number | undefined
-}
+import type { JobSettings } from '../../core/job-settings.ts'
 
 export interface JobRequest extends JobSettings {
   readonly data: Uint8Array
@@ -32,8 +23,6 @@ export interface ScheduledQueue {
   readonly name: string
   /** Builds the key of a row among the queue's own. */
   rowKey(kind: 'cron' | 'cron-state' | 'cron-timer', rest?: string): Uint8Array
-  /** Returns the settings that a job can store, and warns of the others. */
-  jobSettingsOf(options: JobSettings): JobSettings
   /** Validates a job and builds its rows. */
   newJob(request: JobRequest): JobRows
   /** Whether a job has not ended, or its handler may still run. */

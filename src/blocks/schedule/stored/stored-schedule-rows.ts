@@ -10,10 +10,11 @@ import type {
   Stored,
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { JobSettings } from '../../core/job-settings.ts'
 import { parseRow } from '../../core/rows/parse-row.ts'
 import type { Timing } from '../due-times.ts'
 import { NEVER, type Progress, type Timetable } from '../occurrences.ts'
-import type { JobSettings, ScheduledQueue } from './scheduled-queue.ts'
+import type { ScheduledQueue } from './scheduled-queue.ts'
 
 /** The maximum length of a schedule id. The id plus a timestamp must fit into the idempotency key of a job. */
 const ID_CHARACTERS_MAX = 100

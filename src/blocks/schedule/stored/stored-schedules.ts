@@ -9,6 +9,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/orm-adapters/open-transaction.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
@@ -128,7 +129,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const call = { signal, timeoutMs }
     const queue = this.#queue
     const { times, settings } = parsePutOptions(this.#context, when, options)
-    const jobSettings = queue.jobSettingsOf(options)
+    const jobSettings = parseJobSettings(this.#context, options)
     validateCallOptions(call)
     const join = this.#joiner(tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())

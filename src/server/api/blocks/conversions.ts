@@ -8,9 +8,12 @@ const PREVIEW_CHARACTERS_MAX = 200
 
 export const contextOf = (dure: Dure): BlockContext => dure[internal].context
 
-type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+export type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
   : Name
+
+export const snakeCase = <Name extends string>(name: Name): SnakeCase<Name> =>
+  name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) as SnakeCase<Name>
 
 /**
  * Converts the field names of an object to snake_case. Nested objects, which may be a user's data, are left unchanged.
@@ -18,12 +21,7 @@ type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
 export const snakeCased = <Fields extends object>(
   fields: Fields,
 ): { -readonly [Name in keyof Fields as SnakeCase<Name>]: Fields[Name] } =>
-  Object.fromEntries(
-    Object.entries(fields).map(([name, value]) => [
-      name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-      value,
-    ]),
-  ) as never
+  Object.fromEntries(Object.entries(fields).map(([name, value]) => [snakeCase(name), value])) as never
 
 /** Returns a value as JSON for a preview. Long JSON is truncated and ends with `…`. */
 export function previewOf(value: unknown): string | undefined {

@@ -1,10 +1,11 @@
 import * as z from 'zod'
+import { JOB_SETTINGS, type JobSettings } from '../../../blocks/core/job-settings.ts'
 import { jobLimits } from '../../../blocks/queue/admin.ts'
 import type { JobState } from '../../../blocks/queue/handle/job-state.ts'
 import type { AddOptions } from '../../../blocks/queue/queue-options.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { durationMs, errorDetails, identifier, pageOf } from '../schemas.ts'
-import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
+import { errorBodyOf, previewOf, type SnakeCase, snakeCase, snakeCased } from './conversions.ts'
 
 const { attemptsMax, keyCharactersMax, nameCharactersMax } = jobLimits
 
@@ -18,10 +19,8 @@ export const jobKey = z.string().min(1).max(keyCharactersMax).meta({
     "The key for round-robin and the per-key limits. The server does not have the queue's `key` function.",
 })
 
-export const newJob = z.strictObject({
-  data: z.unknown().optional().meta({
-    description: "Any JSON value. Workers validate it, because the server does not have the queue's schema.",
-  }),
+/** `JobSettings` in the requests that add jobs, and in schedules. */
+export const jobSettingFields = {
   name: jobName.optional(),
   attempts: z
     .int()
@@ -30,6 +29,22 @@ export const newJob = z.strictObject({
     .optional()
     .meta({ description: "Maximum attempts. It replaces the worker's `attempts`." }),
   backoff_ms: durationMs("The delay before each retry. It replaces the worker's backoff.").optional(),
+  handler_timeout_ms: z
+    .number()
+    .positive()
+    .max(2 ** 31 - 1)
+    .optional()
+    .meta({ description: "Maximum duration of each attempt. It replaces the worker's timeout." }),
+} satisfies Record<SnakeCase<keyof JobSettings>, z.ZodType>
+
+export const jobSettingsOf = (body: z.output<z.ZodObject<typeof jobSettingFields>>): JobSettings =>
+  Object.fromEntries(JOB_SETTINGS.map((name) => [name, body[snakeCase(name)]]))
+
+export const newJob = z.strictObject({
+  data: z.unknown().optional().meta({
+    description: "Any JSON value. Workers validate it, because the server does not have the queue's schema.",
+  }),
+  ...jobSettingFields,
   key: jobKey.optional(),
   unique_key: identifier(
     'Adds no job while another with this key waits, runs or retries. Cannot be combined with an idempotency key or `debounce`.',
@@ -63,9 +78,7 @@ export const newJobWithKey = newJob.extend({
 })
 
 export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): Omit<AddOptions, keyof CallOptions> => ({
-  name: job.name,
-  attempts: job.attempts,
-  backoffMs: job.backoff_ms,
+  ...jobSettingsOf(job),
   key: job.key,
   uniqueKey: job.unique_key,
   priority: job.priority,
@@ -106,7 +119,10 @@ const jobFields = z.object({
     description: 'The unique key, or the hash of one with over 128 characters. Kept as long as the data.',
   }),
   priority: z.int().optional(),
-  attempts: z.int(),
+  attempts: z.int().meta({ description: 'The attempts that count toward the limit.' }),
+  runs: z
+    .int()
+    .meta({ description: 'How often the handler has started, including runs that used no attempt.' }),
   error: z.string().optional().meta({ description: 'The latest error, or the reason of a cancellation.' }),
   added_at_ms: z.number().optional(),
   due_at_ms: z.number().optional(),
@@ -150,6 +166,7 @@ export function jobSummaryOf({
 }: InspectedJob): JobSummary {
   return {
     ...snakeCased(fields),
+    runs: fields.runs,
     data_preview: previewOf(data),
     progress_preview: previewOf(progress),
     result_preview: previewOf(result),
@@ -158,6 +175,7 @@ export function jobSummaryOf({
 
 export const jobDetailsOf = (job: InspectedJob): JobDetails => ({
   ...snakeCased(job),
+  runs: job.runs,
   failures: job.failures.map(snakeCased),
   error_details: errorBodyOf(job.errorDetails),
 })

@@ -9,7 +9,7 @@ import { NotFound } from '../definition.ts'
 import { changed, durationMs, errorDetails, identifier, pageOf, pageQuery, queueParams } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
 import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
-import { newJob } from './job-schemas.ts'
+import { jobSettingFields, jobSettingsOf, newJob } from './job-schemas.ts'
 import { type Route, route } from './route.ts'
 
 const tag = 'schedules'
@@ -32,14 +32,12 @@ const overlap = z
 const newSchedule = newJob
   .pick({
     data: true,
-    name: true,
-    attempts: true,
-    backoff_ms: true,
     key: true,
     priority: true,
     expires_in_ms: true,
   })
   .extend({
+    ...jobSettingFields,
     cron: z
       .string()
       .max(1_000)
@@ -72,9 +70,7 @@ const scheduleFields = z.object({
   catch_up: catchUp,
   overlap,
   spread_ms: z.number(),
-  name: z.string().optional().meta({ description: 'The name of its jobs.' }),
-  attempts: z.int().optional(),
-  backoff_ms: z.number().optional(),
+  ...jobSettingFields,
   priority: z.int(),
   key: z.string().optional(),
   expires_in_ms: z.number().optional(),
@@ -283,9 +279,7 @@ export const scheduleRoutes: readonly Route[] = [
         key,
         priority,
         overlap,
-        name: body.name,
-        attempts: body.attempts,
-        backoffMs: body.backoff_ms,
+        ...jobSettingsOf(body),
         catchUp: body.catch_up,
         spreadMs: body.spread_ms,
         expiresInMs: body.expires_in_ms,

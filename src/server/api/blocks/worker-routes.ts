@@ -53,12 +53,24 @@ const claimBody = z.strictObject({
     .max(leaseMsMax)
     .optional()
     .describe(`How long the claims last without a heartbeat (default ${leaseMsDefault}).`),
+  retry_for_ms: delayMs
+    .optional()
+    .describe('Retries a job for this long after its first failure, and then makes one last attempt.'),
+  crashes: z
+    .int()
+    .min(0)
+    .optional()
+    .describe(
+      "How often a job's lease may end without using an attempt (default 0). With `retry_for_ms`, one more dead-letters the job; by default the fifth does.",
+    ),
   attempts: z
     .int()
     .min(1)
     .max(10_000)
     .optional()
-    .describe("Attempts before a job is dead-lettered (default 5). A job's own `attempts` replaces it."),
+    .describe(
+      "Attempts before a job is dead-lettered (default 5, or unlimited with `retry_for_ms`). A job's own `attempts` replaces it.",
+    ),
   backoff_ms: delayMs
     .optional()
     .describe(
@@ -83,6 +95,10 @@ const claimedJob = z.object({
   is_last_attempt: z.boolean().describe('True if the job is dead-lettered if this attempt fails.'),
   added_at_ms: z.number().describe('When the job was added or replayed.'),
   progress: json('The latest progress of an earlier attempt.'),
+  handler_timeout_ms: z
+    .number()
+    .optional()
+    .describe("The job's limit for the duration of an attempt, which the worker enforces."),
   traceparent: z.string().optional().describe('The W3C trace context of the span that added the job.'),
 })
 
@@ -135,6 +151,8 @@ export const workerRoutes: readonly Route[] = [
         max: body.max,
         waitMs: body.wait_ms,
         leaseMs: body.lease_ms,
+        retryForMs: body.retry_for_ms,
+        crashes: body.crashes,
         attempts: body.attempts,
         backoffMs: body.backoff_ms,
         perSecond: body.per_second,

@@ -1,0 +1,129 @@
+import { expect, test } from 'vitest'
+import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
+import { MINUTE, range } from './helpers.ts'
+
+/** Starts processes whose store is down between the first second and `untilMs`. */
+function withOutage({ start, sleep }: Processes, count: number, untilMs: number) {
+  return range(count).map(() => {
+    const { dure, store } = start({ logger: recordingLogger() })
+    const outage = withOutages(store)
+    void sleep(1_000).then(() => (outage.isDown = true))
+    void sleep(untilMs).then(() => (outage.isDown = false))
+    return dure
+  })
+}
+
+const cases = [1, 3].flatMap((workers) =>
+  [
+    { handlerMs: 2_000, untilMs: 13_000 },
+    { handlerMs: 12_000, untilMs: 13_000 },
+    { handlerMs: 18_000, untilMs: 13_000 },
+    { handlerMs: 2_000, untilMs: 10 * MINUTE },
+  ].map((each) => ({ workers, ...each })),
+)
+
+test.for(cases)(
+  'a job that finishes around an outage of the store runs once: %j',
+  ({ workers, handlerMs, untilMs }) =>
+    inVirtualTime(async (processes) => {
+      const runs = range(6).map(() => 0)
+      const queues = withOutage(processes, workers, untilMs).map((dure) =>
+        dure.queue<number, string>('mails'),
+      )
+      const jobs = await queues[0]!.addMany(range(6), { attempts: (number) => 1 + (number % 2) })
+      for (const queue of queues)
+        await queue.work(
+          ({ data }) => {
+            runs[data]!++
+            return processes.sleep(handlerMs).then(() => 'sent')
+          },
+          { concurrency: 6 / workers + 1 },
+        )
+      await processes.sleep(untilMs + MINUTE)
+      for (const { id } of jobs)
+        expect(await queues[0]!.get(id).state()).toMatchObject({ state: 'done', result: 'sent', runs: 1 })
+      expect(runs).toEqual([1, 1, 1, 1, 1, 1])
+    }),
+)
+
+test.for(cases)(
+  'a saga step that finishes around an outage of the store runs once: %j',
+  ({ workers, handlerMs, untilMs }) =>
+    inVirtualTime(async (processes) => {
+      const calls: string[] = []
+      const sagas = withOutage(processes, workers, untilMs).map((dure) =>
+        dure.saga(
+          'order',
+          async (steps) => {
+            const call = (name: string, ms: number) =>
+              steps.step(
+                name,
+                ({ signal }) => {
+                  signal.throwIfAborted()
+                  calls.push(name)
+                  return processes.sleep(ms)
+                },
+                { attempts: 1 },
+              )
+            await Promise.all([call('charge', handlerMs), call('reserve', handlerMs + 500)])
+            await call('ship', 10)
+          },
+          { undoOn: [] },
+        ),
+      )
+      for (const saga of sagas) await saga.work({ concurrency: 4 })
+      const run = await sagas[0]!.start(undefined, { id: 'a' })
+      await processes.sleep(untilMs + MINUTE)
+      expect([(await run.state())?.state, calls]).toEqual(['done', ['charge', 'reserve', 'ship']])
+    }),
+)
+
+test('an outcome is refused once another worker has taken the job', () =>
+  inVirtualTime(async (processes) => {
+    const cutOff = withOutage(processes, 1, MINUTE)[0]!.queue<void, string>('mails')
+    await cutOff.work(() => processes.sleep(2_000).then(() => 'first'))
+    const { id } = await cutOff.add()
+    await processes.sleep(500)
+    const healthy = processes.start().dure.queue<void, string>('mails')
+    await healthy.work(() => 'second')
+    await processes.sleep(2 * MINUTE)
+    expect(await healthy.get(id).state()).toMatchObject({ result: 'second', runs: 2 })
+  }))
+
+test('a handler that hangs after an outage holds its job only for the grace period', () =>
+  inVirtualTime(async (processes) => {
+    const queue = withOutage(processes, 1, 13_000)[0]!.queue<void, string>('mails')
+    await queue.work(({ attempt }) => (attempt === 1 ? new Promise(() => {}) : 'sent'), { concurrency: 2 })
+    const { id } = await queue.add()
+    await processes.sleep(MINUTE)
+    expect(await queue.get(id).state()).toMatchObject({ result: 'sent' })
+  }))
+
+test('an outcome that cannot be stored does not hold up a shutdown', () =>
+  inVirtualTime(async (processes) => {
+    const queue = withOutage(processes, 1, 60 * MINUTE)[0]!.queue('mails')
+    const worker = await queue.work(() => processes.sleep(2_000))
+    await queue.add(0)
+    await processes.sleep(MINUTE)
+    const closed = worker.close().then(() => 'closed')
+    expect(await Promise.race([closed, processes.sleep(10_000)])).toBe('closed')
+  }))
+
+test('a handler that stops because its claim is lost counts as a crash', () =>
+  inVirtualTime(async (processes) => {
+    const queue = withOutage(processes, 1, 13_000)[0]!.queue<void, string>('mails')
+    let runs = 0
+    await queue.work(
+      async ({ signal }) => {
+        if (++runs === 1) await processes.sleep(12_000)
+        signal.throwIfAborted()
+        return 'sent'
+      },
+      { attempts: 1, crashes: 1 },
+    )
+    const { id } = await queue.add()
+    await processes.sleep(MINUTE)
+    expect(await queue.get(id).state()).toMatchObject({ result: 'sent', attempts: 1, runs: 2 })
+  }))
