@@ -164,6 +164,13 @@ groups:
         annotations:
           summary: "{{ $value }} workers of the {{ $labels.kind }} {{ $labels.name }} have a permanent error"
           description: The application's log and dure.health() have the error, such as a missing role.
+      - alert: DureWorkerDegraded
+        expr: sum by (kind, name) (dure_workers{state="degraded"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The handler of the {{ $labels.kind }} {{ $labels.name }} keeps failing"
+          description: The application's log and dure.health() have the error. The work is still being retried.
 
   - name: dure-blocks
     rules:

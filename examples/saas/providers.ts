@@ -1,14 +1,14 @@
 import { env } from './connections.ts'
 
-/** With the default backoff, these attempts outlast an outage of about an hour. The default of 5 lasts seconds. */
-const PROVIDER_ATTEMPTS = 100
+/** The longest outage of a provider that a job survives. */
+const RETRY_FOR_MS = 6 * 3_600_000
 
 /** The provider has rejected the request itself, such as a declined card, so a retry cannot succeed. */
 export class Declined extends Error {}
 
 /** The options of a worker that calls a provider. */
 export const providerRetries = {
-  attempts: PROVIDER_ATTEMPTS,
+  retryForMs: RETRY_FOR_MS,
   onError: (error: unknown): 'dead-letter' | 'retry' => (error instanceof Declined ? 'dead-letter' : 'retry'),
 }
 

@@ -50,7 +50,7 @@ export const workOnWebhooks = () =>
     {
       concurrency: 50,
       timeoutMs: 10_000,
-      attempts: 20,
+      retryForMs: 8 * HOUR_MS,
       backoffMs: (attempt) => Math.min(1_000 * 2 ** attempt, HOUR_MS),
       onError: (error) =>
         error instanceof EndpointError && error.retryAfterMs ? { retryInMs: error.retryAfterMs } : 'retry',

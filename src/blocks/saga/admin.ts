@@ -11,7 +11,7 @@ import { newMessage, refuseNotRunning } from './messages.ts'
 import { checkSagaId } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/update-saga.ts'
 
-/** The error of `run.ask` if the run goes on, but will not reply. */
+/** The error of `run.ask` if the run continues, but will not reply. */
 export class QuestionRefused extends DureError {}
 
 interface AddressedMessage {

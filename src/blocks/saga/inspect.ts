@@ -64,7 +64,7 @@ export interface SagaSummary {
   readonly state: Phase | 'waiting' | 'stopped'
   /** Set if the saga is stuck because `undoOn` or `onError` held it after a failure. */
   readonly awaitsRepair?: true
-  /** Set if the saga is stuck because a step with `retryForMs` keeps failing. Its other branches go on. */
+  /** Set if the saga is stuck because a step with `retryForMs` keeps failing. Its other branches continue. */
   readonly isRetrying?: true
   /** When a held saga retries by itself. Absent if it waits for an operator. */
   readonly retryAtMs?: number

@@ -71,7 +71,7 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
   readonly undoOn?: readonly ErrorClass[] | undefined
   /**
    * How long each step is retried after its first failure, unless the step sets its own time. The function sees no error
-   * meanwhile, and its other branches go on. Errors in `undoOn` are not retried. Idempotency keys last a day, so use at
+   * meanwhile, and its other branches continue. Errors in `undoOn` are not retried. Idempotency keys last a day, so use at
    * most 23 hours unless the steps are confirmed.
    */
   readonly retryForMs?: number | undefined

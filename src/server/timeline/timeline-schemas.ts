@@ -34,7 +34,7 @@ export const blockStatistics = z.object({
   locks_held: count,
   locks_waited_for: count,
   sagas_open: count.meta({ description: 'Sagas that have not ended.' }),
-  sagas_stuck: count.meta({ description: 'Sagas that are stuck, including those that retry by themselves.' }),
+  sagas_stuck: count.meta({ description: 'Sagas that are stuck, including those that retry automatically.' }),
   service_processes: count.meta({ description: 'Registered service instances.' }),
   open_breakers: count,
   lower_bounds: z.array(z.string()).optional().meta({

@@ -52,6 +52,20 @@ test('data that the schema rejects is dead-lettered when the time is up', async 
   expect((await queue.count()).failed).toBe(1)
 })
 
+test('health shows a job that keeps failing, until it succeeds', async () => {
+  const { dure } = await start()
+  const queue = dure.queue('mails')
+  const upAtMs = Date.now() + 20 * MINUTE
+  await queue.work(({ data }) => data === 'mail' && Date.now() < upAtMs && fail('503'), { retryForMs: HOUR })
+  const states = []
+  await queue.add('mail')
+  for (const durationMs of [MINUTE / 2, 15 * MINUTE, 10 * MINUTE]) {
+    await dure.advance(durationMs).then(() => queue.add('other').then(() => dure.advance(1)))
+    states.push((await dure.health()).workers[0]!.state)
+  }
+  expect(states).toEqual(['running', 'degraded', 'running'])
+})
+
 test('a replayed dead letter gets the whole time again', async () => {
   const { dure } = await start()
   const queue = dure.queue('mails')

@@ -242,7 +242,7 @@ const waits: Readonly<Record<string, Edit>> = {
   receive: (steps) => steps.receive('opened', { waitMs: HOUR }).catch(() => {}),
 }
 
-/** Starts a run that stands at a wait between two mails, and deploys code that has `edit` in place of that wait. */
+/** Starts a run that is suspended at a wait between two mails, and deploys code that has `edit` in place of that wait. */
 async function withoutWait(wait: Edit, edit: Edit) {
   const { dure, deploy } = await releases()
   const mails: string[] = []

@@ -60,7 +60,7 @@ test('a listener that is awaited later survives an outage', async () => {
   expect(await run.result({ waitMs: 0 })).toBe('tracked')
 })
 
-test('the messages, timers and slow steps of other branches go on while a step is retried', async () => {
+test('the messages, timers and slow steps of other branches continue while a step is retried', async () => {
   const seen: string[] = []
   const { dure, run } = await inOutage(DAY, (steps, mail, dure) =>
     Promise.all([

@@ -6,7 +6,7 @@ import type { Mode } from './modes.ts'
 export class RunHistory {
   /** In the order in which they began. */
   readonly executions: Execution[] = []
-  /** The steps whose handlers have begun. */
+  /** The steps whose handlers have started. */
   readonly begun = new Set<string>()
   /** Those of them that have a compensation. */
   readonly compensable = new Set<string>()

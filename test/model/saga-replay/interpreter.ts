@@ -45,7 +45,7 @@ export const isCausedBy = (error: unknown, name: string): boolean =>
 export class Execution {
   /** The function's local state, which all its branches share: the events that it has seen. */
   readonly seen: string[] = []
-  /** The statements that it has begun and the events that it has seen, in one order. */
+  /** The statements that it has started and the events that it has seen, in one order. */
   readonly trace: string[] = []
   readonly receipts: Receipt[] = []
   /** The replies, by the value of their message. */
@@ -54,7 +54,7 @@ export class Execution {
   readonly errors: unknown[] = []
   /** The number of reports so far, which is also the value of the latest. */
   reports = 0
-  /** The state in which the function has returned or thrown. Its other branches may go on for a moment. */
+  /** The state in which the function has returned or thrown. Its other branches may continue for a moment. */
   end: { readonly seen: string; readonly reports: number } | undefined
   readonly input: Input
   readonly #calls: Calls

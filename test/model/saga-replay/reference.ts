@@ -122,7 +122,7 @@ class Reference {
       if (repeatAtMs === undefined) break
       await this.#at(() => repeatAtMs)
     }
-    // An attempt that has begun returns, even if its branch has lost since.
+    // An attempt that has started returns, even if its branch has lost since.
     let run = scope
     while (run.outer !== undefined) run = run.outer
     await this.#after(durationMs, run)

@@ -34,7 +34,7 @@ export function isCompensated(run: RunStatus): boolean {
   const { phase, stuck, repair, hasStaleSteps, keptKeys } = run
   // A restart leaves the compensated journal to the next worker. So does `continueAsNew`, which keeps no keys.
   if (hasStaleSteps) return keptKeys !== undefined
-  // A run may have been stopped after its compensation had begun.
+  // A run may have been stopped after its compensation had started.
   if (phase === 'undone') return !isStopped(run) || run.stoppedAt !== undefined
   return phase === 'undoing' || stuck?.phase === 'undoing' || repair?.fromOrder !== undefined
 }

@@ -5,22 +5,33 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { ClaimLoop } from '../claim/claim-loop.ts'
+import type { WorkOptions } from '../job-handler.ts'
 import { type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
 
 /** Bridges the time between two calls of a cron job. Each call that finds the outage unchanged stores it again. */
 const TTL_MS = 24 * 60 * 60_000
+/** A job that has been failing for this long makes its worker `degraded`, also if no breaker is open. */
+const LONG_FAILURE_MS = 60_000
+/** Twice the longest default backoff. Another worker may have ended the job by then. */
+const LONG_FAILURE_SHOWN_MS = 10 * 60_000
 
 /** Connects the circuit breaker of a queue's worker to its claims, its health and the store. */
 export class WorkerBreaker {
   readonly #ref: QueueRef
   readonly #loop: ClaimLoop
   readonly #onTrouble: OnTrouble | undefined
+  readonly #isTimed: boolean
   readonly #where: string
   readonly #key: Uint8Array
   #isStored = false
   #degradedTimer: Timer | undefined
 
-  constructor(ref: QueueRef, loop: ClaimLoop, onTrouble: OnTrouble | undefined) {
+  constructor(
+    ref: QueueRef,
+    loop: ClaimLoop,
+    { onTrouble, retryForMs }: Pick<WorkOptions, 'onTrouble' | 'retryForMs'>,
+  ) {
+    this.#isTimed = retryForMs !== undefined
     this.#ref = ref
     this.#loop = loop
     this.#onTrouble = onTrouble
@@ -29,11 +40,18 @@ export class WorkerBreaker {
     loop.closing.addEventListener('abort', () => this.#degradedTimer?.cancel(), { once: true })
   }
 
-  succeeded({ name }: StoredJob): void {
-    const { breaker } = this.#loop
+  succeeded(job: StoredJob): void {
+    const { breaker, background } = this.#loop
     const wasOpen = breaker.isOpen
-    breaker.succeeded(name)
+    breaker.succeeded(job.name)
     if (wasOpen && !breaker.isOpen) this.#closed()
+    else if (this.#isLongFailure(job)) background.restore()
+  }
+
+  /** A job that is retried by time opens no breaker and becomes no dead letter for hours, so only health shows its outage. */
+  #isLongFailure({ failedAt }: StoredJob): boolean {
+    if (failedAt === undefined || !this.#isTimed || this.#loop.breaker.isOpen) return false
+    return this.#ref.context.runtime.clock.wallMs() - failedAt >= LONG_FAILURE_MS
   }
 
   #closed(): void {
@@ -50,7 +68,8 @@ export class WorkerBreaker {
     const { breaker } = this.#loop
     const wasOpen = breaker.isOpen
     const isOutage = breaker.failed(job.id, isLast, { ...job, counted: job.begun })
-    if (breaker.isOpen) this.#degrade(error)
+    if (breaker.isOpen) this.#degrade(error, breaker.outageMs)
+    else if (!isLast && this.#isLongFailure(job)) this.#degrade(error, LONG_FAILURE_SHOWN_MS)
     if (wasOpen && !breaker.isOpen) this.#closed()
     if (wasOpen || !breaker.isOpen) return isOutage
     this.#loop.wake()
@@ -63,12 +82,12 @@ export class WorkerBreaker {
    * Only a success closes the breaker, and none may come if the failing jobs are cancelled. No retry is held back once no
    * job has failed for `outageMs`, so the worker is then no longer reported as degraded.
    */
-  #degrade(error: unknown): void {
-    const { breaker, background, closing } = this.#loop
+  #degrade(error: unknown, forMs: number): void {
+    const { background, closing } = this.#loop
     background.degrade(error)
     this.#degradedTimer?.cancel()
     if (!closing.aborted)
-      this.#degradedTimer = this.#ref.context.runtime.timer(breaker.outageMs, () => background.restore())
+      this.#degradedTimer = this.#ref.context.runtime.timer(forMs, () => background.restore())
   }
 
   /** Continues an outage that an earlier worker has stored. */

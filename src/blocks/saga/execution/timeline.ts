@@ -165,7 +165,7 @@ export class Timeline {
     }
   }
 
-  /** Runs a handler that has begun `lagMs` late. Other events wait for that long, in case its end precedes them. */
+  /** Runs a handler that has started `lagMs` late. Other events wait for that long, in case its end precedes them. */
   async whileRunning<Value>(lagMs: number, run: () => Promise<Value>): Promise<Value> {
     if (lagMs === 0) return run()
     const running = timerEventTime({ untilMs: NEVER, lagMs, beganAt: this.#nowMs() })
@@ -300,7 +300,7 @@ export class Timeline {
   }
 }
 
-/** A branch that has lost its race sees no new event, except the end of a handler that it had begun. */
+/** A branch that has lost its race sees no new event, except the end of a handler that it had started. */
 const isObsolete = ({ call, kind }: Waiter): boolean => kind !== 'ended' && hasLost(call.frame.branch)
 
 /**

@@ -451,7 +451,7 @@ export class Journal {
 
   /**
    * Like `withRetries`, but outlasts an outage that ends the lease. The claim's row fences the write, so a finished step is
-   * kept unless another worker has taken the saga. The run then goes on under a new claim.
+   * kept unless another worker has taken the saga. The run then continues under a new claim.
    */
   async #retryWrite<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
     const { task, signal, closing } = this.claimed

@@ -47,7 +47,7 @@ export function warnOfAssumptions(
   const message =
     repeat === undefined
       ? `the restart assumes that the effects of ${listed(steps)} still exist, and keeps their keys and confirmed results. If an undo or a catch block may have reversed one, name its step in the option repeat; otherwise pass repeat: []`
-      : `the option repeat names ${listed(steps)}, but no such step had begun: check the spelling, and write a step of a child as call/step`
+      : `the option repeat names ${listed(steps)}, but no such step had started: check the spelling, and write a step of a child as call/step`
   logOf(context).warn({ event: 'restart-in-doubt', where, steps }, `${where}: ${message}`)
 }
 

@@ -10,7 +10,7 @@ import { remoteSaga, runParams, signal } from './saga-routes.ts'
 const answer = z.object({
   status: z.enum(['replied', 'pending', 'refused', 'ended']).meta({
     description:
-      '`pending`: the run has the message, and may still reply. `refused`: the run goes on, but will not reply. `ended`: the run has ended without a reply.',
+      '`pending`: the run has the message, and may still reply. `refused`: the run continues, but will not reply. `ended`: the run has ended without a reply.',
   }),
   reply: z.unknown().optional().meta({ description: 'What the run passed to `message.reply`.' }),
   reason: z.string().optional().meta({ description: 'With `refused`: why, such as the error of a schema.' }),
@@ -47,7 +47,7 @@ export const sagaAskRoute: Route = route({
   response: answer,
   async handle({ dure, user, params: { saga, id }, body: { wait_ms, ...message }, call, idempotencyKey }) {
     // The saga neither compares messages nor separates users. So the request's key is recorded with a new key for the
-    // message, and nobody gets the reply to a different question.
+    // message, and no caller gets the reply to a different question.
     const messageKey =
       idempotencyKey === undefined
         ? undefined

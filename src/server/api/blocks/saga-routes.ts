@@ -99,7 +99,7 @@ const runSummary = runName.extend({
   retry_at_ms: z
     .number()
     .optional()
-    .meta({ description: 'When a stuck run retries by itself. Absent if it waits for an operator.' }),
+    .meta({ description: 'When a stuck run retries automatically. Absent if it waits for an operator.' }),
   cleanup_steps: z.array(z.string()).readonly().optional().meta({
     description:
       'The steps that a held run ran after its failure, as in a `catch` block. Only a retry with `from` passes them.',
