@@ -106,7 +106,7 @@ export { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/s
 export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
 export type { DeadLetter, DeadLetterOptions } from '../blocks/queue/dead-letter/dead-letters.ts'
-export type { DiscardOptions } from '../blocks/queue/dead-letter/resolve-dead-letters.ts'
+export type { DiscardManyOptions, DiscardOptions } from '../blocks/queue/dead-letter/resolve-dead-letters.ts'
 export type { Debounce } from '../blocks/queue/debounce.ts'
 export type { JobHandle } from '../blocks/queue/handle/job-handle.ts'
 export type { JobPhase, JobState } from '../blocks/queue/handle/job-state.ts'

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { compareBytes, concatBytes } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName, NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import { BLOB_KEYSPACE_PREFIX, blobKeyspace } from '../../ports/key-value/blob-keys.ts'
 import type {
@@ -18,9 +17,9 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-
 import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -49,6 +48,8 @@ import { Upload } from './upload.ts'
 
 const METADATA_BYTES_MAX = 64 << 10
 const PAGE_ROWS = 256
+/** The options with which `list` and `prune` select blobs. */
+const SELECTIONS = ['prefix', 'after', 'limit', 'keepLast']
 
 interface VersionedManifest {
   readonly manifest: Manifest
@@ -169,7 +170,9 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes a blob, and the failed uploads of its key. Returns whether the blob existed. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    refuseDryRun('blobs.delete', options)
+    refuseUnknownOptions('blobs.delete', options, {
+      siblings: [...Object.keys(putNames), ...SELECTIONS, 'start', 'end'],
+    })
     checkKey(key)
     const rows = this.#rows('delete', options, callNames)
     for (const row of await readPage(this.#context.store, rows.uploads(key), rows.call)) {
@@ -190,7 +193,9 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    * The order is that of the store's commits, not of keys or clocks. A blob that is replaced meanwhile is kept.
    */
   async prune(options: BlobPruneOptions): Promise<string[]> {
-    const rows = this.#rows('prune', options, { prefix: true, keepLast: true, dryRun: true, ...callNames })
+    const names = { prefix: true, keepLast: true, dryRun: true, ...callNames } as const
+    refuseUnknownOptions('blobs.prune', options, { names })
+    const rows = this.#rows('prune', options, names)
     const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
     const blobs: VersionedManifest[] = []
@@ -208,7 +213,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes the chunks whose `graceMs` or `resumeMs` has passed. This also happens in the background, once a minute. */
   async collect(options: CallOptions = {}): Promise<void> {
-    refuseDryRun('blobs.collect', options)
+    refuseUnknownOptions('blobs.collect', options, { siblings: SELECTIONS })
     await collect(this.#rows('collect', options, callNames))
   }
 

@@ -11,6 +11,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { aborted, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { inFlight } from '../core/monitor.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import { clearCache, deleteCached } from './admin.ts'
@@ -81,6 +82,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
   /** Stores a value. Like `delete` and `clear`, it throws the store's error in an outage. */
   async set(key: string, value: Value | SchemaInput, options: CallOptions = {}): Promise<void> {
     const { store, runtime } = this.#state.context
+    refuseDryRun('cache.set', options)
     checkCacheKey(key)
     await this.#write('cache.set', key, options, async (call) => {
       const bytes = await this.#encode(value)
@@ -94,13 +96,15 @@ export class Cache<Value = unknown, SchemaInput = never> {
 
   /** Deletes a value, and returns whether it was stored. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
+    refuseUnknownOptions('cache.delete', options, { siblings: ['ttlMs', 'tags'] })
     checkCacheKey(key)
     const { store } = this.#state.context
     return this.#write('cache.delete', key, options, (call) => deleteCached(store, this.name, key, call))
   }
 
   /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
-  clear(options: CallOptions = {}): Promise<number> {
+  async clear(options: CallOptions = {}): Promise<number> {
+    refuseUnknownOptions('cache.clear', options)
     const { store } = this.#state.context
     return this.#write('cache.clear', undefined, options, (call) => clearCache(store, this.name, call))
   }
@@ -249,7 +253,6 @@ export class Cache<Value = unknown, SchemaInput = never> {
     options: CallOptions,
     write: (options: CallOptions) => Promise<Result>,
   ): Promise<Result> {
-    refuseDryRun(call, options)
     checkOptionNames(this.#state.context, options, { call, names: callNames })
     const { signal, timeoutMs } = options
     return inFlight(

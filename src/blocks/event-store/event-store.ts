@@ -2,7 +2,6 @@ import type { ExactHandler } from '../../foundation/added-later.ts'
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import { checkEventSize } from '../../ports/event-log/limits.ts'
@@ -11,6 +10,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
 import type { DeliveredEvent } from '../topic/event.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
@@ -197,12 +197,11 @@ export class EventStore<State, Event, SchemaInput = never> {
    * the remaining rows. `timeoutMs` applies to each request, because a long stream takes many.
    */
   async remove(stream: string, options: CallOptions = {}): Promise<boolean> {
-    refuseDryRun('eventStore.remove', options)
-    checkOptionNames(this.#context, options, {
-      call: 'eventStore.remove',
-      names: callNames,
+    refuseUnknownOptions('eventStore.remove', options, {
+      siblings: ['idempotencyKey'],
       misplaced: notInRemovals,
     })
+    checkOptionNames(this.#context, options, { call: 'eventStore.remove', names: callNames })
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
     this.#reader.forget(rows)

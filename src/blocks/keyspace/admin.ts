@@ -1,6 +1,5 @@
 import { equalBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { settingsKey } from '../../ports/cluster/keyspace-settings.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import type {
@@ -22,9 +21,12 @@ import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 import { deleteViewMetadata, refuseIfView, viewOwner } from './view-keyspace.ts'
+
+const DELETE_SOME = 'select keys with keyspace.list(), and delete each'
 
 /**
  * Keys deleted per commit. This many fit into one commit on every engine, with room for one more row that marks the
@@ -50,7 +52,7 @@ export async function clearKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<void> {
-  refuseDryRun('dure.clearKeyspace', call)
+  refuseUnknownOptions('dure.clearKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME })
   const { store } = context
   await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
@@ -69,7 +71,7 @@ export async function deleteKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<boolean> {
-  refuseDryRun('dure.deleteKeyspace', call)
+  refuseUnknownOptions('dure.deleteKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME })
   const { store } = context
   await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true

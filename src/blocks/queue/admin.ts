@@ -9,7 +9,12 @@ import { Creations } from '../transaction/creations.ts'
 import type { Tx } from '../transaction/tx.ts'
 import { addJobs } from './add-jobs.ts'
 import { decodeLetter, pagesOf } from './dead-letter/dead-letter-rows.ts'
-import { type DiscardOptions, resolveDeadLetter, resolveInOrder } from './dead-letter/resolve-dead-letters.ts'
+import {
+  type DiscardManyOptions,
+  olderThan,
+  resolveDeadLetter,
+  resolveInOrder,
+} from './dead-letter/resolve-dead-letters.ts'
 import { findDeadLetter, findJob } from './find-job.ts'
 import type { JobOptions } from './job-options.ts'
 import { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
@@ -53,15 +58,17 @@ export async function addInTransaction(
   return options.debounce === undefined && options.uniqueKey === undefined ? id : undefined
 }
 
-/** Deletes a dead letter by its id. Returns false if the job is not a dead letter. */
+/** Deletes a dead letter by its id. Returns false if the job is not a dead letter, or is younger than `olderThanMs`. */
 export async function discardDeadLetter(
   context: BlockContext,
   queue: string,
   id: string,
-  { keepKeys, ...call }: DiscardOptions = {},
+  { keepKeys, olderThanMs, ...call }: DiscardManyOptions = {},
 ): Promise<boolean> {
+  const isSelected = olderThan(context, olderThanMs)
   const row = await findDeadLetter(context, queue, storedKey(id), call)
-  return row !== undefined && resolveDeadLetter(context, queue, row, 'discard', { ...call, keepKeys })
+  if (row === undefined || !isSelected(decodeLetter(row).metadata.failedAt)) return false
+  return resolveDeadLetter(context, queue, row, 'discard', { ...call, keepKeys })
 }
 
 interface Selection {

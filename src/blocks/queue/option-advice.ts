@@ -70,3 +70,7 @@ export const foreignQueueOptions: Advice = {
   ...retention,
   ...advising('pass the options to each queue.add', 'defaultJobOptions'),
 }
+
+/** The advice for each filter that a caller may pass to a call that has none. */
+export const wholeQueue = (call: string, advice: string): Advice =>
+  advising(`${call} applies to the whole queue; ${advice}`, 'key', 'name', 'state', 'id', 'after', 'limit')

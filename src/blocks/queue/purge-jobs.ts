@@ -7,6 +7,7 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { forgetKey } from './activity/record-activity.ts'
 import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
@@ -35,12 +36,10 @@ const names: Names<PurgeOptions> = { key: 'name the key whose data is to be dele
 
 /** Refuses an unknown option, because ignoring a filter would delete more than the caller intended. */
 export function checkPurge(context: BlockContext, call: string, options: PurgeOptions): CallOptions {
-  for (const [name, value] of Object.entries(typeof options === 'object' ? { ...options } : {}))
-    if (value !== undefined && !Object.hasOwn(names, name))
-      refuseArgument(
-        `${call} has no option "${name}"`,
-        'it deletes everything that has the key and has ended',
-      )
+  refuseUnknownOptions(call, options, {
+    names,
+    advice: 'it deletes everything that has the key and has ended',
+  })
   checkOptionNames(context, options, { call, names })
   if (keyOf({}, undefined, options.key) === undefined) refuseArgument(`${call} has no key`, `${names.key}`)
   return { signal: options.signal, timeoutMs: options.timeoutMs }

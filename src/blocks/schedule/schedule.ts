@@ -1,6 +1,5 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { validateCallOptions, validateCloseOptions } from '../../ports/key-value/validation.ts'
@@ -11,6 +10,7 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
 import { type CloseOptions, closable } from '../core/graceful-close.ts'
 import { callHook, logOf } from '../core/monitor.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkLockName } from '../lock/lock-name.ts'
@@ -151,7 +151,7 @@ export function schedule(
     close,
     [Symbol.asyncDispose]: () => close(),
     async remove(call?: CallOptions): Promise<void> {
-      refuseDryRun('schedule.remove', call)
+      refuseUnknownOptions('schedule.remove', call)
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)
       // Stop the schedule in this process without waiting: the caller may be its own handler, which would deadlock.

@@ -4,7 +4,6 @@ import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
@@ -25,6 +24,7 @@ import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
@@ -360,7 +360,7 @@ export class Topic<Data, SchemaInput = never> {
    * Rejects while the group has members, dead letters or pending replays.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
-    refuseDryRun('topic.forget', options)
+    refuseUnknownOptions('topic.forget', options)
     checkResourceName('group', group)
     validateCallOptions(options)
     return forgetGroup(this.#context.store, new GroupRows(this.name, group), { ...options })
@@ -384,7 +384,7 @@ export class Topic<Data, SchemaInput = never> {
    * Kafka topic remains.
    */
   async remove(options?: CallOptions): Promise<boolean> {
-    refuseDryRun('topic.remove', options)
+    refuseUnknownOptions('topic.remove', options, { advice: 'topic.trim() removes events by age' })
     validateCallOptions(options)
     return removeTopic(this.#context, this.name, { ...options })
   }

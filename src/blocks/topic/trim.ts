@@ -1,12 +1,12 @@
 import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode } from '../core/classify-error.ts'
+import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { appliedByAllProjections } from '../core/rows/projection-checkpoints.ts'
 import { parseCursor } from './cursor.ts'
@@ -69,7 +69,7 @@ export async function trimTopic(
   handledBefore = (end: LogPosition, start: LogPosition): Promise<LogPosition> =>
     handledByAll(store, topic, end, start),
 ): Promise<number> {
-  refuseDryRun('trim', options)
+  refuseUnknownOptions('trim', options, { names })
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)

@@ -94,3 +94,20 @@ test.for([
     }
   },
 )
+
+test('discard-all --older-than leaves the younger dead letters of a queue and a consumer group', async () => {
+  await using world = await setUp()
+  const { dure, media, run, failAll } = world
+  const uploads = dure.topic('uploads')
+  await uploads.subscribe('media', () => Promise.reject(new Error('down')), { onError: () => 'dead-letter' })
+  for (const waitMs of [7_200_000, 60_000]) {
+    await Promise.all([media.add(waitMs), uploads.publish(waitMs)])
+    await failAll()
+    await dure.advance(waitMs)
+  }
+  expect((await run('dead-letter', 'discard-all', 'media', '--older-than', '1h')).stderr).toBe('2 removed\n')
+  const left: unknown[] = []
+  for (const letters of [media.deadLetters(), uploads.deadLetters('media')])
+    for await (const { data } of letters) left.push(data)
+  expect(left).toEqual([60_000, 60_000])
+})

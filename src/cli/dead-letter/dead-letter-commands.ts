@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
+import { duration } from '../parse/time-to-live.ts'
 import { listDeadLetters, TABLE_ROWS } from './list-dead-letters.ts'
 import { resolveDeadLetters } from './resolve-dead-letters.ts'
 
@@ -14,6 +15,7 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
     ['dure dead-letter replay mails', 'enqueues all of them again'],
     ['dure dead-letter replay media --name resize', 'enqueues those with one name again'],
     ['dure dead-letter replay payment o-17', 'redelivers the events with this key to the consumer group'],
+    ['dure dead-letter discard-all mails --older-than 30d', 'deletes the old ones'],
     ['dure dead-letter list +outbox', 'lists the events of transactions that Kafka has refused'],
   ]).description('jobs and events that have failed permanently: list, replay, discard')
   deadLetter
@@ -45,6 +47,11 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
   deadLetter
     .command('discard-all <name>')
     .description('permanently delete all dead letters of a queue or a consumer group')
+    .option(
+      '--older-than <duration>',
+      'only those that failed at least this long ago, such as 12h or 30d',
+      duration,
+    )
     .option('--keep-keys', KEEP_KEYS)
     .action((name, _own, command) =>
       resolveDeadLetters(context, 'discard', name, undefined, command.optsWithGlobals()),

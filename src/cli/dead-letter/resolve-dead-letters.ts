@@ -2,6 +2,7 @@ import { Dure } from '../../app/dure.ts'
 import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-letters.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { discardDeadLetter, replaySelected } from '../../blocks/queue/admin.ts'
+import { olderThan } from '../../blocks/queue/dead-letter/resolve-dead-letters.ts'
 import { internal } from '../../foundation/internal.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
@@ -17,7 +18,11 @@ export async function resolveDeadLetters(
   action: 'replay' | 'discard',
   name: string,
   id: string | undefined,
-  options: GlobalOptions & { readonly name?: string; readonly keepKeys?: boolean },
+  options: GlobalOptions & {
+    readonly name?: string
+    readonly keepKeys?: boolean
+    readonly olderThan?: number
+  },
 ): Promise<void> {
   const call = { timeoutMs: options.timeoutMs }
   const discarding = { ...call, keepKeys: options.keepKeys }
@@ -34,7 +39,7 @@ export async function resolveDeadLetters(
       const blocks = dure[internal].context
       if (action === 'discard')
         return one === undefined
-          ? queue.discardDeadLetters(discarding)
+          ? queue.discardDeadLetters({ ...discarding, olderThanMs: options.olderThan })
           : Number(await discardDeadLetter(blocks, name, one, discarding))
       const selection = { ids: one === undefined ? undefined : [one], name: options.name }
       const { replayed, refused } = await replaySelected(blocks, name, selection, call)
@@ -42,11 +47,13 @@ export async function resolveDeadLetters(
       return replayed.size
     }
     if (id === undefined && name !== OUTBOX) count += await resolveJobs(undefined)
+    const isSelected = olderThan(dure[internal].context, options.olderThan)
     let isListed = false
     for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
       if (id !== undefined && letter.id !== id && letter.key !== id) continue
       isListed = true
       if (options.name !== undefined && letter.name !== options.name) continue
+      if (!isSelected(letter.failedAtMs)) continue
       try {
         if (await (action === 'discard' ? letter.discard(discarding) : letter.replay(call))) count++
       } catch (error) {

@@ -1,4 +1,5 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import type { Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { described } from '../../../foundation/text/described.ts'
@@ -15,6 +16,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { logOf } from '../../core/monitor.ts'
+import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
 import { isOfEarlierJob } from '../find-job.ts'
@@ -22,7 +24,7 @@ import { replayedCallback } from '../job-callback.ts'
 import { displacedId, identityOf, nextMoment } from '../job-id.ts'
 import { enqueue, putLocator, putUnique } from '../job-moves.ts'
 import { rowKey } from '../job-rows.ts'
-import { refuseFilters } from '../refuse-filters.ts'
+import { wholeQueue } from '../option-advice.ts'
 import { findKeyOwner } from '../unique-keys.ts'
 import { checkSagaRun } from './check-saga-run.ts'
 import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
@@ -38,6 +40,13 @@ export interface DiscardOptions extends CallOptions {
   /** Keeps the idempotency keys of the jobs taken, so that adding a job again is still a duplicate. By default they are freed. */
   readonly keepKeys?: boolean | undefined
 }
+
+export interface DiscardManyOptions extends DiscardOptions {
+  /** Discards only the dead letters that failed at least this long ago. */
+  readonly olderThanMs?: number | undefined
+}
+
+const discardNames: Names<DiscardManyOptions> = { olderThanMs: true, keepKeys: true, ...callNames }
 
 interface Resolution {
   readonly context: BlockContext
@@ -62,32 +71,47 @@ interface Change {
   readonly uniqueKey?: string | undefined
 }
 
-/** Replays or discards all dead letters, many per commit, and returns how many. */
+/** Replays or discards all selected dead letters, many per commit, and returns how many. */
 export async function resolveDeadLetters(
   context: BlockContext,
   queue: string,
   action: Action,
-  options: DiscardOptions = {},
+  options: DiscardManyOptions = {},
 ): Promise<number> {
-  refuseDryRun(`queue.${action}DeadLetters`, options)
-  refuseFilters(
-    `queue.${action}DeadLetters`,
-    options,
-    `select some with queue.deadLetters(), and call ${action}() on each`,
-  )
-  const names = { ...callNames, ...(action === 'discard' && { keepKeys: true as const }) }
-  checkOptionNames<object>(context, options, { call: `queue.${action}DeadLetters`, names })
+  const call = `queue.${action}DeadLetters`
+  const advice = `select some with queue.deadLetters(), and call ${action}() on each`
+  const rules = {
+    names: action === 'discard' ? discardNames : callNames,
+    misplaced: wholeQueue(call, advice),
+  }
+  if (action === 'discard') refuseUnknownOptions(call, options, { ...rules, advice })
+  else refuseDryRun(call, options)
+  checkOptionNames<object>(context, options, { call, ...rules })
+  const isSelected = olderThan(context, action === 'discard' ? options.olderThanMs : undefined)
   const resolution = { context, queue, action, ...parseOptions(options) }
   let refusals = 0
   const onRefused = ({ message }: DureError): void => {
     if (++refusals <= REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, message)
   }
-  const count = await resolveInOrder(
-    { ...resolution, onRefused },
-    pagesOf(context, queue, {}, resolution.call),
-  )
+  async function* selectedPages(): AsyncGenerator<readonly StoredRow[]> {
+    for await (const page of pagesOf(context, queue, {}, resolution.call))
+      yield page.filter((row) => isSelected(decodeLetter(row).metadata.failedAt))
+  }
+  const count = await resolveInOrder({ ...resolution, onRefused }, selectedPages())
   if (refusals > REFUSALS_LOGGED_MAX) warnOfRefusal(resolution, `${refusals} dead letters were not replayed`)
   return count
+}
+
+/** Returns a test for the time of a failure. A malformed dead letter has the time 0, and no age selects it. */
+export function olderThan(
+  { runtime }: BlockContext,
+  olderThanMs: number | undefined,
+): (failedAtMs: number) => boolean {
+  if (olderThanMs === undefined) return () => true
+  if (!(typeof olderThanMs === 'number' && olderThanMs >= 0))
+    refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds, 0 or more')
+  const latestMs = Math.ceil(runtime.clock.wallMs()) - olderThanMs
+  return (failedAtMs) => failedAtMs > 0 && failedAtMs <= latestMs
 }
 
 function parseOptions({ keepKeys, signal, timeoutMs }: DiscardOptions): {
@@ -147,7 +171,12 @@ export async function resolveDeadLetter(
   action: Action,
   options?: DiscardOptions,
 ): Promise<boolean> {
-  refuseDryRun(`deadLetter.${action}`, options)
+  if (action === 'replay') refuseDryRun('deadLetter.replay', options)
+  else
+    refuseUnknownOptions('deadLetter.discard', options, {
+      names: { keepKeys: true },
+      siblings: ['after', 'limit'],
+    })
   const onRefused = (error: DureError): never => {
     throw error
   }

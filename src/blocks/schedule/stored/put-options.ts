@@ -52,7 +52,7 @@ const scheduleNames = {
   key: true,
   expiresInMs: true,
 } as const
-const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...jobSettingNames, ...writeNames }
+export const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...jobSettingNames, ...writeNames }
 
 const advise = (names: readonly string[], advice: string): Misplaced =>
   Object.fromEntries(names.map((name) => [name, advice]))

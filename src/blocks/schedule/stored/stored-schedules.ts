@@ -1,6 +1,5 @@
 import { compareBytes, text } from '../../../foundation/bytes.ts'
 import type { Names } from '../../../foundation/check-names.ts'
-import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -12,6 +11,7 @@ import { checkOptionNames } from '../../core/check-option-names.ts'
 import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/orm-adapters/open-transaction.ts'
+import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import { joinAttempt } from '../../transaction/attempt.ts'
@@ -23,6 +23,7 @@ import { backlogOf, jobOf } from './fire-schedules.ts'
 import {
   type PutScheduleOptions,
   parsePutOptions,
+  putNames,
   type ScheduleWriteOptions,
   writeNames,
 } from './put-options.ts'
@@ -164,7 +165,10 @@ export class StoredSchedules<Data, SchemaInput = never> {
   /** Overload for callers whose `tx` may be undefined. */
   delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
   async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
-    refuseDryRun('schedules.delete', options)
+    refuseUnknownOptions('schedules.delete', options, {
+      names: writeNames,
+      siblings: Object.keys({ ...putNames, ...listNames }),
+    })
     const call = this.#callOf('delete', id, options, writeNames)
     const queue = this.#queue
     const join = this.#joiner(options.tx, call)

@@ -152,3 +152,21 @@ test.for([
   const retry = { action: 'retry', state: 'dead', keep_keys: true }
   expect((await call('POST /v1/queues/payouts/bulk', retry)).status).toBe(400)
 })
+
+test('a bulk discard with older_than_ms leaves the younger dead letters', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const payouts = dure.queue('payouts')
+  await payouts.work(() => Promise.reject(new Error('down')), { attempts: 1 })
+  for (const idempotencyKey of ['old', 'young']) {
+    await payouts.add(1, { idempotencyKey })
+    await dure.advance(60_000)
+  }
+  const bulk = (action: string) =>
+    call('POST /v1/queues/payouts/bulk', { action, state: 'dead', older_than_ms: 90_000 })
+  expect((await bulk('retry')).status).toBe(400)
+  await bulk('discard')
+  const left: string[] = []
+  for await (const { id } of payouts.deadLetters()) left.push(id)
+  expect(left).toEqual(['young'])
+})

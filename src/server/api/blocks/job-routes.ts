@@ -49,6 +49,10 @@ const bulkRequest = z
     action,
     reason,
     keep_keys: keepKeys,
+    older_than_ms: z.number().min(0).optional().meta({
+      description:
+        'With the action `discard`: leaves the dead letters that failed more recently, and reports them as unchanged.',
+    }),
     ids: z.array(jobId).min(1).max(BULK_JOBS_MAX).optional(),
     state: z
       .enum(['waiting', 'delayed', 'running', 'failed', 'dead'])
@@ -66,6 +70,10 @@ const bulkRequest = z
     'key, name and cursor need state, not ids',
   )
   .refine(({ action, keep_keys }) => action === 'discard' || !keep_keys, 'keep_keys needs the action discard')
+  .refine(
+    ({ action, older_than_ms }) => action === 'discard' || older_than_ms === undefined,
+    'older_than_ms needs the action discard',
+  )
 
 const bulkResult = z.object({
   results: z.array(changed.extend({ id: z.string(), error: problemSchema.optional() })),
@@ -83,11 +91,12 @@ interface Change {
   readonly id: string
   readonly reason?: string | undefined
   readonly keep_keys?: boolean | undefined
+  readonly older_than_ms?: number | undefined
 }
 
 function changeJob(
   dure: Dure,
-  { action, queue, id, reason, keep_keys }: Change,
+  { action, queue, id, reason, keep_keys, older_than_ms }: Change,
   call: CallOptions,
 ): Promise<boolean> {
   switch (action) {
@@ -96,7 +105,11 @@ function changeJob(
     case 'retry':
       return jobHandleOf(contextOf(dure), queue, id).retry(call)
     case 'discard':
-      return discardDeadLetter(contextOf(dure), queue, id, { keepKeys: keep_keys, ...call })
+      return discardDeadLetter(contextOf(dure), queue, id, {
+        keepKeys: keep_keys,
+        olderThanMs: older_than_ms,
+        ...call,
+      })
   }
 }
 
@@ -247,7 +260,7 @@ export const jobRoutes: readonly Route[] = [
     body: bulkRequest,
     response: bulkResult,
     async handle({ dure, params: { queue }, body, call }) {
-      const { action, reason, keep_keys, state, key, name, cursor } = body
+      const { action, reason, keep_keys, older_than_ms, state, key, name, cursor } = body
       const selection = {
         state: state === 'failed' ? 'dead' : state,
         key,
@@ -270,7 +283,8 @@ export const jobRoutes: readonly Route[] = [
       if (isOrdered && state)
         return { results: [...ordered.keys()].sort().map((id) => ordered.get(id)!), next: null }
       const change = (id: string) =>
-        ordered.get(id) ?? changeOneOfMany(dure, { action, queue, id, reason, keep_keys }, call)
+        ordered.get(id) ??
+        changeOneOfMany(dure, { action, queue, id, reason, keep_keys, older_than_ms }, call)
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []
