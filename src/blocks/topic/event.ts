@@ -22,7 +22,7 @@ export interface PublishedEvent<Data> {
 export interface Event<Data> extends PublishedEvent<Data>, Claim {
   /** The number of this attempt, starting at 1. */
   readonly attempt: number
-  /** Whether the event is dead-lettered if this attempt fails. An event that runs out of attempts has exactly one such attempt. */
+  /** Whether the event is dead-lettered if this attempt fails. An event that runs out of attempts or time has exactly one such attempt. */
   readonly isLastAttempt?: AddedLater<boolean>
 }
 

@@ -16,6 +16,7 @@ export const foreignTopicOptions = {
   ),
   ...each(['retention', 'retentionMs', 'ttl', 'ttlMs', 'maxAge'], 'use "keepMs", in milliseconds'),
   ...each([...RETRIES, 'attempts'], 'set "attempts" in subscribe'),
+  ...each(['retryForMs', 'crashes'], 'pass it to subscribe'),
 }
 
 export const foreignPublishOptions = {
@@ -23,6 +24,7 @@ export const foreignPublishOptions = {
   ...each(['jobId', 'id', 'messageId', 'msgID', 'deduplicationId', 'singletonKey'], 'use "idempotencyKey"'),
   ...each(['headers', 'attributes', 'metadata'], 'put them in the "data" of the event'),
   ...each([...RETRIES, 'attempts'], 'set "attempts" in subscribe'),
+  ...each(['retryForMs', 'crashes'], 'pass it to subscribe'),
   ...each(DELAYS, 'events are not delayed; add a job with "delayMs" to a queue'),
   ...each(['transaction', 'trx', 'client', 'db'], 'use "tx"'),
 }

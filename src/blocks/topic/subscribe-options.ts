@@ -6,8 +6,18 @@ import type { Event } from './event.ts'
 export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
   /** Maximum number of events that this consumer handles concurrently, each with a different key (default 1). */
   readonly concurrency?: number
-  /** Maximum attempts before the event is dead-lettered (default 5). Retries use exponential backoff with jitter. */
+  /**
+   * Retries an event for this long after its first failure, whatever other events do, and then makes one last attempt.
+   * Attempts are unlimited unless `attempts` is set, and the circuit breaker is off unless `outageMs` is set.
+   */
+  readonly retryForMs?: number | undefined
+  /** Maximum attempts before the event is dead-lettered (default 5, or unlimited with `retryForMs`). Retries use exponential backoff with jitter. */
   readonly attempts?: number
+  /**
+   * How many crashes of its process an event survives in addition to `attempts` (default 0). With `retryForMs`, one more
+   * dead-letters the event; by default the fifth does. Finding the event that causes them takes at least four crashes.
+   */
+  readonly crashes?: number | undefined
   /**
    * Time limit of one attempt (by default there is none). When it passes, `event.signal` is aborted, the attempt fails
    * with a `timeout` error, and the handler can no longer confirm the event or write with `{ holding: event }`.
@@ -18,7 +28,7 @@ export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
   /** The delay before a retry: milliseconds, or a function of the number of the attempt that has failed. */
   readonly backoffMs?: BackoffMs | undefined
   /**
-   * How long an event can survive an outage (default one hour). Failures that occur while the circuit breaker is open
+   * How long an event can survive an outage (default one hour, or 0 with `retryForMs`). Failures that occur while the circuit breaker is open
    * do not count against `attempts`, until this long after the event's first failure. From then on, all its failures
    * count. 0 disables the circuit breaker.
    */
@@ -45,7 +55,9 @@ export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
 
 export const subscribeNames: Names<SubscribeOptions<unknown>> = {
   concurrency: true,
+  retryForMs: true,
   attempts: true,
+  crashes: true,
   timeoutMs: true,
   graceMs: true,
   backoffMs: true,

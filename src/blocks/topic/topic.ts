@@ -19,7 +19,14 @@ import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
-import { checkDelay, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
+import {
+  checkDelay,
+  checkFailureOptions,
+  checkRetryLimits,
+  DEFAULT_ATTEMPTS,
+  FailurePolicy,
+  RETRY_LIMITS,
+} from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
@@ -242,24 +249,28 @@ export class Topic<Data, SchemaInput = never> {
       call: 'topic.subscribe',
       names: subscribeNames as Names<SubscribeOptions<Data>>,
       foreign: foreignSubscribeOptions,
+      recent: RETRY_LIMITS,
     })
     const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, from = 'start', onError } = options
-    const { outageMs, onTrouble, timeoutMs, graceMs, backoffMs } = options
+    const { retryForMs, crashes, outageMs, onTrouble, timeoutMs, graceMs, backoffMs } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
         refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
       }
     }
+    checkRetryLimits(options)
     checkFailureOptions(options)
     if (graceMs !== undefined) checkDelay('graceMs', graceMs)
     if (from !== 'start' && from !== 'now')
       refuseArgument(`from is ${described(from)}`, "use 'start' or 'now'")
     const context = this.#context
+    const rows = new GroupRows(this.name, group)
+    const limits = { attempts: options.attempts, retryForMs, crashes, outageMs, backoffMs, onError }
+    const policy = new FailurePolicy<Event<Data>>(context, { kind: 'event', where: rows.where }, limits)
     const { subscribing } = GroupSessions.of(context, context.session)
     await subscribing.run(async () => {
       const extent = await context.log.extent(this.name, { allowPartial: true })
       warnIfEventsAreStored(context, this.name, extent.end)
-      const rows = new GroupRows(this.name, group)
       const isExternal = !(context.log instanceof StoredEventLog)
       const start = async (): Promise<LogPosition> => {
         // Only a new group needs the offsets of every partition.
@@ -280,10 +291,9 @@ export class Topic<Data, SchemaInput = never> {
           group,
           decode: this.#codec.read,
           handler,
-          onError,
+          policy,
           onTrouble,
-          attempts,
-          outageMs,
+          retryForMs,
           concurrency,
           timeoutMs,
           graceMs,

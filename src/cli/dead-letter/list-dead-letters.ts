@@ -1,5 +1,6 @@
 import { type AnyDeadLetter, findDeadLetters } from '../../app/find-dead-letters.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
+import { counted } from '../../foundation/text/counted.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import type { Cell } from '../../terminal/table.ts'
@@ -57,20 +58,32 @@ export async function listDeadLetters(
   )
 }
 
-const rowOf = ({ id, name, key, attempts, failedAtMs, error }: AnyDeadLetter): Cell[] => [
+const runsNote = (attempts: number, runs = attempts): string =>
+  runs === attempts ? '' : ` (${counted(runs, 'run')})`
+
+const rowOf = ({ id, name, key, attempts, runs, failedAtMs, error }: AnyDeadLetter): Cell[] => [
   { text: printable(id) },
   labelCell(name, NAME_CHARACTERS_MAX),
   labelCell(key, KEY_CHARACTERS_MAX),
-  { text: `${attempts}×` },
+  { text: `${attempts}×${runsNote(attempts, runs)}` },
   { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
   { text: shortened(printable(error)), tone: 'bad' },
 ]
 
-function withStack({ id, name, key, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
+function withStack({
+  id,
+  name,
+  key,
+  attempts,
+  runs,
+  failedAtMs,
+  error,
+  errorDetails,
+}: AnyDeadLetter): string {
   const lines = (errorDetails === undefined ? error : formatErrorDetails(errorDetails)).split('\n')
   const notes = [name, key === undefined ? undefined : `key ${key}`].filter((note) => note !== undefined)
   const label = printable(notes.length === 0 ? id : `${id} (${notes.join(', ')})`)
-  const title = `${label}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}`
+  const title = `${label}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}${runsNote(attempts, runs)}`
   return `${title}\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`
 }
 

@@ -1,7 +1,10 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
+import type { FailurePolicy } from '../../core/failure-policy.ts'
 import { type OnMalformed, parseRow } from '../../core/rows/parse-row.ts'
+import { awaitTurn } from '../../queue/claim/suspects.ts'
 
 // Recording every attempt would cost two commits per event. Attempts are therefore recorded only after a slot's previous
 // owner has ended without releasing it. An event that crashes its process is then recorded from its second crash on.
@@ -32,9 +35,27 @@ export class CrashGuard {
   }
 }
 
-/** Whether an event with this many recorded crashes is dead-lettered. */
-export const hasCrashedTooOften = (crashes: number, attempts: number): boolean =>
-  crashes >= Math.max(attempts, CRASHES_MIN)
+/** Whether an event with this many recorded crashes is dead-lettered. `crashesMax` includes the one that started the recording. */
+export const hasCrashedTooOften = (
+  recorded: number,
+  { attempts, freeCrashes, crashesMax }: FailurePolicy<never>,
+): boolean => recorded >= Math.max(Math.min(attempts + freeCrashes, crashesMax - 1), CRASHES_MIN)
+
+/** Waits until no other suspect of the process runs. Suspects line up in their group first, so that one group cannot fill the process's line. */
+export async function awaitSuspectTurn(
+  runtime: BlockRuntime,
+  group: object,
+  recorded: number,
+  signal: AbortSignal,
+): Promise<Disposable> {
+  const suspect = { losses: recorded + 1 }
+  const turns = [await awaitTurn(runtime, suspect, signal, group), await awaitTurn(runtime, suspect, signal)]
+  return {
+    [Symbol.dispose]() {
+      for (const turn of turns) turn[Symbol.dispose]()
+    },
+  }
+}
 
 export const writeCrashes = (store: KeyValueStore, key: Uint8Array, crashes: number): Promise<unknown> =>
   store.put(key, utf8(String(crashes)), { ttlMs: RECORD_TTL_MS })

@@ -15,20 +15,22 @@ import { claimOf, uncommittedError } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
-import { FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
+import { type FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
-import { awaitTurn } from '../../queue/claim/suspects.ts'
 import type { DeliveredEvent, Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
-import { hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
+import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
+import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
 import type { Entry } from './lane-entry.ts'
+import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
 import type { Slot } from './slot.ts'
 import type { GroupRows } from './storage/group-rows.ts'
+import { putRetry } from './storage/retry-rows.ts'
 import { encodeDeadLetter } from './storage/stored-dead-letter.ts'
 
 const EMPTY = utf8('')
@@ -37,12 +39,11 @@ const EMPTY = utf8('')
 export interface HandlerOptions<Data> {
   readonly decode: (bytes: Uint8Array) => Data | Promise<Data>
   readonly handler: (event: Event<Data>) => unknown
-  readonly attempts: number
-  readonly outageMs: number | undefined
+  readonly retryForMs: number | undefined
   readonly timeoutMs: number | undefined
   readonly graceMs: number | undefined
   readonly backoffMs: BackoffMs | undefined
-  readonly onError: ((error: unknown, event: Event<Data>) => unknown) | undefined
+  readonly policy: FailurePolicy<Event<Data>>
 }
 
 export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
@@ -59,6 +60,8 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   /** The member's running handlers, which a shutdown interrupts. */
   readonly runs: Set<HandlerRun>
   readonly renewOwner: (slot: Slot) => Promise<void>
+  /** Lets other keys use the attempt's concurrency slot while it waits. */
+  readonly withoutSlot: <Result>(wait: Promise<Result>) => Promise<Result>
 }
 
 /** One call of the handler. */
@@ -90,16 +93,13 @@ export class Delivery<Data> {
    * was lost may commit while the event is being retried.
    */
   readonly #notDone: Comparison
-  #counts: AttemptCounts = { counted: 0 }
-  #firstError = ''
+  readonly #attempts: EventAttempts
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
   /** How many commits the handler has started for this event, over all attempts, whose outcome is still unknown. */
   #openCommits = 0
-  /** When the retry is due, if the application chose that time. */
-  #retryAtMs: number | undefined
-  /** The same time, while the scheduler does not know it: after a rebalance, or after a replay has gone first. */
+  /** When the retry is due, while the scheduler does not know it: after a rebalance, or after a replay has gone first. */
   #notBeforeMs: number | undefined
 
   constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
@@ -111,17 +111,12 @@ export class Delivery<Data> {
     const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
     this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
     this.#notDone = replay ?? { key, version: absent }
-    // Continue with the attempt count of earlier failures, unless the event has been replayed since.
-    const before = slot.failures.get(event)
-    if (before === undefined || before.replay !== replay?.version) return
-    this.#counts = before.tries
-    this.#firstError = before.firstError
-    this.#retryAtMs = before.retryAtMs
-    this.#notBeforeMs = before.retryAtMs
+    this.#attempts = new EventAttempts(slot.failures, entry)
+    this.#notBeforeMs = this.#attempts.retryAtMs
   }
 
   get attemptCounts(): AttemptCounts {
-    return this.#counts
+    return this.#attempts.counts
   }
 
   /**
@@ -129,13 +124,25 @@ export class Delivery<Data> {
    * done or this member no longer owns its slot (virtual partition).
    */
   async attempt(): Promise<number | undefined> {
+    const delayMs = await this.#attemptOnce()
+    const { rows, retryForMs } = this.#options
+    if (this.#isDone && retryForMs !== undefined && this.#attempts.isRecorded) {
+      const key = rows.retry(this.#slot.owned.slot, this.#entry.event)
+      await this.#retryOrLoseSlot('delete the attempt counts of an event', () =>
+        this.#context.store.delete(key),
+      )
+    }
+    return delayMs
+  }
+
+  async #attemptOnce(): Promise<number | undefined> {
     const slot = this.#slot
     // A replay may come from a scan of the group's rows that started before it was handled.
     const mayBeDone =
       this.#isFirstAttempt && (this.#isReplayed || slot.doneRows.mayBeInherited(this.#entry.event))
     // The scheduler asks the circuit breaker only about the retries that it knows, so an inherited last attempt becomes one.
-    const isInheritedLast =
-      this.#isFirstAttempt && this.#attemptNumber > 0 && this.#attemptNumber + 1 >= this.#options.attempts
+    const { number } = this.#attempts
+    const isInheritedLast = this.#isFirstAttempt && number > 0 && number + 1 >= this.#options.policy.attempts
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
     if (this.#notBeforeMs !== undefined) {
@@ -147,7 +154,7 @@ export class Delivery<Data> {
     const missing = this.#entry.isUnloaded ? await this.#reload() : undefined
     if (slot.signal.aborted) return undefined
     if (missing !== undefined) return this.#missing(missing)
-    this.#counts = { ...this.#counts, counted: this.#attemptNumber + 1 }
+    this.#attempts.start(this.#context.runtime.clock.wallMs())
     let data: Data
     try {
       data = await this.#options.decode(this.#entry.event.data)
@@ -162,20 +169,25 @@ export class Delivery<Data> {
   /** Records the attempt while it runs, and dead-letters an event whose attempts keep ending with their process. */
   async #handleGuarded(data: Data): Promise<number | undefined> {
     const { store, runtime } = this.#context
-    const { rows, attempts } = this.#options
+    const { rows, policy, withoutSlot } = this.#options
     const key = rows.running(this.#entry.event)
     const update = <Result>(operation: () => Promise<Result>): Promise<Result | undefined> =>
       this.#retryOrLoseSlot('record an attempt', operation)
     const crashes = await update(() => readCrashes(store, key, logMalformed(this.#context, rows.where)))
     if (crashes === undefined) return undefined
+    // The crash that started the recording was probably this event's too.
+    if (crashes > 0) this.#attempts.runs += crashes + 1
     try {
-      if (hasCrashedTooOften(crashes, attempts)) {
-        this.#counts = { counted: crashes }
+      if (hasCrashedTooOften(crashes, policy)) {
+        this.#attempts.counts = { counted: Math.max(1, crashes - policy.freeCrashes) }
         const message = `the process crashed or lost its lease during ${crashes} consecutive attempts: fix the handler, and replay the event`
         return await this.#deadLetter(new DureError('lease-lost', message))
       }
       const { handlerSignal } = this.#slot
-      using _turn = crashes > 0 ? await awaitTurn(runtime, { losses: crashes + 1 }, handlerSignal) : undefined
+      using _turn =
+        crashes > 0
+          ? await withoutSlot(awaitSuspectTurn(runtime, this.#options, crashes, handlerSignal))
+          : undefined
       await update(() => writeCrashes(store, key, crashes + 1))
       return await this.#handle(data)
     } finally {
@@ -189,6 +201,7 @@ export class Delivery<Data> {
     const run = new HandlerRun(this.#context, this.#options.rows.where, slot.handlerSignal)
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
+    this.#attempts.runs++
     try {
       await this.#runHandler(event, run)
     } catch (error) {
@@ -218,7 +231,7 @@ export class Delivery<Data> {
 
   /** Keeps the time of the retry while a replayed dead letter goes first. */
   overtaken(): void {
-    this.#notBeforeMs = this.#retryAtMs
+    this.#notBeforeMs = this.#attempts.retryAtMs
   }
 
   /**
@@ -236,10 +249,6 @@ export class Delivery<Data> {
     this.#options.health.block(this.#entry, error)
     this.#repeatUncounted()
     return HANDLER_BACKOFF.maxMs
-  }
-
-  get #attemptNumber(): number {
-    return this.#counts.counted
   }
 
   get #isReplayed(): boolean {
@@ -277,7 +286,7 @@ export class Delivery<Data> {
 
   /** Excludes the current attempt from the attempt count. Returns 0, so that the next attempt starts without delay. */
   #repeatUncounted(): number {
-    this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
+    this.#attempts.refund()
     return 0
   }
 
@@ -301,8 +310,8 @@ export class Delivery<Data> {
       cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
       ...(event.headers && { headers: event.headers }),
-      attempt: this.#attemptNumber,
-      isLastAttempt: this.#attemptNumber >= this.#options.attempts,
+      attempt: this.#attempts.number,
+      isLastAttempt: this.#options.policy.isLast(this.#attempts.counts, this.#attempts.startedAtMs),
     })
   }
 
@@ -381,7 +390,8 @@ export class Delivery<Data> {
     // This member no longer owns the event's slot (virtual partition). The next owner repeats the attempt, and reports
     // the error if it recurs.
     if (slot.signal.aborted) return undefined
-    const isLeaseLost = hasCode(error, 'lease-lost')
+    if (NotDelivered.is(error)) this.#attempts.runs--
+    const isLeaseLost = hasCode(error, 'lease-lost') || NotDelivered.mayBeAcked(error)
     const isTimedOut = attempt.run.interruption !== undefined
     if ((isLeaseLost || isTimedOut || this.#openCommits > 0) && (await this.#isMarkedDone())) {
       if (!isLeaseLost) this.#reportAfterConfirm(error)
@@ -395,13 +405,11 @@ export class Delivery<Data> {
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.
     if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
-    return this.#afterFailure(error, await this.#policy.requestedAction(error, event), (isLast) =>
+    const { policy } = this.#options
+    const afterCrash = isExpiredDelivery(error) ? this.#attempts.crashed(policy) : undefined
+    return this.#afterFailure(error, afterCrash ?? (await policy.requestedAction(error, event)), (isLast) =>
       this.#options.failed(this.#entry.event, error, isLast),
     )
-  }
-
-  get #policy(): FailurePolicy<Event<Data>> {
-    return new FailurePolicy(this.#context, { kind: 'event', where: this.#options.rows.where }, this.#options)
   }
 
   /** Counts a failed attempt. Resolves to the delay until the retry, or undefined if there is none. */
@@ -411,10 +419,12 @@ export class Delivery<Data> {
     recordFailure: RecordFailure,
   ): Promise<number | undefined> {
     const slot = this.#slot
-    const decision = this.#policy.decide(requested, this.#counts, recordFailure)
-    this.#counts = decision.counts
+    const attempts = this.#attempts
+    const { rows, policy, retryForMs } = this.#options
+    const decision = policy.decide(requested, attempts.counts, recordFailure, attempts.startedAtMs)
+    attempts.counts = decision.counts
     const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
-    if (!isSnoozed) this.#firstError ||= errorText(error)
+    if (!isSnoozed) attempts.firstError ||= errorText(error)
     if (decision.action === 'skip') {
       this.#logFailure(error, 'and onError skipped the event')
       return this.#finish()
@@ -422,13 +432,10 @@ export class Delivery<Data> {
     if (decision.action === 'fail') return this.#deadLetter(error)
     if (!isSnoozed) this.#logFailure(error, 'and will be retried')
     const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
-    this.#retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
-    slot.failures.record(this.#entry.event, {
-      tries: this.#counts,
-      firstError: this.#firstError,
-      retryAtMs: this.#retryAtMs,
-      replay: this.#entry.replay?.version,
-    })
+    attempts.retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
+    const failure = attempts.record()
+    if (retryForMs !== undefined && !NotDelivered.is(error))
+      await this.#write([putRetry(rows, slot.owned.slot, this.#entry.event, failure, decision.delayMs)])
     return decision.delayMs
   }
 
@@ -460,11 +467,12 @@ export class Delivery<Data> {
     const { rows, health } = this.#options
     const { event } = this.#entry
     const text = errorText(error)
-    const attempts = this.#attemptNumber
+    const { number: attempts, runs, firstError } = this.#attempts
     const deadLetter = encodeDeadLetter({
       event,
       attempts,
-      firstError: this.#firstError || text,
+      runs,
+      firstError: firstError || text,
       error: text,
       errorDetails: errorDetails(error, this.#context.runtime),
       failedAt: this.#context.runtime.clock.wallMs(),
@@ -478,8 +486,8 @@ export class Delivery<Data> {
   }
 
   /**
-   * Commits the event's outcome, and retries while this member owns the event's slot (virtual partition). Returns
-   * whether the event is marked as done.
+   * Commits the outcome of an attempt, and retries while this member owns the event's slot (virtual partition). Returns
+   * whether it is stored, or the event was done already.
    */
   async #write(operations: readonly Operation[]): Promise<boolean> {
     const slot = this.#slot

@@ -95,7 +95,7 @@ export class GroupMember<Data> implements Closable {
     const rows = (this.#rows = new GroupRows(topic, options.group))
     const health = (this.#health = new GroupHealth(context, rows, options.onTrouble, this.#slots))
     const breaker = (this.#breaker =
-      context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options))
+      context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options.policy))
     const compacted = (error: unknown): void => this.#fail(error)
     this.#options = {
       ...options,
@@ -104,6 +104,7 @@ export class GroupMember<Data> implements Closable {
       compacted,
       runs: new Set(),
       renewOwner: (slot) => this.#committer.renewOwner(slot),
+      withoutSlot: (wait) => this.#scheduler.withoutSlot(wait),
       succeeded: () => this.#succeeded(),
       failed: ({ id }, error, isLast) => this.#failed(id, error, isLast),
     }
@@ -224,7 +225,8 @@ export class GroupMember<Data> implements Closable {
 
   async #assigned(all: readonly OwnedSlot[]): Promise<void> {
     const numbers = all.map(({ slot }) => slot)
-    const options = { health: this.#health, doneRowsMax: this.#limits.doneRows }
+    const hasRetryRows = this.#options.retryForMs !== undefined
+    const options = { health: this.#health, doneRowsMax: this.#limits.doneRows, hasRetryRows }
     const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
     if (loaded === undefined) {
       const error = new DureError('closed', `the ${this.#rows.where} was removed: subscribe again`)

@@ -11,6 +11,13 @@ import { decodeCheckpoint, decodePosition } from './storage/checkpoint.ts'
 import { DoneRows } from './storage/done-rows.ts'
 import { FailedEvents } from './storage/failed-events.ts'
 import { type GroupRows, partsOf } from './storage/group-rows.ts'
+import { decodeRetry } from './storage/retry-rows.ts'
+
+interface LoadOptions {
+  readonly health: GroupHealth
+  readonly doneRowsMax: number
+  readonly hasRetryRows: boolean
+}
 
 /**
  * The stored progress of a slot (virtual partition), or the error if its committed offsets are malformed. A slot with
@@ -26,7 +33,7 @@ export async function loadSlots(
   store: KeyValueStore,
   rows: GroupRows,
   slots: readonly number[],
-  { health, doneRowsMax }: { readonly health: GroupHealth; readonly doneRowsMax: number },
+  { health, doneRowsMax, hasRetryRows }: LoadOptions,
 ): Promise<readonly LoadedSlot[] | undefined> {
   const bySlot = async (range: KeyRange, options?: RangeOptions): Promise<Map<number, StoredRow>> => {
     const found = new Map<number, StoredRow>()
@@ -58,6 +65,16 @@ export async function loadSlots(
       return undefined
     }
   }
+  const failed = slots.map(
+    (slot) =>
+      optional(failures.get(slot), FailedEvents.decode) ??
+      new FailedEvents(rows.failures(slot), [], failures.has(slot)),
+  )
+  for await (const row of hasRetryRows ? store.range(rows.retries) : []) {
+    const own = failed[slots.indexOf(Number(partsOf(row.key)[2]))]
+    const retry = own && optional(row, decodeRetry)
+    if (retry !== undefined) own!.restore(retry.event, retry.failure)
+  }
   return slots.map((slot, i) => {
     const row = positions.get(slot)!
     let position: LogPosition
@@ -73,9 +90,7 @@ export async function loadSlots(
       row: { key: row.key, version: row.version },
       checkpoint: optional(checkpoints.get(slot), decodeCheckpoint) ?? empty,
       doneRows: new DoneRows(doneEnds[i]!, doneRowsMax),
-      failures:
-        optional(failures.get(slot), FailedEvents.decode) ??
-        new FailedEvents(rows.failures(slot), [], failures.has(slot)),
+      failures: failed[i]!,
     }
   })
 }

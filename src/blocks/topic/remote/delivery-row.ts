@@ -10,6 +10,8 @@ export interface RemoteFailure {
   readonly stack?: string | undefined
   /** By default the event is retried with backoff until it has no attempts left. */
   readonly action?: AfterError | undefined
+  /** Set by a server if the event has reached no consumer. `action` is then a snooze. */
+  readonly isUndelivered?: true | undefined
 }
 
 /** An event that a remote consumer is handling. The row has everything that another process needs to confirm it. */

@@ -3,7 +3,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { checkResourceName } from '../../../foundation/resource-name.ts'
 import { checkTopicName } from '../../../ports/event-log/limits.ts'
 import { CircuitBreaker } from '../../core/circuit-breaker.ts'
-import { DEFAULT_ATTEMPTS } from '../../core/failure-policy.ts'
+import { FailurePolicy } from '../../core/failure-policy.ts'
 import { GroupRows } from '../group/storage/group-rows.ts'
 import type { TopicContext } from '../topic-context.ts'
 import type { ReceivedEvent } from './forwarded-polls.ts'
@@ -36,14 +36,18 @@ export class RemoteConsumers {
     poll: Poll,
   ): Promise<readonly ReceivedEvent[]> {
     const rows = rowsOf(topic, group)
-    const id = [topic, group, options.attempts, options.backoffMs, options.outageMs].join()
+    const { retryForMs, attempts, crashes, backoffMs, outageMs } = options
+    const id = [topic, group, retryForMs, attempts, crashes, backoffMs, outageMs].join()
     let member = this.#members.get(id)
     if (member === undefined) {
       if (this.#members.size >= MEMBERS_MAX) {
         const message = `cannot poll the ${rows.where}: this server already serves ${MEMBERS_MAX} consumer groups. Retry later, or use another server`
         throw new DureError('overloaded', message, { retryable: true })
       }
-      const breaker = this.#breakerOf(id, options)
+      const breaker = this.#breakerOf(
+        id,
+        new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, options),
+      )
       member = detached(
         () => new RemoteMember(this.#context, rows, options, breaker, () => this.#members.delete(id)),
       )
@@ -52,9 +56,8 @@ export class RemoteConsumers {
     return member.receive(poll)
   }
 
-  #breakerOf(id: string, { attempts = DEFAULT_ATTEMPTS, outageMs }: MemberOptions): CircuitBreaker {
-    const breaker =
-      this.#breakers.get(id) ?? new CircuitBreaker(this.#context.runtime.clock, { attempts, outageMs })
+  #breakerOf(id: string, policy: FailurePolicy<never>): CircuitBreaker {
+    const breaker = this.#breakers.get(id) ?? new CircuitBreaker(this.#context.runtime.clock, policy)
     this.#breakers.delete(id)
     this.#breakers.set(id, breaker)
     if (this.#breakers.size > BREAKERS_MAX) this.#breakers.delete(this.#breakers.keys().next().value!)

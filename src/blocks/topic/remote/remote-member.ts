@@ -12,6 +12,7 @@ import { type Closable, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { DeliveredEvent } from '../event.ts'
 import { logOfConsumer } from '../event-store-topic.ts'
+import { expiredDelivery, NotDelivered } from '../group/remote-outcomes.ts'
 import { type GroupRows, slotOf } from '../group/storage/group-rows.ts'
 import type { SubscribeOptions } from '../subscribe-options.ts'
 import { type Subscription, Topic } from '../topic.ts'
@@ -56,7 +57,10 @@ const FORWARD_DELAY_MS = 20
  */
 const STALE_DELAY_MS = 250
 
-export type MemberOptions = Pick<SubscribeOptions<unknown>, 'attempts' | 'backoffMs' | 'outageMs' | 'from'>
+export type MemberOptions = Pick<
+  SubscribeOptions<unknown>,
+  'retryForMs' | 'attempts' | 'crashes' | 'backoffMs' | 'outageMs' | 'from'
+>
 
 export interface Poll extends CallOptions {
   readonly limit: number
@@ -76,8 +80,6 @@ interface Offer {
   receipt?: string | undefined
 }
 
-const UNACCEPTED = new DureError('lease-lost', 'the server of the poll did not accept the forwarded event')
-
 /** The error of an attempt that a remote consumer has failed. */
 class RemoteError extends Error {
   readonly #action: RemoteFailure['action']
@@ -90,7 +92,7 @@ class RemoteError extends Error {
   }
 
   static actionOf(error: unknown): RemoteFailure['action'] {
-    if (error === UNACCEPTED) return { snoozeMs: 0 }
+    if (error instanceof NotDelivered) return { snoozeMs: error.snoozeMs }
     return error instanceof RemoteError ? error.#action : undefined
   }
 }
@@ -100,7 +102,11 @@ class RemoteError extends Error {
  */
 const notDelivered = (reason: string, snoozeMs: number) => ({
   state: 'failed' as const,
-  failure: { message: `the event was not delivered: ${reason}`, action: { snoozeMs } },
+  failure: {
+    message: `the event was not delivered: ${reason}`,
+    action: { snoozeMs },
+    isUndelivered: true as const,
+  },
 })
 const NOT_POLLED = notDelivered('no consumer has polled for it', 0)
 
@@ -422,11 +428,12 @@ export class RemoteMember {
     // confirmation as in flight.
     settled?.()
     if (outcome?.state === 'acked') return confirmation.confirmed?.()
-    if (outcome?.state === 'unaccepted') throw UNACCEPTED
-    if (outcome !== undefined) throw new RemoteError(outcome.failure)
     // The delivery's row is gone. Either the consumer never responded, or it acked and the row has since expired.
-    // Throwing `lease-lost` makes the group check whether the event is done before it retries.
-    throw new DureError('lease-lost', 'the remote consumer sent no ack, fail or heartbeat within its lease')
+    if (outcome === undefined) throw expiredDelivery()
+    if (outcome.state === 'unaccepted') throw new NotDelivered(0, { mayBeAcked: true })
+    const { failure } = outcome
+    if (failure.isUndelivered) throw new NotDelivered((failure.action as { snoozeMs: number }).snoozeMs)
+    throw new RemoteError(failure)
   }
 
   #startLinger(): void {

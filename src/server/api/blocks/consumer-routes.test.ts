@@ -84,3 +84,20 @@ test('remote consumers share a group with members of the library', async () => {
   expect(Math.min(local.length, remote.length)).toBeGreaterThan(0)
   expect([...local, ...remote.map(({ data }) => data)].sort((left, right) => left - right)).toEqual(published)
 })
+
+test('an event is retried for retry_for_ms, an allowed crash uses no attempt, and its dead letter shows every run', async () => {
+  await using world = await setUp()
+  const { dure, call, topic, events } = world
+  const options = { retry_for_ms: 60_000, crashes: 1, lease_ms: 5_000 }
+  await topic.publish(1)
+  await events(options)
+  await dure.advance(10_000)
+  for (const [at, isLast] of [false, true].entries()) {
+    const [event] = await events(options)
+    expect(event).toMatchObject({ attempt: at + 1, is_last_attempt: isLast })
+    await call(`${GROUP}/fail`, { events: [{ receipt: event.receipt, error: '503' }] })
+    await dure.advance(60_000)
+  }
+  const { items } = (await call('GET /v1/topics/orders/groups/g/dead-letters')).body
+  expect(items).toMatchObject([{ attempts: 2, runs: 3 }])
+})

@@ -109,15 +109,24 @@ export const consumerRoutes: readonly Route[] = [
       lease_ms: leaseMs
         .default(30_000)
         .meta({ description: 'An attempt fails if no ack, fail or heartbeat arrives for this long.' }),
+      retry_for_ms: delayMs.optional().meta({
+        description:
+          'Retries an event for this long after its first failure, and then makes one last attempt.',
+      }),
       attempts: z.int().min(1).optional().meta({
-        description: 'Maximum attempts before an event is dead-lettered (default 5).',
+        description:
+          'Maximum attempts before an event is dead-lettered (default 5, or unlimited with `retry_for_ms`).',
+      }),
+      crashes: z.int().min(0).optional().meta({
+        description:
+          "How often an event's lease may end without using an attempt (default 0). With `retry_for_ms`, one more dead-letters the event; by default the fifth does.",
       }),
       backoff_ms: delayMs.optional().meta({
         description: 'The delay before a retry. The default is exponential backoff with jitter.',
       }),
       outage_ms: delayMs.optional().meta({
         description:
-          'How long failures use no attempts while the circuit breaker is open (default one hour). 0 disables it.',
+          'How long failures use no attempts while the circuit breaker is open (default one hour, or 0 with `retry_for_ms`). 0 disables it.',
       }),
       from: z.enum(['start', 'now']).default('start').meta({ description: 'Where a new group starts.' }),
     }),
@@ -127,7 +136,14 @@ export const consumerRoutes: readonly Route[] = [
       const received = await dure[internal].remoteConsumers.receive(
         params.topic,
         params.group,
-        { attempts: body.attempts, backoffMs: body.backoff_ms, outageMs: body.outage_ms, from: body.from },
+        {
+          retryForMs: body.retry_for_ms,
+          attempts: body.attempts,
+          crashes: body.crashes,
+          backoffMs: body.backoff_ms,
+          outageMs: body.outage_ms,
+          from: body.from,
+        },
         { ...call, limit: body.limit, waitMs: body.wait_ms, leaseMs: body.lease_ms },
       )
       const events = received.map(

@@ -85,6 +85,9 @@ const deadEvent = z.object({
   ...eventFields,
   position,
   attempts: z.int(),
+  runs: z
+    .int()
+    .meta({ description: 'How often the handler has started, including runs that used no attempt.' }),
   first_error: z.string(),
   error: z.string(),
   error_details: errorDetails.optional(),
@@ -276,6 +279,7 @@ export const topicRoutes: readonly Route[] = [
       const page = await readDeadEventPage(dure.store, params, { after: cursor, limit, ...call })
       const items = page.items.map(({ replay: _replay, discard: _discard, ...letter }) => ({
         ...snakeCased(letter),
+        runs: letter.runs,
         error_details: errorBodyOf(letter.errorDetails),
       }))
       return { items, next: page.next ?? null }

@@ -77,6 +77,7 @@ export async function toDeadEvent<Data>(
     id,
     key,
     attempts,
+    runs: deadLetter.runs ?? attempts,
     firstError,
     error,
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),

@@ -14,6 +14,10 @@ import { offsetId } from './group-rows.ts'
 export interface FailedEvent {
   /** The attempt counts. The field name is part of the stored format. */
   readonly tries: AttemptCounts
+  /** How often the handler has started. Earlier releases do not record it. */
+  readonly runs?: number | undefined
+  /** How many deliveries to remote consumers have expired. */
+  readonly crashes?: number | undefined
   readonly firstError: string
   /** When the retry is due, in milliseconds since 1970. Only set if the application chose the delay. */
   readonly retryAtMs?: number | undefined
@@ -25,7 +29,7 @@ type StoredFailure = FailedEvent & EventPlace
 
 /**
  * The maximum number of failing events whose attempt counts are passed to the next member in a rebalance. That many fit
- * in one row even with the longest error messages. The counts of further events restart at zero.
+ * in one row even with the longest error messages. The counts of further events restart at zero, unless they have retry rows.
  */
 const HANDED_OVER_MAX = 64
 
@@ -60,6 +64,13 @@ export class FailedEvents {
 
   record(event: EventPlace, failure: FailedEvent): void {
     this.#byOffset.set(offsetId(event), { ...failure, partition: event.partition, offset: event.offset })
+  }
+
+  /** Adds the counts of a retry row, unless the previous owner has handed over later ones. */
+  restore(event: EventPlace, failure: FailedEvent): void {
+    const known = this.get(event)
+    const ahead = (known?.replay ?? 0) - (failure.replay ?? 0) || (known?.runs ?? 0) - (failure.runs ?? 0)
+    if (ahead <= 0) this.record(event, failure)
   }
 
   delete(event: EventPlace): void {

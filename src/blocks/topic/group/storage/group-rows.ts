@@ -131,6 +131,15 @@ export class GroupRows {
     return prefixRange(this.#key('failures', ''))
   }
 
+  /** The key of the row with the attempt counts of one event that is retried by time; see `retry-rows.ts`. */
+  retry(slot: number, event: EventPlace): Uint8Array {
+    return this.#key('progress', 'retry', twoDigits(slot), ...offsetParts(event))
+  }
+
+  get retries(): KeyRange {
+    return prefixRange(this.#key('progress', 'retry', ''))
+  }
+
   /** The row of a dead-lettered event. */
   deadLetter(event: EventPlace): Uint8Array {
     return this.#key('dead', ...offsetParts(event))

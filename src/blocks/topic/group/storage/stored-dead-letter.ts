@@ -9,6 +9,8 @@ import { offsetOfKey } from './group-rows.ts'
 /** Why an event was dead-lettered. */
 export interface Failure {
   readonly attempts: number
+  /** How often the handler has started. Earlier releases do not record it. */
+  readonly runs?: number | undefined
   readonly firstError: string
   readonly error: string
   readonly errorDetails?: ErrorDetails | undefined
@@ -62,7 +64,7 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
   const end = value.indexOf(0x0a)
   try {
     const header = JSON.parse(text(value.subarray(0, end))) as StoredDeadLetter
-    const { event, attempts, firstError, error, errorDetails, failedAt, isTruncated } = header
+    const { event, attempts, runs, firstError, error, errorDetails, failedAt, isTruncated } = header
     const areStrings = [event.id, event.key, firstError, error].every((each) => typeof each === 'string')
     const areNumbers = [event.timeMs, attempts, failedAt].every(Number.isFinite)
     const hasOffset = [event.partition, event.offset].every((each) => Number.isSafeInteger(each) && each >= 0)
@@ -70,6 +72,7 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
     const data = value.subarray(end + 1)
     return {
       attempts,
+      runs: Number.isSafeInteger(runs) ? runs : undefined,
       firstError,
       error,
       errorDetails,
