@@ -8,7 +8,8 @@ import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
-import { type Claim, claimOf, comparisonsOf, uncommittedError } from '../core/claim/claim.ts'
+import { type Claim, claimOf, comparisonsOf, uncommittedError, watchSignal } from '../core/claim/claim.ts'
+import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { errorText } from '../core/error-text.ts'
 import { HandlerRun } from '../core/handler-run.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
@@ -48,6 +49,7 @@ interface LeaderOptions {
   readonly timeoutMs: number | undefined
   readonly graceMs: number | undefined
   readonly task: BackgroundTask
+  readonly session: ClaimSession
   readonly onError: (error: unknown) => void
   readonly onTrouble: OnTrouble | undefined
   readonly onRemoved: () => void
@@ -77,7 +79,9 @@ export class ScheduleLeader {
    * definition applies to runs missed before this time, and the new definition to later runs.
    */
   #leadingSinceMs = 0
-  #isDraining = false
+  readonly #draining = new AbortController()
+  /** The version of the schedule's row after this process last started a run. */
+  #startedVersion: Version | undefined
   /** The promise of the latest run, from the write that records its start until its outcome is recorded and its handler has stopped. */
   #inFlight: Promise<void> | undefined
   /** Set while a handler runs. */
@@ -125,7 +129,7 @@ export class ScheduleLeader {
 
   /** Stops starting new runs. Resolves once the current run has been recorded or abandoned. */
   async drain(): Promise<void> {
-    this.#isDraining = true
+    this.#draining.abort()
     // Errors of the run are ignored here, because `lead` reports them.
     await Promise.allSettled([this.#inFlight])
   }
@@ -133,6 +137,10 @@ export class ScheduleLeader {
   /** Stops waiting for the handler. */
   interrupt(reason: DureError): void {
     this.#handler?.interrupt(reason)
+  }
+
+  get #isDraining(): boolean {
+    return this.#draining.signal.aborted
   }
 
   async #step(lead: Claim): Promise<void> {
@@ -147,6 +155,10 @@ export class ScheduleLeader {
     const current = this.#occurrences.current(timetable, record)
     // A run that has started was not missed, so it is restarted however late it is.
     const hasStarted = record?.begunAt !== undefined
+    // After an outage of the store, the previous leader is probably alive, and about to record its run.
+    const graceMs =
+      hasStarted && row.version !== this.#startedVersion ? this.#options.session.outageGraceMs : 0
+    if (graceMs > 0) return pause(runtime, Math.ceil(Math.min(graceMs, RETRY_DELAY_MS)), lead.signal)
     const progress = hasStarted ? current : this.#occurrences.catchUp(timetable, current, nowMs)
     const next = stateOf(progress, record?.count ?? 0)
     const isStored = next.when === record?.when && next.dueAt === record.dueAt
@@ -216,6 +228,7 @@ export class ScheduleLeader {
     const begunAt = clock.wallMs()
     const startMs = clock.monotonicMs()
     const startedRow = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
+    this.#startedVersion = startedRow?.version
     if (startedRow === undefined || lead.signal.aborted) return
     const recordRun = (outcome: RunOutcome): Operation =>
       runRow(this.#name, next.count, {
@@ -234,6 +247,8 @@ export class ScheduleLeader {
     ]
     let isConfirmed = false
     let hasJoinedSql = false
+    let hasUsedClaim = false
+    let isFinished = false
     const handler = new HandlerRun(this.#context, `schedule ${this.#name}`, lead.signal)
     const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], handler.signal, {
       get operations() {
@@ -241,7 +256,12 @@ export class ScheduleLeader {
       },
       confirmed: () => (isConfirmed = true),
       joinedSql: () => (hasJoinedSql = true),
+      beforeCommit() {
+        hasUsedClaim = true
+        return () => {}
+      },
     })
+    watchSignal(claim, () => (hasUsedClaim = true))
     const id = occurrenceId(this.#name, next.dueAt)
     let outcome: RunOutcome
     try {
@@ -257,23 +277,50 @@ export class ScheduleLeader {
       handler.startTimeout(this.#options.timeoutMs)
       // A run has no caller, so each one starts a new trace.
       const result = await inSpanOf(this.#context, undefined, descriptor, () => handler.run(call))
+      const mayHaveStoppedEarly = hasUsedClaim && lead.signal.aborted
       if (hasJoinedSql && !isConfirmed) {
         const { version } = await this.#options.task.retry(lead.signal, () => store.get(startedRow.key))
         if (version === startedRow.version) throw uncommittedError()
       }
       outcome = result === undefined ? {} : { result: formatResult(result) }
+      isFinished = !mayHaveStoppedEarly
     } catch (error) {
       // A run that was interrupted by the loss of the leadership is restarted by the next leader.
       if (lead.signal.aborted && !isConfirmed) return
       outcome = this.#failed(id, error)
     }
-    if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
-      return
+    if (!isConfirmed) {
+      const operations = finishOperations(outcome)
+      const isRecorded = isFinished
+        ? await this.#recordFinished(lead, startedRow, operations)
+        : (await this.#write(lead, [startedRow], operations)) !== undefined
+      if (isRecorded) return
+    }
     if (Object.keys(outcome).length === 0) return
     // A transaction inside the handler may already have recorded the run as finished. The handler had not returned yet,
     // so that record lacks its result or error. Add it now.
     const recorded = await this.#options.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
+  }
+
+  /**
+   * Records a run whose handler has returned, even if the leadership has ended meanwhile. A leader that restarts the run
+   * rewrites `startedRow`, which fences this off. Only a process that is closing gives up when its leadership ends.
+   */
+  async #recordFinished(
+    lead: Claim,
+    startedRow: Comparison,
+    operations: readonly Operation[],
+  ): Promise<boolean> {
+    const { task } = this.#options
+    const commit = async (): Promise<boolean> =>
+      (await this.#context.store.commit({ comparisons: [startedRow], operations })).committed
+    try {
+      return await task.retry(lead.signal, commit)
+    } catch (error) {
+      if (!lead.signal.aborted || this.#isDraining) throw error
+      return task.retry(this.#draining.signal, commit)
+    }
   }
 
   #failed(id: string, error: unknown): RunOutcome {

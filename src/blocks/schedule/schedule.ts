@@ -117,6 +117,7 @@ export function schedule(
     timeoutMs,
     graceMs,
     task,
+    session,
     onError: notifyError,
     onTrouble,
     onRemoved,

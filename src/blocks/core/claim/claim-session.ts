@@ -19,6 +19,11 @@ import { encodeSessionRow, sessionKey } from './session-rows.ts'
 export const LIVENESS_TIMEOUT_MS = 10_000
 /** A session that only borrowers have used ends when it has been unused for this many liveness timeouts. */
 const IDLE_TIMEOUTS = 3
+/**
+ * An outage of the store ends the sessions of live processes too. They get this long to store their outcomes, which covers a
+ * request that times out and the backoff after it.
+ */
+export const AFTER_OUTAGE_MS = 8_000
 
 export interface Session {
   readonly lease: Lease
@@ -66,6 +71,11 @@ export class ClaimSession {
   /** The open session, or undefined if there is none. */
   get current(): Session | undefined {
     return this.#isClosed || this.#current?.lease.signal.aborted ? undefined : this.#current
+  }
+
+  /** How much longer this process leaves the work of ended sessions alone, because it has lost its own too. */
+  get outageGraceMs(): number {
+    return Math.max(0, this.replacedAtMs + AFTER_OUTAGE_MS - this.#context.runtime.clock.monotonicMs())
   }
 
   /** Returns the open session, or starts a new one if there is none or its lease was lost. */

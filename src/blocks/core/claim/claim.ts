@@ -168,3 +168,18 @@ export function comparisonsOf(
     )
   })
 }
+
+/**
+ * Calls `onRead` whenever a handler reads the signal of its claim. A handler that has done so, and returns after the claim
+ * is lost, may have stopped early, so its work does not count as finished.
+ */
+export function watchSignal(claim: Claim, onRead: () => void): void {
+  let { signal } = claim
+  Object.defineProperty(claim, 'signal', {
+    get() {
+      onRead()
+      return signal
+    },
+    set: (replacement: AbortSignal) => (signal = replacement),
+  })
+}

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import { AFTER_OUTAGE_MS, type ClaimSession } from '../../core/claim/claim-session.ts'
 import { DEFAULT_GRACE_MS } from '../../core/handler-run.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { enqueue } from '../job-moves.ts'
@@ -23,11 +23,6 @@ import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 /** Maximum number of job rows read at once, which bounds the memory for their data. */
 const ROWS_PER_READ = 32
 const SWEEP_INTERVAL_MS_MAX = 10_000
-/**
- * An outage of the store ends the sessions of live workers too. They get this long to store their outcomes, which covers a
- * request that times out and the backoff after it.
- */
-const AFTER_OUTAGE_MS = 8_000
 
 const inFlight = new WeakMap<ClaimSession, Set<ClaimedJob>>()
 

@@ -1,6 +1,5 @@
 // Long because it follows one event through its attempts, and every outcome depends on the same counts and fencing state.
 
-import { utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { counted } from '../../../foundation/text/counted.ts'
@@ -11,7 +10,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
-import { claimOf, uncommittedError } from '../../core/claim/claim.ts'
+import { claimOf, uncommittedError, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
@@ -25,6 +24,7 @@ import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from 
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
+import { type KeptOutcomes, markDone } from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
@@ -32,8 +32,6 @@ import type { Slot } from './slot.ts'
 import type { GroupRows } from './storage/group-rows.ts'
 import { putRetry } from './storage/retry-rows.ts'
 import { encodeDeadLetter } from './storage/stored-dead-letter.ts'
-
-const EMPTY = utf8('')
 
 /** The application's handler, and its retry options. */
 export interface HandlerOptions<Data> {
@@ -49,6 +47,7 @@ export interface HandlerOptions<Data> {
 export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly rows: GroupRows
   readonly health: GroupHealth
+  readonly kept: KeptOutcomes
   readonly succeeded: () => void
   /**
    * Records a failed attempt, and returns whether the group's circuit breaker is open. An open breaker suggests an
@@ -75,10 +74,14 @@ interface Attempt {
   /** The number of commits that this attempt's handler has started, and whose outcome is still unknown. */
   openCommits: number
   hasJoinedSql?: boolean
+  /** Whether the handler has read its signal or committed with its claim, and so would learn of a lost slot. */
+  hasUsedClaim?: boolean
 }
 
 /** Delivers one event to the group's handler, one attempt per call, until the event is done or dead-lettered. */
 export class Delivery<Data> {
+  /** Whether a handler has finished the event, although the store may not show that. */
+  isHandled = false
   readonly #context: TopicContext
   readonly #options: DeliveryOptions<Data>
   readonly #slot: Slot
@@ -107,10 +110,9 @@ export class Delivery<Data> {
     this.#options = options
     this.#slot = slot
     this.#entry = entry
-    const { event, replay } = entry
-    const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
-    this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
-    this.#notDone = replay ?? { key, version: absent }
+    this.#markDone = markDone(options.rows, slot.owned.slot, entry)
+    this.#notDone = entry.replay ?? { key: this.#markDone.key, version: absent }
+    this.isHandled = options.kept.take(slot.owned.slot, entry)
     this.#attempts = new EventAttempts(slot.failures, entry)
     this.#notBeforeMs = this.#attempts.retryAtMs
   }
@@ -145,6 +147,7 @@ export class Delivery<Data> {
     const isInheritedLast = this.#isFirstAttempt && number > 0 && number + 1 >= this.#options.policy.attempts
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
+    if (this.isHandled) return this.#finish()
     if (this.#notBeforeMs !== undefined) {
       const delayMs = this.#notBeforeMs - this.#context.runtime.clock.wallMs()
       this.#notBeforeMs = undefined
@@ -216,6 +219,7 @@ export class Delivery<Data> {
       // A handler that has timed out keeps its key and counts toward `concurrency` while it may still have effects.
       if (run.isRunning) await run.stopped(this.#options.graceMs)
     }
+    const mayHaveStoppedEarly = attempt.hasUsedClaim === true && slot.signal.aborted
     // The handler may have confirmed the event in its own SQL transaction, whose outcome Dure does not see, so look for
     // the confirmation in the store. Leaving the outcome unknown would force this member to fence off all commits in
     // the slot (virtual partition), including that of the next event.
@@ -225,6 +229,7 @@ export class Delivery<Data> {
       this.#isConfirmed = true
     }
     if (attempt.hasJoinedSql && !this.#isConfirmed) return this.#failed(uncommittedError(), event, attempt)
+    this.isHandled = !mayHaveStoppedEarly
     this.#options.succeeded()
     return this.#isConfirmed ? this.#done(true) : this.#finish()
   }
@@ -303,6 +308,7 @@ export class Delivery<Data> {
       joinedSql: () => (attempt.hasJoinedSql = true),
       beforeCommit: () => this.#beforeCommit(attempt),
     })
+    watchSignal(claim, () => (attempt.hasUsedClaim = true))
     return Object.assign(claim, {
       id,
       key,
@@ -349,6 +355,7 @@ export class Delivery<Data> {
    * is deleted once the committed offset passes the event.
    */
   #beforeCommit(attempt: Attempt): () => void {
+    attempt.hasUsedClaim = true
     const cause = attempt.run.interruption
     if (cause !== undefined)
       throw new DureError('lease-lost', `nothing was written: ${cause.message}`, { cause })

@@ -21,6 +21,7 @@ import { EventBuffer } from './event-buffer.ts'
 import { GroupHealth } from './group-health.ts'
 import { GROUP_LIMITS, type GroupLimits } from './group-limits.ts'
 import { GroupReader } from './group-reader.ts'
+import { KeptOutcomes } from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { LaneScheduler } from './lane-scheduler.ts'
 import { loadSlots } from './load-slots.ts'
@@ -64,6 +65,7 @@ export class GroupMember<Data> implements Closable {
   readonly #buffer: EventBuffer
   readonly #reader: GroupReader
   readonly #committer: OffsetCommitter
+  readonly #kept: KeptOutcomes
   readonly #sessions: GroupSessions
   readonly #session: ClaimSession
   readonly #membership: Membership
@@ -97,8 +99,12 @@ export class GroupMember<Data> implements Closable {
     const breaker = (this.#breaker =
       context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options.policy))
     const compacted = (error: unknown): void => this.#fail(error)
+    const kept = (this.#kept = new KeptOutcomes(context.store, rows, (slot) =>
+      this.#scheduler.isRunning(slot),
+    ))
     this.#options = {
       ...options,
+      kept,
       rows,
       health,
       compacted,
@@ -113,6 +119,7 @@ export class GroupMember<Data> implements Closable {
       breaker,
       attempt: (lane) => this.#attempt(lane),
       applyOutcome: (lane, isDone) => this.#applyOutcome(lane, isDone),
+      lostOutcome: (slot, entry) => this.#lostOutcome(slot, entry),
       attemptsOf: (lane) => this.#deliveries.get(lane.entries[0]!)!.attemptCounts,
       attempted: () => this.#reader.attempted(),
     })
@@ -144,7 +151,7 @@ export class GroupMember<Data> implements Closable {
           options.onPoll()
         },
       },
-      { health, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
+      { health, kept, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
     )
     this.#closable = closable(context, rows.where, {
       owner: this,
@@ -263,6 +270,8 @@ export class GroupMember<Data> implements Closable {
   #remove(slot: Slot): void {
     if (this.#slots.get(slot.owned.slot) !== slot) return
     this.#slots.delete(slot.owned.slot)
+    if (slot.owned.lease.signal.aborted)
+      for (const event of slot.finished) this.#kept.keep(slot.owned.slot, { event })
     for (const { entries } of slot.lanes.values()) for (const entry of entries) this.#health.unblock(entry)
     this.#scheduler.drop(slot)
     this.#buffer.drop(slot)
@@ -368,13 +377,20 @@ export class GroupMember<Data> implements Closable {
 
   #applyOutcome(lane: Lane, isDone: boolean): void {
     if (!isDone) return this.#buffer.failed(lane)
-    const { replay } = lane.entries[0]!
+    const { event, replay } = lane.entries[0]!
     if (replay !== undefined) this.#replaying.get(lane.slot)!.delete(text(replay.key))
     this.#deliveries.delete(lane.entries[0]!)
     this.#health.unblock(lane.entries[0]!)
     this.#buffer.finished(lane)
-    lane.slot.finishedCount++
+    lane.slot.finished.push({ partition: event.partition, offset: event.offset })
     this.#committer.eventFinished()
+  }
+
+  #lostOutcome({ owned }: Slot, entry: Entry): void {
+    // A member that gives up a slot while its lease lasts wants the events again, as after a rollback of the log.
+    if (!owned.lease.signal.aborted) return
+    if (this.#deliveries.get(entry)?.isHandled) this.#kept.keep(owned.slot, entry)
+    this.#membership.wake()
   }
 
   #succeeded(): void {

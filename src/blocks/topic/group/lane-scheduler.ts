@@ -3,6 +3,7 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { type BlockRuntime, pause } from '../../core/block-context.ts'
 import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
 import type { AttemptCounts } from '../../core/failure-policy.ts'
+import type { Entry } from './lane-entry.ts'
 import type { Lane, Slot } from './slot.ts'
 
 interface LaneSchedulerOptions {
@@ -18,6 +19,8 @@ interface LaneSchedulerOptions {
    * one synchronous step, so no other code sees the state in between.
    */
   readonly applyOutcome: (lane: Lane, isDone: boolean) => void
+  /** Called instead of `applyOutcome` if the member has lost the slot (virtual partition) during the attempt. */
+  readonly lostOutcome: (slot: Slot, entry: Entry) => void
   /** Returns the attempt counts of the event that waits for a retry in this key's queue (lane). */
   readonly attemptsOf: (lane: Lane) => AttemptCounts
   /** Called after each attempt to handle an event, once the scheduler has started the next attempts. */
@@ -41,7 +44,7 @@ export class LaneScheduler {
    * for a rebalance, or this member lost and regained the slot and its old handler for the key is still running.
    */
   #suspended: Lane[] = []
-  readonly #runningKeys = new Set<string>()
+  readonly #runningKeys = new Map<string, Slot>()
   /** How many of the running attempts have given up their concurrency slot. */
   #waitingCount = 0
   /** Resumes those of them that need their slot back. */
@@ -59,6 +62,11 @@ export class LaneScheduler {
   /** The number of keys whose next event waits for a free handler to make its first attempt. */
   get readyCount(): number {
     return this.#ready.length
+  }
+
+  /** Whether an attempt is running in the slot (virtual partition) with this number. */
+  isRunning(number: number): boolean {
+    return [...this.#runningKeys.values()].some(({ owned }) => owned.slot === number)
   }
 
   /** Schedules a key's queue (lane) after a new event has reached its head. */
@@ -184,10 +192,14 @@ export class LaneScheduler {
 
   async #run(lane: Lane): Promise<void> {
     const { slot, key } = lane
-    this.#runningKeys.add(key)
+    this.#runningKeys.set(key, slot)
     slot.drain.started(lane)
-    const delayMs = await this.#options.attempt(lane)
-    if (!slot.signal.aborted) this.#options.applyOutcome(lane, delayMs === undefined)
+    const attempt = this.#options.attempt(lane)
+    // A lost slot has no entries.
+    const entry = lane.entries[0]!
+    const delayMs = await attempt
+    if (slot.signal.aborted) this.#options.lostOutcome(slot, entry)
+    else this.#options.applyOutcome(lane, delayMs === undefined)
     this.#runningKeys.delete(key)
     slot.drain.finished(lane)
     if (slot.signal.aborted) this.#requeue((other) => other.key === key)

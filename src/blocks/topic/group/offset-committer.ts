@@ -199,7 +199,7 @@ export class OffsetCommitter {
     for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of updates.entries()) {
       slot.stored = done
       slot.row = { ...slot.row, version }
-      slot.finishedCount -= finishedCount
+      slot.finished.splice(0, finishedCount)
       if (checkpoint !== undefined || dropsCheckpoint) slot.checkpointed = checkpoint?.next
       if (renewals[i]) {
         slot.owned.owner = { ...slot.owned.owner, version }
@@ -235,7 +235,8 @@ export class OffsetCommitter {
 
 /** Computes what the next offset commit must store for a slot. Returns undefined if the store is up to date. */
 function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined {
-  const { done, next, checkpointed, finishedCount } = slot
+  const { done, next, checkpointed } = slot
+  const finishedCount = slot.finished.length
   const isBehind = !isAtLeast(done, next)
   const hasProgress = finishedCount > 0 || !isAtLeast(checkpointed ?? slot.stored, next)
   const writesCheckpoint = isBehind && hasProgress && (isCheckpointDue || finishedCount >= CHECKPOINT_EVENTS)

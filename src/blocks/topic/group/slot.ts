@@ -51,8 +51,8 @@ export class Slot {
   row: Comparison
   /** The log position that the slot's stored checkpoint reaches (`Checkpoint.next`), if there is a checkpoint. */
   checkpointed: LogPosition | undefined
-  /** Events finished since the last checkpoint. */
-  finishedCount = 0
+  /** The finished events that neither the committed position nor the checkpoint covers yet. */
+  readonly finished: EventPlace[] = []
   /**
    * Whether the next offset commit must rewrite the slot's owner row, which fences off every attempt that has started.
    */

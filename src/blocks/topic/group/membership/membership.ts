@@ -13,6 +13,7 @@ import type { BlockContext } from '../../../core/block-context.ts'
 import type { ClaimSession, Session } from '../../../core/claim/claim-session.ts'
 import { waitForChange } from '../../../core/rows/wait-for-change.ts'
 import { GroupHealth } from '../group-health.ts'
+import type { KeptOutcomes } from '../kept-outcomes.ts'
 import { type GroupRows, partsOf, SLOTS } from '../storage/group-rows.ts'
 import { assignSlots } from './assign-slots.ts'
 import { GroupSessions } from './group-sessions.ts'
@@ -75,6 +76,7 @@ export interface MembershipEvents {
 interface MembershipOptions {
   readonly health?: GroupHealth
   readonly sessions?: GroupSessions
+  readonly kept?: KeptOutcomes
   /** An upper limit for the polling interval, which grows while the group is not rebalancing. */
   readonly stablePollMsMax?: number | undefined
 }
@@ -89,6 +91,8 @@ interface PollResult {
    * pending.
    */
   readonly isStable: boolean
+  /** How long this member still waits for the previous owners of free slots, or infinity. */
+  readonly dueInMs: number
 }
 
 /**
@@ -109,6 +113,7 @@ export class Membership {
   readonly #revoking = new Map<OwnedSlot, Promise<void>>()
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
+  readonly #kept: KeptOutcomes | undefined
   readonly #stablePollMsMax: number
   /** Abort this controller to start the next membership poll early. */
   #waking = new AbortController()
@@ -126,6 +131,7 @@ export class Membership {
     {
       health = new GroupHealth(context, rows),
       sessions = GroupSessions.of(context, session),
+      kept,
       stablePollMsMax = Number.POSITIVE_INFINITY,
     }: MembershipOptions = {},
   ) {
@@ -136,6 +142,7 @@ export class Membership {
     this.#id = context.runtime.random.id().toString(36)
     this.#health = health
     this.#sessions = sessions
+    this.#kept = kept
     this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
@@ -143,6 +150,11 @@ export class Membership {
       // `#pollAndWait` records success itself, and only when a poll finds nothing left to change.
       while (!signal.aborted) await this.#pollAndWait()
     })
+  }
+
+  /** Starts the next poll now. */
+  wake(): void {
+    this.#waking.abort()
   }
 
   /**
@@ -200,8 +212,8 @@ export class Membership {
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
     await waitForChange(this.#context, this.#rows.membership, {
       from: polled.cursor,
-      waitMs,
-      dueInMs: Number.POSITIVE_INFINITY,
+      waitMs: Math.min(waitMs, polled.dueInMs),
+      dueInMs: polled.dueInMs,
       signal: waking.signal,
       // With a long polling interval, also wake when this member's lease is lost, as happens in a store outage. A
       // member that owns no slots makes no other requests, so it would not notice until its next poll.
@@ -221,7 +233,7 @@ export class Membership {
     const cursor = await store.cursor()
     const members: string[] = []
     const owners = new Map<number, string>()
-    const inUse = new Set<number>()
+    const inUse = new Map<number, StoredRow>()
     const replays: StoredRow[] = []
     const orphaned: Comparison[] = []
     for await (const row of store.range(this.#rows.membership)) {
@@ -232,8 +244,9 @@ export class Membership {
         owners.set(slot, text(row.value))
         if (text(row.value) === this.#id && !this.#owned.has(slot)) orphaned.push(row)
       } else if (kind === 'again') replays.push(row)
-      else if (kind === 'used') inUse.add(Number(name))
+      else if (kind === 'used') inUse.set(Number(name), row)
     }
+    if (await this.#storeKept(owners, inUse)) return undefined
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // Delete ownership rows that name this member although it does not hold their slots. They remain from a commit that
     // acquired or released the slots, and whose response was lost.
@@ -244,7 +257,10 @@ export class Membership {
     // Release the slots that are now assigned to other members. This is not awaited, so that a slow handler delays only
     // its own slot.
     this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
-    const free = assignedSlots.filter((slot) => !owners.has(slot))
+    const unowned = assignedSlots.filter((slot) => !owners.has(slot))
+    // After an outage of the store, the previous owner is probably alive, and about to record what it has finished.
+    const graceMs = Math.ceil(this.#session.outageGraceMs)
+    const free = unowned.filter((slot) => graceMs === 0 || !inUse.get(slot)?.value.length)
     if (free.length > 0) {
       await this.#acquire(free, inUse, session)
       // Queue the replays of the new slots before the reader delivers later events of their keys.
@@ -254,7 +270,20 @@ export class Membership {
     }
     this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
-    return { cursor, lease: session.lease, isStable: isBalanced && replays.length === 0 }
+    const dueInMs = unowned.length > 0 ? graceMs : Number.POSITIVE_INFINITY
+    return { cursor, lease: session.lease, isStable: isBalanced && replays.length === 0, dueInMs }
+  }
+
+  /** Records what this member has finished in the slots that it has lost. Returns whether it attempted a write. */
+  async #storeKept(
+    owners: ReadonlyMap<number, string>,
+    inUse: ReadonlyMap<number, StoredRow>,
+  ): Promise<boolean> {
+    this.#kept?.drop((slot) => (owners.get(slot) ?? this.#id) !== this.#id)
+    const lost = [...inUse]
+      .filter(([slot, { value }]) => text(value) === this.#id && !this.#owned.has(slot))
+      .map(([slot, { key, version }]) => ({ slot, used: { key, version }, hasOwnerRow: owners.has(slot) }))
+    return lost.length > 0 && (await this.#kept?.storeSome(lost)) === true
   }
 
   async #join(session: Session): Promise<void> {
@@ -271,7 +300,11 @@ export class Membership {
     if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
   }
 
-  async #acquire(slots: readonly number[], inUse: ReadonlySet<number>, session: Session): Promise<void> {
+  async #acquire(
+    slots: readonly number[],
+    inUse: ReadonlyMap<number, StoredRow>,
+    session: Session,
+  ): Promise<void> {
     const { lease, fencingRow } = session
     const keys = slots.map((slot) => this.#rows.owner(slot))
     const value = utf8(this.#id)

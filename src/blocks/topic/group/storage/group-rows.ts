@@ -111,7 +111,7 @@ export class GroupRows {
 
   /**
    * The key of a row that is written and deleted with the slot's owner row, but has no lease. If it exists for a slot
-   * without an owner, that owner has crashed.
+   * without an owner, that owner has crashed or lost its lease. It names the owner, until that has recorded its outcomes.
    */
   inUse(slot: number): Uint8Array {
     return this.#key('members', 'used', twoDigits(slot))

@@ -1,0 +1,87 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { EventPlace } from '../../../ports/event-log/event-log.ts'
+import type { Comparison, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { withoutRepeats } from '../../core/rows/commit-size.ts'
+import { type GroupRows, SLOTS } from './storage/group-rows.ts'
+
+const EMPTY = utf8('')
+const OUTCOMES_PER_COMMIT = limits.commitOperationsMax - SLOTS
+
+/** An event of the log, or a replayed dead letter with its row. */
+interface Handled {
+  readonly event: EventPlace
+  readonly replay?: Comparison | undefined
+}
+
+/** A slot (virtual partition) that this member has lost, and that no other member has acquired since. */
+export interface LostSlot {
+  readonly slot: number
+  /** Its `used` row, which the next owner rewrites. */
+  readonly used: Comparison
+  readonly hasOwnerRow: boolean
+}
+
+/** The write that marks an event as done. */
+export const markDone = (rows: GroupRows, slot: number, { event, replay }: Handled): Operation =>
+  replay === undefined
+    ? { kind: 'put', key: rows.done(slot, event), value: EMPTY }
+    : { kind: 'delete', key: replay.key }
+
+const idOf = ({ key }: Operation, { replay }: Handled): string => `${text(key)} ${replay?.version}`
+
+/** The events that a member has finished, but could not record before its lease ended, as happens in an outage of the store. */
+export class KeptOutcomes {
+  readonly #store: KeyValueStore
+  readonly #rows: GroupRows
+  readonly #isRunning: (slot: number) => boolean
+  readonly #outcomes = new Map<string, { readonly slot: number; readonly operation: Operation }>()
+
+  /** `isRunning` returns whether a handler of a slot (virtual partition) is running. */
+  constructor(store: KeyValueStore, rows: GroupRows, isRunning: (slot: number) => boolean) {
+    this.#store = store
+    this.#rows = rows
+    this.#isRunning = isRunning
+  }
+
+  keep(slot: number, handled: Handled): void {
+    const operation = markDone(this.#rows, slot, handled)
+    this.#outcomes.set(idOf(operation, handled), { slot, operation })
+  }
+
+  /** Whether the handler of this event has returned after the member acquired its slot again. */
+  take(slot: number, handled: Handled): boolean {
+    return (
+      this.#outcomes.size > 0 && this.#outcomes.delete(idOf(markDone(this.#rows, slot, handled), handled))
+    )
+  }
+
+  /** Forgets the outcomes of the slots that other members have taken over. */
+  drop(isTaken: (slot: number) => boolean): void {
+    for (const [id, { slot }] of this.#outcomes) if (isTaken(slot)) this.#outcomes.delete(id)
+  }
+
+  /**
+   * Marks a batch of these slots' events as done. A slot with nothing left to record gets an empty `used` row, so that no member
+   * waits for it. Returns false if there was nothing to write.
+   */
+  async storeSome(lost: readonly LostSlot[]): Promise<boolean> {
+    const pending = [...this.#outcomes].filter(([, { slot }]) => lost.some((each) => each.slot === slot))
+    const batch = pending.slice(0, OUTCOMES_PER_COMMIT)
+    const settled =
+      batch.length < pending.length
+        ? []
+        : lost.filter((each) => !each.hasOwnerRow && !this.#isRunning(each.slot))
+    if (batch.length === 0 && settled.length === 0) return false
+    const { committed } = await this.#store.commit({
+      comparisons: lost.map(({ used }) => used),
+      operations: [
+        // Two replays of one dead letter have the same key.
+        ...withoutRepeats(batch.map(([, { operation }]) => operation)),
+        ...settled.map(({ used: { key } }) => ({ kind: 'put', key, value: EMPTY }) as const),
+      ],
+    })
+    if (committed) for (const [id] of batch) this.#outcomes.delete(id)
+    return true
+  }
+}
