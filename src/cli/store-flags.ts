@@ -107,7 +107,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost, keyspace clear, keyspace delete,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
     schedule pause, schedule resume, schedule run-now, limiter list, limiter reset, index list, index drop,
-    cache delete, cache clear,
+    cache delete, cache invalidate, cache clear,
     queue activity, queue clear, queue purge, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga retry-all, saga restart, saga purge, saga skip, saga undo,

@@ -233,7 +233,8 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const answers = dure.cache('answers', { ttlMs: 600_000, storeTimeoutMs: 30_000 })
     await answers.set('a', 1)
     expect(await answers.clear()).toBe(1)
-    expect(await answers.getOrCompute('a', () => 2)).toBe(2)
+    await answers.invalidate({ tag: 't' })
+    expect(await answers.getOrCompute('a', () => 2, { tags: ['t'] })).toBe(2)
   },
   async 'reader:+cache/answers'(dure) {
     const answers = dure.cache('answers', { ttlMs: 600_000, storeTimeoutMs: 30_000 })

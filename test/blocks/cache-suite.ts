@@ -42,15 +42,18 @@ export function cacheSuite(clients: () => readonly [Dure, Dure]): void {
     expect(await two.getOrCompute('a', () => 'again')).toBeNull()
   })
 
-  test.for(['delete', 'clear', 'set'] as const)(
+  test.for(['delete', 'clear', 'set', 'invalidate'] as const)(
     'cache.%s fences off an earlier computation',
     async (method) => {
       const [one, two] = both(`fence-${method}`)
-      const write = (key: string) =>
-        method === 'set' ? two.set(key, 'new') : method === 'delete' ? two.delete(key) : two.clear()
+      const options = method === 'invalidate' ? { tags: ['other', 'tag'] } : undefined
+      const write = (key: string) => {
+        if (method === 'invalidate') return two.invalidate({ tag: 'tag' })
+        return method === 'set' ? two.set(key, 'new') : method === 'delete' ? two.delete(key) : two.clear()
+      }
       for (const key of ['alone', 'followed']) {
         const old = held()
-        const first = one.getOrCompute(key, old.compute)
+        const first = one.getOrCompute(key, old.compute, options)
         await old.started
         await write(key)
         if (key === 'followed') expect(await one.getOrCompute(key, () => 'new')).toBe('new')
@@ -60,6 +63,23 @@ export function cacheSuite(clients: () => readonly [Dure, Dure]): void {
       }
     },
   )
+
+  test('an invalidation reaches every value with the tag, also in the local layer of another client', async () => {
+    const [one, two] = both('tags', { localMs: 3_600_000, staleMs: 3_600_000 })
+    const long = '키😀'.repeat(2_000)
+    const many = Array.from({ length: 200 }, (_, i) => `product ${i}`)
+    const tagged = { a: ['product 7'], b: many, c: ['product 8'], d: [], [long]: [long] }
+    await Promise.all(Object.entries(tagged).map(([key, tags]) => one.set(key, 1, { tags })))
+    const values = () => Promise.all(Object.keys(tagged).map((key) => one.get(key)))
+    expect(await values()).toEqual([1, 1, 1, 1, 1])
+    expect(await one.get(`${long}!`)).toBeUndefined()
+    await two.invalidate({ tag: 'product 7' })
+    await two.set('e', 1, { tags: ['product 7'] })
+    expect(await values()).toEqual([undefined, undefined, 1, 1, 1])
+    await two.invalidate({ tags: [...many, long] })
+    expect(await values()).toEqual([undefined, undefined, undefined, 1, undefined])
+    expect(await one.getOrCompute('a', () => 2)).toBe(2)
+  })
 
   test('a cache serves a stale value during its one refresh', async () => {
     const [one, two] = both('stale', { ttlMs: 100, staleMs: 3_600_000 })

@@ -50,6 +50,7 @@ const calls: Record<string, (dure: Dure, options: never) => unknown> = {
   'blobs.prune': (dure, options) => dure.blobs('b').prune(including(options, { keepLast: 1 })),
   'blobs.collect': (dure, options) => dure.blobs('b').collect(options),
   'cache.delete': (dure, options) => cache(dure).delete('a', options),
+  'cache.invalidate': (dure, options) => cache(dure).invalidate(including(options, { tag: 'a' })),
   'cache.clear': (dure, options) => cache(dure).clear(options),
 }
 

@@ -13,6 +13,7 @@ import { StoreBreaker } from './store-breaker.ts'
 const LOCAL_BYTES_MAX = 64 << 20
 /** The estimated memory of a local entry, without its key and value. */
 const LOCAL_OVERHEAD_BYTES = 300
+const LOCAL_STAMP_BYTES = 100
 const RELEASE_TIMEOUT_MS = 1_000
 const WORK_NAME = 'work of a cache'
 /** Eviction leaves this fraction of `sizeBytesMax`, and runs again when a process has written the remainder. */
@@ -37,6 +38,7 @@ export interface CacheStats {
 /** What callers share of a computation. */
 export interface SharedComputation {
   readonly token: string
+  readonly tags: readonly string[]
   /** The tick at which the function was called; infinite until then. */
   readonly startedAt: number
   readonly isBypass: boolean
@@ -71,7 +73,11 @@ export class CacheState {
   /** Entries carry a time from the runtime's clock, so the library's own TTL is not used. */
   readonly local: LocalEntries = new LRUCache<string, LocalEntry>({
     maxSize: LOCAL_BYTES_MAX,
-    sizeCalculation: ({ bytes }, key) => LOCAL_OVERHEAD_BYTES + key.length + bytes.length,
+    sizeCalculation: ({ bytes, stamps = [] }, key) =>
+      stamps.reduce(
+        (sum, [tag]) => sum + LOCAL_STAMP_BYTES + tag.length,
+        LOCAL_OVERHEAD_BYTES + key.length + bytes.length,
+      ),
   })
   readonly claims: SharedWatch
   readonly reads: StoreBreaker
@@ -108,6 +114,16 @@ export class CacheState {
         if (key === undefined) map.clear()
         else map.delete(key)
       }
+    }
+    forget()
+    return write().finally(forget)
+  }
+
+  /** Runs an invalidation of tags. Later calls do not join the computations that have them, even in an outage. */
+  async invalidateTags(tags: ReadonlySet<string>, write: () => Promise<void>): Promise<void> {
+    const forget = (): void => {
+      for (const [key, computation] of this.computations)
+        if (computation.tags.some((tag) => tags.has(tag))) this.computations.delete(key)
     }
     forget()
     return write().finally(forget)

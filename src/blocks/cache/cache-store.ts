@@ -1,12 +1,24 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import type { Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import type { Version } from '../../ports/key-value/version.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
 import type { CacheSettings } from './cache-options.ts'
-import { type Entry, HEADER_BYTES, putEntry, rowKey, rowName, sizeOf } from './cache-rows.ts'
+import {
+  type Entry,
+  HEADER_BYTES,
+  putEntry,
+  type RowKind,
+  rowKey,
+  rowName,
+  type Stamp,
+  sizeOf,
+} from './cache-rows.ts'
 import { type CacheState, FILL_FACTOR } from './cache-state.ts'
+import { isCurrent, stampTags } from './cache-tags.ts'
+import type { EntrySettings } from './entry-options.ts'
 
 /** Several batches of this size keep the client and the store busy in parallel. */
 const BATCH_KEYS_MAX = 32
@@ -28,7 +40,7 @@ export class CacheStore {
   }
 
   /** A linearizable read, batched with the others of this tick. Resolves to undefined in an outage. */
-  async read(kind: 'value' | 'claim', key: string): Promise<Stored | undefined> {
+  async read(kind: RowKind, key: string): Promise<Stored | undefined> {
     this.state.closed.throwIfAborted()
     if (this.state.reads.isOpen) return undefined
     if (this.#batch === undefined || this.#batch.names.length === BATCH_KEYS_MAX) {
@@ -40,6 +52,32 @@ export class CacheStore {
     const known = names.indexOf(name)
     const index = known === -1 ? names.push(name) - 1 : known
     return (await found)?.[index]
+  }
+
+  /** Returns whether none of the tags has been invalidated. Resolves to undefined in an outage. */
+  async areCurrent(stamps: readonly Stamp[]): Promise<boolean | undefined> {
+    const rows = await Promise.all(stamps.map(([tag]) => this.read('tag', tag)))
+    return rows.includes(undefined)
+      ? undefined
+      : stamps.every((stamp, at) => isCurrent(stamp, rows[at]!.value))
+  }
+
+  /** Takes the stamps of a value that is about to be computed or stored. */
+  stamp({ tags, ttlMs }: EntrySettings, call?: CallOptions): Promise<Stamp[]> {
+    const keepMs = this.settings.computeTimeoutMs + this.#keepMs(ttlMs)
+    return stampTags(this.state.context, this.state.name, tags, { keepMs, ...call })
+  }
+
+  /** Deletes the claim of an invalidated computation, unless the claim has changed. */
+  async revokeClaim(key: string, version: Version): Promise<void> {
+    const { context, name, writes } = this.state
+    const claim = rowKey(name, 'claim', key)
+    const revoke = () =>
+      context.store.commit({
+        comparisons: [{ key: claim, version }],
+        operations: [{ kind: 'delete', key: claim }],
+      })
+    await writes.enqueue(revoke, this.settings.storeTimeoutMs)
   }
 
   /** Waits until the claim of a key changes. It returns after `storeTimeoutMs`, so that the caller notices an outage. */
@@ -55,12 +93,12 @@ export class CacheStore {
   }
 
   /** Returns the error for a value that is too large to store. */
-  sizeError(key: string, bytes: Uint8Array): DureError | undefined {
+  sizeError(key: string, entry: Entry): DureError | undefined {
     const maxBytes = Math.min(
       limits.valueBytesMax - HEADER_BYTES,
       Math.floor(this.settings.sizeBytesMax * FILL_FACTOR),
     )
-    if (sizeOf(key, bytes) <= maxBytes) return undefined
+    if (sizeOf(key, entry) <= maxBytes) return undefined
     return new DureError(
       'invalid',
       `a key and its value exceed this cache's limit of ${maxBytes} bytes per entry: store the value as a blob, and cache its key`,
@@ -68,24 +106,30 @@ export class CacheStore {
   }
 
   put(key: string, entry: Entry): Operation[] {
-    return putEntry(this.state.name, key, entry, this.settings.ttlMs + this.settings.staleMs)
+    return putEntry(this.state.name, key, entry, this.#keepMs(entry.ttlMs))
   }
 
-  ageMs(entry: Entry): number {
-    return this.state.context.runtime.clock.wallMs() - entry.writtenAtMs
+  /** How long the entry has been stale. It is negative while the entry is fresh. */
+  overdueMs({ writtenAtMs, ttlMs = this.settings.ttlMs }: Entry): number {
+    return this.state.context.runtime.clock.wallMs() - writtenAtMs - ttlMs
   }
 
   getLocal(key: string, nowMs: number): Entry | undefined {
-    const { localMs, ttlMs } = this.settings
     const entry = this.state.local.get(key)
-    return entry && nowMs - entry.seenAtMs < localMs && this.ageMs(entry) < ttlMs ? entry : undefined
+    return entry && nowMs - entry.seenAtMs < this.settings.localMs && this.overdueMs(entry) < 0
+      ? entry
+      : undefined
   }
 
   /** `seenAtMs` is the start of the request that read or wrote the entry, so a slow response adds no staleness. */
-  setLocal(key: string, { writtenAtMs, bytes }: Entry, seenAtMs: number): void {
+  setLocal(key: string, entry: Entry, seenAtMs: number): void {
     // The bytes are copied, because a view would retain the whole response.
     if (this.settings.localMs > 0)
-      this.state.local.set(key, { writtenAtMs, bytes: new Uint8Array(bytes), seenAtMs })
+      this.state.local.set(key, { ...entry, bytes: new Uint8Array(entry.bytes), seenAtMs })
+  }
+
+  #keepMs(ttlMs = this.settings.ttlMs): number {
+    return Math.max(Math.ceil(ttlMs) + this.settings.staleMs, limits.ttlMsMin)
   }
 
   async #send(names: string[]): Batch['found'] {

@@ -268,7 +268,7 @@ test('invalid arguments are refused', () =>
       { ttlMs: 500, max: 5 },
     ])
       expect(() => a.dure.cache('c', options as never)).toThrow(DureError)
-    for (const key of ['', 7, undefined, 'x'.repeat(257)] as string[])
+    for (const key of ['', 7, undefined, '\ud800'] as string[])
       for (const call of [() => a.cache.getOrCompute(key, () => 1), () => a.cache.delete(key)])
         await expect(call()).rejects.toThrow('the cache key is')
     await expect(a.cache.getOrCompute('k', 1 as never)).rejects.toThrow('pass a function')

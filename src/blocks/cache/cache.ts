@@ -1,4 +1,4 @@
-import { text } from '../../foundation/bytes.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
 import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -14,15 +14,33 @@ import { inFlight } from '../core/monitor.ts'
 import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
-import { clearCache, deleteCached } from './admin.ts'
+import { clearCache, deleteCached, invalidateTags } from './admin.ts'
 import { type CacheOptions, settingsOf } from './cache-options.ts'
-import { checkCacheKey, decodeEntry, deleteClaim, sizeOf } from './cache-rows.ts'
+import { decodeClaim, decodeEntry, deleteClaim, type Entry, sizeOf, storedName } from './cache-rows.ts'
 import type { CacheState, CacheStats, SharedComputation } from './cache-state.ts'
 import { CacheStore } from './cache-store.ts'
+import { hasAll } from './cache-tags.ts'
 import { Computation, type ComputationOptions } from './computation.ts'
+import {
+  type CacheEntryOptions,
+  entryNames,
+  type InvalidateOptions,
+  NO_ENTRY_OPTIONS,
+  parseEntryOptions,
+  parseInvalidation,
+  storedTags,
+} from './entry-options.ts'
 
 export type Compute<Value> = (computation: { readonly signal: AbortSignal }) => Value | Promise<Value>
 export type LookupOptions = Pick<CallOptions, 'signal'>
+
+/** A key in its stored form, and the options of its value. */
+type Target = Pick<ComputationOptions, 'key' | 'entry'>
+
+const lookupNames: Names<LookupOptions> = { signal: true }
+const computeNames = { ...lookupNames, ...entryNames }
+const setNames = { ...callNames, ...entryNames }
+const RECENT_NAMES = Object.keys(entryNames)
 
 interface Lookup<Value> {
   readonly counter: keyof CacheStats
@@ -40,8 +58,8 @@ interface Lookup<Value> {
  * ```
  *
  * Guarantee: while the store is healthy, one successful computation serves all callers in all processes. A caller waits
- * for at most one computation of another process. A computation that began before a `set`, `delete` or `clear` is not
- * stored after it.
+ * for at most one computation of another process. A computation that began before a `set`, `delete`, `clear` or
+ * `invalidate` is not served after it.
  */
 export class Cache<Value = unknown, SchemaInput = never> {
   readonly name: string
@@ -59,54 +77,91 @@ export class Cache<Value = unknown, SchemaInput = never> {
 
   /**
    * Returns the cached value, or computes and caches it. Errors and `undefined` are not cached. `options.signal` ends
-   * only this caller's wait. In an outage, the value is computed without the store.
+   * only this caller's wait. In an outage, the value is computed without the store. A cached value that lacks one of
+   * `options.tags` is a miss.
    *
    * Errors: those of `compute`; `timeout` after `computeTimeoutMs`; `invalid` if JSON or the schema rejects the value;
    * `forbidden`; `aborted`; `closed`.
    */
-  getOrCompute(key: string, compute: Compute<Value | SchemaInput>, options?: LookupOptions): Promise<Value> {
+  getOrCompute(
+    key: string,
+    compute: Compute<Value | SchemaInput>,
+    options?: LookupOptions & CacheEntryOptions,
+  ): Promise<Value> {
     const run = (): Promise<Value> =>
-      inFlight(this.#state.context, 'cache.getOrCompute', this.#getOrCompute(key, compute, options?.signal))
-    return options === undefined ? run() : this.#abortable('cache.getOrCompute', options, run)
+      inFlight(this.#state.context, 'cache.getOrCompute', this.#getOrCompute(key, compute, options))
+    return options === undefined ? run() : this.#abortable('cache.getOrCompute', options, computeNames, run)
   }
 
   /** Returns the value if it is fresh. Otherwise, and in an outage, returns undefined. */
   get(key: string, options: LookupOptions = {}): Promise<Value | undefined> {
-    return this.#abortable('cache.get', options, async () => {
-      const { counter, value } = await this.#lookUp(key, 0)
+    return this.#abortable('cache.get', options, lookupNames, async () => {
+      const { counter, value } = await this.#lookUp(
+        { key: storedName('key', key), entry: NO_ENTRY_OPTIONS },
+        0,
+      )
       this.#state.stats[counter]++
       return value
     })
   }
 
-  /** Stores a value. Like `delete` and `clear`, it throws the store's error in an outage. */
-  async set(key: string, value: Value | SchemaInput, options: CallOptions = {}): Promise<void> {
+  /** Stores a value. Like the other writes, it throws the store's error in an outage. */
+  async set(
+    key: string,
+    value: Value | SchemaInput,
+    options: CallOptions & CacheEntryOptions = {},
+  ): Promise<void> {
     const { store, runtime } = this.#state.context
     refuseDryRun('cache.set', options)
-    checkCacheKey(key)
-    await this.#write('cache.set', key, options, async (call) => {
+    const stored = storedName('key', key)
+    const call = this.#callOf('cache.set', options, setNames)
+    const settings = parseEntryOptions(options, this.#store.settings)
+    await this.#write('cache.set', stored, async () => {
       const bytes = await this.#encode(value)
-      const sizeError = this.#store.sizeError(key, bytes)
+      const stamps = settings.tags.length > 0 ? await this.#store.stamp(settings, call) : undefined
+      const entry = { writtenAtMs: runtime.clock.wallMs(), bytes, ttlMs: settings.ttlMs, stamps }
+      const sizeError = this.#store.sizeError(stored, entry)
       if (sizeError) throw sizeError
-      const puts = this.#store.put(key, { writtenAtMs: runtime.clock.wallMs(), bytes })
-      await store.commit({ operations: [...puts, deleteClaim(this.name, key)] }, call)
-      this.#state.wrote(sizeOf(key, bytes), this.#store.settings.sizeBytesMax)
+      await store.commit(
+        { operations: [...this.#store.put(stored, entry), deleteClaim(this.name, stored)] },
+        call,
+      )
+      this.#state.wrote(sizeOf(stored, entry), this.#store.settings.sizeBytesMax)
     })
   }
 
   /** Deletes a value, and returns whether it was stored. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    refuseUnknownOptions('cache.delete', options, { siblings: ['ttlMs', 'tags'] })
-    checkCacheKey(key)
+    refuseUnknownOptions('cache.delete', options, { siblings: Object.keys(entryNames) })
+    const stored = storedName('key', key)
+    const call = this.#callOf('cache.delete', options, callNames)
     const { store } = this.#state.context
-    return this.#write('cache.delete', key, options, (call) => deleteCached(store, this.name, key, call))
+    return this.#write('cache.delete', stored, () => deleteCached(store, this.name, key, call))
+  }
+
+  /**
+   * Invalidates every value that has the tag, or any of the tags. Its cost does not depend on the number of values.
+   *
+   * ```ts
+   * await prices.set('tea/eur', 4, { tags: ['product 7'] })
+   * await prices.invalidate({ tag: 'product 7' })
+   * ```
+   */
+  async invalidate(options: InvalidateOptions): Promise<void> {
+    const names: Names<InvalidateOptions> = { tag: true, tags: true, ...callNames }
+    refuseUnknownOptions('cache.invalidate', options, { names, siblings: ['ttlMs'] })
+    const tags = parseInvalidation(options)
+    const call = this.#callOf('cache.invalidate', options, names)
+    const { context } = this.#state
+    const write = (): Promise<void> => invalidateTags(context.store, this.name, tags, call)
+    await inFlight(context, 'cache.invalidate', this.#state.invalidateTags(new Set(storedTags(tags)), write))
   }
 
   /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
   async clear(options: CallOptions = {}): Promise<number> {
-    refuseUnknownOptions('cache.clear', options)
-    const { store } = this.#state.context
-    return this.#write('cache.clear', undefined, options, (call) => clearCache(store, this.name, call))
+    refuseUnknownOptions('cache.clear', options, { advice: 'cache.invalidate() selects values by tag' })
+    const call = this.#callOf('cache.clear', options, callNames)
+    return this.#write('cache.clear', undefined, () => clearCache(this.#state.context.store, this.name, call))
   }
 
   /** Returns this client's counters for the cache. `dure.metrics()` also reports them. */
@@ -117,42 +172,54 @@ export class Cache<Value = unknown, SchemaInput = never> {
   async #getOrCompute(
     key: string,
     compute: Compute<unknown>,
-    signal: AbortSignal | undefined,
+    options: (LookupOptions & CacheEntryOptions) | undefined,
   ): Promise<Value> {
     if (typeof compute !== 'function') refuseArgument(`compute is ${described(compute)}`, 'pass a function')
+    const { settings } = this.#store
+    const entry = options ? parseEntryOptions(options, settings) : NO_ENTRY_OPTIONS
+    const target = { key: storedName('key', key), entry }
     const calledAt = this.#state.tick
-    const found = await this.#lookUp(key, this.#store.settings.staleMs)
-    if (found.value === undefined) return this.#miss(key, compute, { found, calledAt, signal })
+    const found = await this.#lookUp(target, settings.staleMs)
+    if (found.value === undefined)
+      return this.#miss(target, compute, { found, calledAt, signal: options?.signal })
     this.#state.stats[found.counter]++
-    if (found.counter === 'staleHits') this.#state.track(this.#refresh(key, compute, found.version))
+    if (found.counter === 'staleHits') this.#state.track(this.#refresh(target, compute, found.version))
     return found.value
   }
 
-  async #lookUp(key: string, staleMs: number): Promise<Lookup<Value>> {
-    checkCacheKey(key)
+  async #lookUp({ key, entry: { tags } }: Target, staleMs: number): Promise<Lookup<Value>> {
     const { tick, context } = this.#state
     const startMs = context.runtime.clock.monotonicMs()
     const local = this.#store.getLocal(key, startMs)
-    const localValue = local && (await this.#decode(local.bytes))
+    const localValue = local && (await this.#valueOf(local, tags))
     if (localValue !== undefined) return { counter: 'localHits', value: localValue }
     const row = await this.#store.read('value', key)
     if (row === undefined) return { counter: 'bypasses' }
     const { version } = row
     const entry = decodeEntry(row.value)
     if (entry === undefined) return { counter: 'misses', version }
-    const overdueMs = this.#store.ageMs(entry) - this.#store.settings.ttlMs
-    const value = overdueMs < staleMs ? await this.#decode(entry.bytes) : undefined
-    if (value === undefined) return { counter: 'misses', version }
+    const overdueMs = this.#store.overdueMs(entry)
+    const value = overdueMs < staleMs ? await this.#valueOf(entry, tags) : undefined
+    if (value === undefined)
+      return this.#state.reads.isOpen ? { counter: 'bypasses' } : { counter: 'misses', version }
     if (this.#state.invalidatedAt <= tick) this.#store.setLocal(key, entry, startMs)
     return { counter: overdueMs < 0 ? 'hits' : 'staleHits', value, version }
   }
 
+  /** Returns the value, if it has all of `tags` and the store confirms that none of its own has been invalidated. */
+  #valueOf({ bytes, stamps }: Entry, tags: readonly string[]): Promise<Value | undefined> | undefined {
+    if (!hasAll(stamps, tags)) return undefined
+    if (stamps === undefined) return this.#decode(bytes)
+    return this.#store.areCurrent(stamps).then((areCurrent) => (areCurrent ? this.#decode(bytes) : undefined))
+  }
+
   /** Joins this client's computation, waits for another process's, or starts one. */
   async #miss(
-    key: string,
+    target: Target,
     compute: Compute<unknown>,
     { found, calledAt, signal }: LookupOptions & { found: Lookup<Value>; calledAt: number },
   ): Promise<Value> {
+    const { key, entry } = target
     const { computations, context, stats, writes } = this.#state
     const { computeTimeoutMs, staleMs } = this.#store.settings
     // The holder's own timeout normally ends the wait earlier, but it may have other settings.
@@ -160,22 +227,32 @@ export class Cache<Value = unknown, SchemaInput = never> {
     let awaited: string | undefined
     let joined: SharedComputation | undefined
     try {
-      for (; found.value === undefined; found = await this.#lookUp(key, staleMs)) {
-        const claim = await this.#store.read('claim', key)
+      for (; found.value === undefined; found = await this.#lookUp(target, staleMs)) {
+        const row = await this.#store.read('claim', key)
+        const claim = row?.value && decodeClaim(row.value)
+        const isValid = claim?.stamps ? await this.#store.areCurrent(claim.stamps) : true
         if (signal?.aborted) throw aborted(signal)
-        const isOutage = found.version === undefined || claim === undefined || writes.isOpen
-        const holder = claim?.value && text(claim.value)
-        awaited ??= holder
-        // If callers also waited for the holder's successor, the processes would try a failing backend one by one.
-        const hasWaitedEnough = holder !== awaited || context.runtime.clock.monotonicMs() > waitUntilMs
+        const isOutage =
+          found.version === undefined || row === undefined || isValid === undefined || writes.isOpen
+        if (!isValid && !isOutage) {
+          await this.#store.revokeClaim(key, row.version)
+          continue
+        }
+        const holder = claim?.token
         const running = computations.get(key)
         // An earlier computation that has lost its claim may predate a `delete` in another process.
         const isHolder = running?.token === holder && !running?.isBypass
-        if (running && (isOutage || isHolder || running.startedAt > calledAt)) joined = running
-        else if (isOutage) joined = this.#start(compute, { key, replaces: undefined })
-        else if (!holder) joined = this.#start(compute, { key, replaces: found.version })
+        // Nor would the claim show an invalidation of a tag that the computation lacks.
+        const isShared = isHolder && hasAll(claim?.stamps, entry.tags)
+        if (!isHolder) awaited ??= holder
+        // If callers also waited for the holder's successor, the processes would try a failing backend one by one.
+        const hasWaitedEnough =
+          (!isHolder && holder !== awaited) || context.runtime.clock.monotonicMs() > waitUntilMs
+        if (running && (isOutage || isShared || running.startedAt > calledAt)) joined = running
+        else if (isOutage) joined = this.#start(compute, { ...target, replaces: undefined })
+        else if (!holder) joined = this.#start(compute, { ...target, replaces: found.version })
         else if (hasWaitedEnough)
-          joined = this.#start(compute, { key, replaces: undefined, isDuplicate: true })
+          joined = this.#start(compute, { ...target, replaces: undefined, isDuplicate: true })
         else {
           await this.#store.awaitClaim(key)
           continue
@@ -189,11 +266,12 @@ export class Cache<Value = unknown, SchemaInput = never> {
     }
   }
 
-  async #refresh(key: string, compute: Compute<unknown>, replaces: Version | undefined): Promise<void> {
+  async #refresh(target: Target, compute: Compute<unknown>, replaces: Version | undefined): Promise<void> {
+    const { key } = target
     const { computations } = this.#state
     try {
       if (computations.has(key) || (await this.#store.read('claim', key))?.exists !== false) return
-      if (!computations.has(key)) await this.#start(compute, { key, replaces, isRefresh: true }).result
+      if (!computations.has(key)) await this.#start(compute, { ...target, replaces, isRefresh: true }).result
     } catch (error) {
       this.#state.warn('cache-refresh-failed', 'cannot refresh a stale value', error)
     }
@@ -236,9 +314,10 @@ export class Cache<Value = unknown, SchemaInput = never> {
   async #abortable<Result>(
     call: string,
     options: LookupOptions,
+    names: Names<LookupOptions>,
     run: () => Promise<Result>,
   ): Promise<Result> {
-    checkOptionNames(this.#state.context, options, { call, names: { signal: true } })
+    checkOptionNames(this.#state.context, options, { call, names, recent: RECENT_NAMES })
     const { signal } = options
     validateCallOptions({ signal })
     if (signal?.aborted) throw aborted(signal)
@@ -247,18 +326,12 @@ export class Cache<Value = unknown, SchemaInput = never> {
     })
   }
 
-  async #write<Result>(
-    call: string,
-    key: string | undefined,
-    options: CallOptions,
-    write: (options: CallOptions) => Promise<Result>,
-  ): Promise<Result> {
-    checkOptionNames(this.#state.context, options, { call, names: callNames })
-    const { signal, timeoutMs } = options
-    return inFlight(
-      this.#state.context,
-      call,
-      this.#state.invalidate(key, () => write({ signal, timeoutMs })),
-    )
+  #callOf(call: string, options: CallOptions, names: Names<CallOptions>): CallOptions {
+    checkOptionNames(this.#state.context, options, { call, names, recent: RECENT_NAMES })
+    return { signal: options.signal, timeoutMs: options.timeoutMs }
+  }
+
+  #write<Result>(call: string, key: string | undefined, write: () => Promise<Result>): Promise<Result> {
+    return inFlight(this.#state.context, call, this.#state.invalidate(key, write))
   }
 }

@@ -3,13 +3,15 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { unlessAborted } from '../core/block-context.ts'
 import { CallContext, currentContext } from '../service/call-context.ts'
-import { deleteEntry, rowKey, sizeOf } from './cache-rows.ts'
+import { deleteEntry, rowKey, type Stamp, sizeOf } from './cache-rows.ts'
 import type { SharedComputation } from './cache-state.ts'
 import type { CacheStore } from './cache-store.ts'
+import type { EntrySettings } from './entry-options.ts'
 import { KeyClaim } from './key-claim.ts'
 
 export interface ComputationOptions {
   readonly key: string
+  readonly entry: EntrySettings
   /** The version of the value row that the result replaces. Without it, the computation bypasses the store. */
   readonly replaces: Version | undefined
   /** A refresh runs only if it gets the claim. */
@@ -22,6 +24,7 @@ export interface ComputationOptions {
 /** Claims a key, calls the application's function, and stores the result if the claim is still held. */
 export class Computation implements SharedComputation {
   readonly token: string
+  readonly tags: readonly string[]
   readonly result: SharedComputation['result']
   readonly isDuplicate: boolean
   startedAt = Number.POSITIVE_INFINITY
@@ -29,11 +32,13 @@ export class Computation implements SharedComputation {
   readonly #store: CacheStore
   readonly #options: ComputationOptions
   readonly #claim: KeyClaim
+  #stamps: readonly Stamp[] | undefined
 
   constructor(store: CacheStore, options: ComputationOptions) {
     const { state } = store
     this.#store = store
     this.#options = options
+    this.tags = options.entry.tags
     this.isDuplicate = options.isDuplicate === true
     this.#claim = new KeyClaim(state.context, rowKey(state.name, 'claim', options.key))
     this.token = this.#claim.token
@@ -63,10 +68,15 @@ export class Computation implements SharedComputation {
   /** Resolves to undefined in an outage. */
   async #acquire(): Promise<boolean | undefined> {
     const { state, settings } = this.#store
-    const { key, replaces: version } = this.#options
+    const { key, entry, replaces: version } = this.#options
     if (version === undefined || state.writes.isOpen) return undefined
+    if (this.tags.length > 0) {
+      // Stamps are taken before the function is called, so that they do not survive an invalidation during it.
+      this.#stamps = await state.writes.enqueue(() => this.#store.stamp(entry), settings.storeTimeoutMs)
+      if (this.#stamps === undefined) return undefined
+    }
     const acquire = (): Promise<boolean> =>
-      this.#claim.acquire({ key: rowKey(state.name, 'value', key), version })
+      this.#claim.acquire({ key: rowKey(state.name, 'value', key), version }, this.#stamps)
     const isHeld = await state.writes.enqueue(acquire, settings.storeTimeoutMs)
     // A claim that commits late may follow a `delete` that the function precedes, so it must not be used.
     // The outage is already logged, and the claim expires if this fails.
@@ -113,15 +123,18 @@ export class Computation implements SharedComputation {
   async #save(bytes: Uint8Array | undefined): Promise<void> {
     const { state, settings } = this.#store
     const { key } = this.#options
-    const sizeError = bytes && this.#store.sizeError(key, bytes)
-    if (sizeError) state.warn('cache-value-too-large', 'a computed value was not cached', sizeError)
-    if (bytes === undefined || sizeError) return void (await this.#release(deleteEntry(state.name, key)))
     const { clock } = state.context.runtime
-    const entry = { writtenAtMs: clock.wallMs(), bytes }
+    const { ttlMs } = this.#options.entry
+    const entry = bytes && { writtenAtMs: clock.wallMs(), bytes, ttlMs, stamps: this.#stamps }
+    const sizeError = entry && this.#store.sizeError(key, entry)
+    if (sizeError) state.warn('cache-value-too-large', 'a computed value was not cached', sizeError)
+    if (entry === undefined || sizeError) return void (await this.#release(deleteEntry(state.name, key)))
     const sentAtMs = clock.monotonicMs()
     const isStored = await this.#release(this.#store.put(key, entry))
     if (isStored === false) return
-    if (!this.isBypass) state.wrote(sizeOf(key, bytes), settings.sizeBytesMax)
+    if (!this.isBypass) state.wrote(sizeOf(key, entry), settings.sizeBytesMax)
+    // Without stamps, nothing would show that one of the tags has been invalidated.
+    if (this.tags.length > 0 && this.#stamps === undefined) return
     if (this.#isCurrent && !this.isDuplicate) this.#store.setLocal(key, entry, sentAtMs)
   }
 

@@ -10,7 +10,7 @@ export interface CacheSize {
   readonly isLowerBound: boolean
 }
 
-/** The names of the caches that have values or running computations. */
+/** The names of the caches that have values, tags or running computations. */
 export const cacheNames = (
   store: KeyValueStore,
   options: ReadOptions,

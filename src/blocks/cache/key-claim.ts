@@ -1,8 +1,8 @@
-import { utf8 } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { LIVENESS_TIMEOUT_MS } from '../core/claim/claim-session.ts'
+import { encodeClaim, type Stamp } from './cache-rows.ts'
 
 /** The right to store the next value of one key: a row that expires unless its holder renews it. */
 export class KeyClaim {
@@ -12,6 +12,7 @@ export class KeyClaim {
   readonly #ttlMs: number
   readonly #released = new AbortController()
   #version: Version = absent
+  #stamps: readonly Stamp[] | undefined
   /** Resolves when no write of the row is in flight, so that `#version` is final. */
   #renewing: Promise<unknown> | undefined
 
@@ -23,7 +24,8 @@ export class KeyClaim {
   }
 
   /** Returns false if the key is claimed, or if its value has changed since the caller read it. */
-  acquire(value: Comparison): Promise<boolean> {
+  acquire(value: Comparison, stamps: readonly Stamp[] | undefined): Promise<boolean> {
+    this.#stamps = stamps
     const acquiring = this.#write([value])
     // The caller receives the error.
     this.#renewing = acquiring.then(
@@ -57,9 +59,10 @@ export class KeyClaim {
 
   async #write(conditions: readonly Comparison[]): Promise<boolean> {
     const key = this.#key
+    const value = encodeClaim({ token: this.token, stamps: this.#stamps })
     const result = await this.#context.store.commit({
       comparisons: [{ key, version: this.#version }, ...conditions],
-      operations: [{ kind: 'put', key, value: utf8(this.token), ttlMs: this.#ttlMs }],
+      operations: [{ kind: 'put', key, value, ttlMs: this.#ttlMs }],
     })
     this.#version = result.committed ? result.version : absent
     return result.committed

@@ -58,6 +58,8 @@ export async function addInTransaction(
   return options.debounce === undefined && options.uniqueKey === undefined ? id : undefined
 }
 
+export { olderThan }
+
 /** Deletes a dead letter by its id. Returns false if the job is not a dead letter, or is younger than `olderThanMs`. */
 export async function discardDeadLetter(
   context: BlockContext,

@@ -5,7 +5,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-test('cache commands delete and clear cached values', async () => {
+test('cache commands delete, clear and invalidate cached values', async () => {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const run = (...args: readonly string[]) =>
@@ -22,4 +22,10 @@ test('cache commands delete and clear cached values', async () => {
     deleted: 2,
   })
   expect(await answers.get('b')).toBeUndefined()
+
+  const long = 'k'.repeat(300)
+  for (const key of ['a', 'b', 'c', long]) await answers.set(key, 1, { tags: [`tag ${key}`] })
+  expect((await run('invalidate', 'answers', 'tag a', 'tag b')).stderr).toContain('invalidated 2 tags')
+  expect((await run('delete', 'answers', long)).stderr).toContain('deleted 1 value')
+  expect(await Promise.all(['a', 'b', 'c'].map((key) => answers.get(key)))).toEqual([undefined, undefined, 1])
 })

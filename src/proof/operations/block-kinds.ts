@@ -120,7 +120,8 @@ const cache: DataKind = {
   name: 'cached',
   title: 'cache',
   spaces: ['+cache'],
-  write: ({ dure }, name, id) => cacheOf(dure, name).set(`${id}`, id),
+  write: ({ dure }, name, id) =>
+    cacheOf(dure, name).set(`${id}`, id, { tags: id % 2 === 0 ? [] : [`tag ${id}`] }),
   async has({ dure }, name, id) {
     const cache = cacheOf(dure, name)
     const { bypasses } = cache.stats()

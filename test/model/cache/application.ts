@@ -16,6 +16,7 @@ function create(world: World, drawn: Setup): Application<Operation> {
     sources: [],
     lookups: [],
     invalidations: [],
+    tagInvalidations: [],
     disconnected: new Set(),
     skewMs: 0,
   }
@@ -26,16 +27,17 @@ function create(world: World, drawn: Setup): Application<Operation> {
     atMs: Date.now(),
   })
 
-  function lookUp(process: Process, { key, durationMs, ending }: Of<'look up'>): void {
+  function lookUp(process: Process, { key, entry, durationMs, ending }: Of<'look up'>): void {
     if (process.state !== 'up') return
     const { runtime } = process.connection
-    const lookup: Lookup = { ...event(key, `${process.name} looks up`), process }
+    const lookup: Lookup = { ...event(key, `${process.name} looks up`), process, tags: entry.tags }
     history.lookups.push(lookup)
     const compute = async ({ signal }: { signal: AbortSignal }): Promise<number> => {
       // A caller that has waited this long computes without the store.
       if (Date.now() - lookup.atMs > 2 * options.computeTimeoutMs) history.disconnected.add(process)
       const source: Source = {
         ...event(key, `${process.name} computes`),
+        ...entry,
         process,
         calledAtMs: lookup.atMs,
         endedAtMs: Infinity,
@@ -54,20 +56,27 @@ function create(world: World, drawn: Setup): Application<Operation> {
     if (ending === 'caller aborts') runtime.timer(100, () => caller.abort())
     process.dure
       .cache('answers', options)
-      .getOrCompute(key, compute, { signal: caller.signal })
+      .getOrCompute(key, compute, { ...entry, signal: caller.signal })
       .then(
         (value) => (lookup.outcome = { value }),
         (error: unknown) => (lookup.outcome = { error }),
       )
   }
 
-  function invalidate({ key, method }: Of<'invalidate'>): Promise<unknown> {
+  function invalidate({ key, entry: wanted, method }: Of<'invalidate'>): Promise<unknown> {
+    // The smallest cache has no room for the options of a value, so `set` would refuse them.
+    const entry = options.sizeBytesMax === 5 ? {} : wanted
     const cache = world.producers[0]!.cache('answers', options)
     const write = event(key, method)
     history.invalidations.push(...(method === 'clear' ? ['a', 'b'] : [key]).map((key) => ({ ...write, key })))
     if (method !== 'set') return method === 'clear' ? cache.clear() : cache.delete(key)
-    history.sources.push({ ...write, endedAtMs: write.atMs })
-    return cache.set(key, write.line)
+    history.sources.push({ ...write, ...entry, endedAtMs: write.atMs })
+    return cache.set(key, write.line, entry)
+  }
+
+  function invalidateTags({ tags }: Of<'invalidate tags'>): Promise<void> {
+    history.tagInvalidations.push(...tags.map((tag) => event(tag, 'invalidate the tag')))
+    return world.producers[0]!.cache('answers', options).invalidate({ tags })
   }
 
   return {
@@ -84,6 +93,7 @@ function create(world: World, drawn: Setup): Application<Operation> {
     },
     async apply(next) {
       if (next.kind === 'invalidate') await invalidate(next)
+      else if (next.kind === 'invalidate tags') await invalidateTags(next)
       else if (next.kind === 'disconnect')
         offlineUntilMs.set(pick(world.workers, next.worker)!, Date.now() + next.durationMs)
       else for (const worker of next.workers) lookUp(pick(world.workers, worker)!, next)

@@ -1,3 +1,4 @@
+import type { CacheEntryOptions } from '../../../src/blocks/cache/entry-options.ts'
 import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/claim/claim-session.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import type { Process } from '../harness/world.ts'
@@ -10,14 +11,14 @@ interface Event {
 }
 
 /** A computation, or a `set`. Its value, or its error, is its line. */
-export interface Source extends Event {
+export interface Source extends Event, CacheEntryOptions {
   readonly process?: Process
   /** When the lookup that started the computation was called. */
   readonly calledAtMs?: number
   endedAtMs: number
 }
 
-export interface Lookup extends Event {
+export interface Lookup extends Event, Pick<CacheEntryOptions, 'tags'> {
   readonly process: Process
   outcome?: { readonly value: number } | { readonly error: unknown }
 }
@@ -27,6 +28,8 @@ export interface History {
   readonly sources: Source[]
   readonly lookups: Lookup[]
   readonly invalidations: Event[]
+  /** The `key` of each is a tag. */
+  readonly tagInvalidations: Event[]
   /** The processes that have had an outage. They are exempt, but must not affect the others. */
   readonly disconnected: Set<Process>
   skewMs: number
@@ -54,7 +57,7 @@ export const guarantees: Guarantees<History> = {
   *'a lookup returns a value of its key that has not expired'(history) {
     const { ttlMs, staleMs } = history.options
     for (const [{ key, line, atMs }, source] of results(history))
-      if (source?.key !== key || atMs - source.endedAtMs > ttlMs + staleMs + history.skewMs)
+      if (source?.key !== key || atMs - source.endedAtMs > (source.ttlMs ?? ttlMs) + staleMs + history.skewMs)
         yield `lookup ${line} returned ${source?.line}`
   },
   *'no lookup returns an invalidated value'(history) {
@@ -70,15 +73,30 @@ export const guarantees: Guarantees<History> = {
           yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
     }
   },
+  *'no lookup returns a value from before the invalidation of a tag'(history) {
+    for (const [lookup, source] of results(history)) {
+      // In an outage, a lookup may join a computation of its own process. It is never served a stored value.
+      const isJoined = source.process === lookup.process && source.endedAtMs >= lookup.atMs
+      if (isJoined && history.disconnected.has(lookup.process)) continue
+      const tags = [...(source.tags ?? []), ...(lookup.tags ?? [])]
+      for (const { key: tag, line } of history.tagInvalidations)
+        if (tags.includes(tag) && source.line < line && line < lookup.line)
+          yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
+    }
+  },
   *'one computation runs at a time'(history) {
-    const { sources, invalidations, disconnected } = history
+    const { sources, invalidations, tagInvalidations, disconnected } = history
     const claimed = sources.filter(
       (source) => source.process && !disconnected.has(source.process) && !hasMetTwo(history, source),
     )
     for (const first of claimed) {
       const next = claimed.find(({ key, line }) => key === first.key && line > first.line)
       if (next === undefined || next.atMs >= first.endedAtMs) continue
-      if (!invalidations.some(({ key, line }) => key === first.key && first.line < line && line < next.line))
+      const fences = [
+        ...invalidations.filter(({ key }) => key === first.key),
+        ...tagInvalidations.filter(({ key: tag }) => first.tags?.includes(tag)),
+      ]
+      if (!fences.some(({ line }) => first.line < line && line < next.line))
         yield `computation ${next.line} began during ${first.line}`
     }
   },

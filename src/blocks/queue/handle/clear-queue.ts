@@ -3,6 +3,7 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import { debounceKey } from '../debounce.ts'
@@ -10,6 +11,7 @@ import { findJob } from '../find-job.ts'
 import { countJobs } from '../job-counts.ts'
 import { decodeJobOrError, kindOf, partRange, positionOf, type QueueRef, withoutLabel } from '../job-rows.ts'
 import { Section } from '../keys/group-rows.ts'
+import { wholeQueue } from '../option-advice.ts'
 import { cancellationOf, type Ending } from './end-job.ts'
 import { pagesOfKeys } from './list-jobs.ts'
 
@@ -20,6 +22,8 @@ const PAGE = { limit: 1_000, valueBytesMax: 1_024 } as const
 
 /** Cancels the waiting and delayed jobs in one pass, and returns their number. */
 export async function clearQueue(target: QueueRef, options?: CallOptions): Promise<number> {
+  const advice = 'select jobs with queue.list(), and cancel each with queue.get(id).cancel()'
+  refuseUnknownOptions('queue.clear', options, { advice, misplaced: wholeQueue('queue.clear', advice) })
   let count = 0
   for (const kind of ['job', 'group', 'run'] as const) {
     for await (const page of readPages(target.context.store, partRange(target.queue, kind), {
@@ -135,6 +139,8 @@ const isSlotOfJob = (key: Uint8Array): boolean => new RegExp(`\0${Section.slots}
  * still has no jobs, so that a job added meanwhile keeps the rows that it needs.
  */
 export async function removeQueue({ context, queue }: QueueRef, options?: CallOptions): Promise<void> {
+  const advice = 'to remove one job, call queue.get(id).cancel()'
+  refuseUnknownOptions('queue.remove', options, { advice, misplaced: wholeQueue('queue.remove', advice) })
   const refuse = async (): Promise<never> => {
     const { waiting, delayed, running } = await countJobs(context, queue, options)
     return refuseArgument(
