@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { unwatchedSignal } from './claim/claim.ts'
 import { errorText } from './error-text.ts'
 import { logOf, type Monitored } from './monitor.ts'
 
@@ -70,7 +71,7 @@ async function runWrapped<Result>(
   let failure: { readonly error: unknown } | undefined
   let hasReturned = false
   const start = async (): Promise<Result> => {
-    for (const { signal } of claims) signal.throwIfAborted()
+    for (const claim of claims) unwatchedSignal(claim).throwIfAborted()
     return run((value) => (exposed = { value }))
   }
   const next = async (): Promise<unknown> => {

@@ -21,6 +21,8 @@ export class HandlerRun {
   #reject: ((reason: unknown) => void) | undefined
   #timer: { cancel(): void } | undefined
   #hasEnded = false
+  /** The value of `hasSeenLoss` when the handler ended. */
+  #hadSeenLoss: boolean | undefined
   #onEnd: (() => void) | undefined
   readonly #onClaimLost = (): void => this.#controller?.abort(this.#claimSignal.reason)
 
@@ -42,6 +44,11 @@ export class HandlerRun {
     else if (this.#claimSignal.aborted) this.#onClaimLost()
     else if (!this.#hasEnded) this.#claimSignal.addEventListener('abort', this.#onClaimLost)
     return this.#controller.signal
+  }
+
+  /** Whether the handler has seen its signal abort for a lost claim. If it returns, it may have stopped early. */
+  get hasSeenLoss(): boolean {
+    return this.#hadSeenLoss ?? (this.#controller !== undefined && this.#claimSignal.aborted)
   }
 
   /** The reason for which the handler was interrupted, if it was. */
@@ -103,6 +110,7 @@ export class HandlerRun {
   }
 
   #end<Value>(value: Value): Value {
+    this.#hadSeenLoss = this.hasSeenLoss
     this.#hasEnded = true
     this.#onEnd?.()
     this.#timer?.cancel()

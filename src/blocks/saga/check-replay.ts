@@ -7,7 +7,8 @@ import { errorText } from '../core/error-text.ts'
 import { findMissingCompensation } from './attempt/compensation.ts'
 import { describeReplayFailure } from './execution/replay-failure.ts'
 import { listSagas } from './inspect.ts'
-import { type ClaimedSaga, Journal } from './storage/journal.ts'
+import type { ClaimedSaga } from './storage/claimed-saga.ts'
+import { Journal } from './storage/journal.ts'
 import { rowKey } from './storage/saga-rows.ts'
 import { dryRun, REPLAY_MS, type Replayer, replayCompensations, replayerOf } from './worker/replay.ts'
 import type { SagaCode } from './worker/saga-definition.ts'
@@ -109,6 +110,7 @@ const unclaimed = (saga: string, id: string, task: BackgroundTask): ClaimedSaga 
   task,
   isRecovered: false,
   isLimited: false,
+  hasSeenLoss: false,
   closing: AbortSignal.abort(),
   losses: 0,
   graceMs: 0,

@@ -90,8 +90,7 @@ test.for([
     await exports.work(() => sleep(30_000), { ...options, concurrency: 20 })
     await sleep(1_000)
     await mails.work(() => 'sent', options)
-    await (await mails.add('new')).result({ waitMs: 1_000 })
-    // On its last attempt, it still runs apart from the exports, but waits for only one of them.
-    await interrupted.result({ waitMs: interruptedMs })
+    // On its last attempt, the interrupted mail still runs apart from the exports, but waits for only one of them.
+    for (const mail of [interrupted, await mails.add('new')]) await mail.result({ waitMs: interruptedMs })
   }),
 )

@@ -60,8 +60,7 @@ test.for(cases)(
             const call = (name: string, ms: number) =>
               steps.step(
                 name,
-                ({ signal }) => {
-                  signal.throwIfAborted()
+                () => {
                   calls.push(name)
                   return processes.sleep(ms)
                 },
@@ -92,12 +91,12 @@ test('an outcome is refused once another worker has taken the job', () =>
     expect(await healthy.get(id).state()).toMatchObject({ result: 'second', runs: 2 })
   }))
 
-test('a handler that hangs after an outage holds its job only for the grace period', () =>
+test('a handler that hangs after an outage holds its job only for ten minutes', () =>
   inVirtualTime(async (processes) => {
     const queue = withOutage(processes, 1, 13_000)[0]!.queue<void, string>('mails')
     await queue.work(({ attempt }) => (attempt === 1 ? new Promise(() => {}) : 'sent'), { concurrency: 2 })
     const { id } = await queue.add()
-    await processes.sleep(MINUTE)
+    await processes.sleep(11 * MINUTE)
     expect(await queue.get(id).state()).toMatchObject({ result: 'sent' })
   }))
 
@@ -126,4 +125,50 @@ test('a handler that stops because its claim is lost counts as a crash', () =>
     const { id } = await queue.add()
     await processes.sleep(MINUTE)
     expect(await queue.get(id).state()).toMatchObject({ result: 'sent', attempts: 1, runs: 2 })
+  }))
+
+test.for([1_000, 7_000])(
+  'a job and a step that look at their signal every %i ms, and stop, run again',
+  (everyMs) =>
+    inVirtualTime(async (processes) => {
+      const dure = withOutage(processes, 1, 11_000)[0]!
+      const exportRows = async ({ signal }: { readonly signal: AbortSignal }) => {
+        let rows = 0
+        for (; rows < 21_000 / everyMs && !signal.aborted; rows++) await processes.sleep(everyMs)
+        return rows * everyMs
+      }
+      const queue = dure.queue<void, number>('exports')
+      const saga = dure.saga('export', (steps) => steps.step('rows', exportRows), { undoOn: [] })
+      await Promise.all([queue.work(exportRows, { concurrency: 2 }), saga.work({ concurrency: 2 })])
+      const [job, run] = await Promise.all([queue.add(), saga.start(undefined, { id: 'a' })])
+      await processes.sleep(2 * MINUTE)
+      expect([await job.result(), await run.result()]).toEqual([21_000, 21_000])
+    }),
+)
+
+test('a job and a step that fail because of a long outage run again, whatever onError says', () =>
+  inVirtualTime(async (processes) => {
+    const dure = withOutage(processes, 1, 20_000)[0]!
+    const save = () =>
+      processes.sleep(2_000).then(() =>
+        dure
+          .keyspace('rows')
+          .put('a', 1)
+          .then(() => 'saved'),
+      )
+    const queue = dure.queue<void, string>('saves')
+    const saga = dure.saga('save', (steps) => steps.step('row', save, { attempts: 1 }), { undoOn: [] })
+    await Promise.all([queue.work(save, { onError: () => 'dead-letter' }), saga.work()])
+    const [job, run] = await Promise.all([queue.add(), saga.start(undefined, { id: 'a' })])
+    await processes.sleep(2 * MINUTE)
+    expect([await job.result(), await run.result({ waitMs: 0 })]).toEqual(['saved', 'saved'])
+  }))
+
+test('the only worker does not take over its own job, which returns minutes after an outage', () =>
+  inVirtualTime(async (processes) => {
+    const queue = withOutage(processes, 1, 13_000)[0]!.queue<void, void>('videos')
+    await queue.work(() => processes.sleep(5 * MINUTE), { concurrency: 2, attempts: 1 })
+    const { id } = await queue.add()
+    await processes.sleep(6 * MINUTE)
+    expect(await queue.get(id).state()).toMatchObject({ state: 'done', runs: 1 })
   }))

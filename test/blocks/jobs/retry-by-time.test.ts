@@ -45,11 +45,12 @@ test('data that the schema rejects is dead-lettered when the time is up', async 
   const { dure } = await start()
   const queue = dure.queue('mails', { schema: z.string() })
   await queue.work(() => {}, { retryForMs: HOUR })
-  await dure.queue('mails').add(5)
+  const { id } = await dure.queue('mails').add(5)
   await dure.advance(HOUR - MINUTE)
   expect((await queue.count()).failed).toBe(0)
+  expect((await dure.health()).workers).toMatchObject([{ state: 'degraded' }])
   await dure.advance(2 * MINUTE)
-  expect((await queue.count()).failed).toBe(1)
+  expect(await queue.get(id).state()).toMatchObject({ state: 'failed', runs: 0 })
 })
 
 test('health shows a job that keeps failing, until it succeeds', async () => {

@@ -99,6 +99,22 @@ test('after downtime, the sleeps of a loop get their time before a deadline', as
   expect(await run.result({ waitMs: 0 })).toMatchObject({ name: 'approved' })
 })
 
+test('a loop that has ended does not change how a later race catches up', async () => {
+  const { dure, run, resume } = await suspended(async (steps) => {
+    for await (const _ of steps.messages('cart', ['add'], { waitMs: 0 }));
+    return steps.race('pay', {
+      async late() {
+        for (const number of range(3)) await steps.sleep(`reminder ${number}`, HOUR)
+      },
+      paid: () => steps.receive('paid'),
+    })
+  })
+  await dure.advance(5 * HOUR).then(() => run.send('paid'))
+  await resume()
+  await dure.advance(3 * HOUR)
+  expect(await run.result({ waitMs: 0 })).toMatchObject({ name: 'late' })
+})
+
 test('a child that began late does not delay the messages that are sent later', async () => {
   const { dure, run, resume, hours } = await suspended((steps, { term }) =>
     steps.race('life', {

@@ -54,7 +54,9 @@ export class ClaimSession {
   #borrowerCount = 0
   #returnedAtMs = 0
   #idleTimer: Timer | undefined
-  /** When a new session last replaced a lost one, on the monotonic clock. The store had probably been unreachable until then. */
+  /** The attempts to start a session since the last that succeeded. */
+  #starts = 0
+  /** When a session last started after a lost one or a failed start, on the monotonic clock. The store had probably been unreachable until then. */
   replacedAtMs = Number.NEGATIVE_INFINITY
 
   /** The session for callers that hold claims only between `borrow` and `giveBack`. */
@@ -199,6 +201,7 @@ export class ClaimSession {
   async #start(): Promise<Session> {
     const { store, runtime } = this.#context
     const ttlMs = this.#context.livenessTimeoutMs ?? LIVENESS_TIMEOUT_MS
+    const isRetry = this.#starts++ > 0
     const lease = await store.lease({ ttlMs })
     // Every claim of the process listens to this signal, so Node's warning about more than ten listeners does not
     // apply.
@@ -206,7 +209,9 @@ export class ClaimSession {
     const key = sessionKey(runtime.random.id().toString(36))
     try {
       const { version } = await store.put(key, encodeSessionRow(lease), { lease })
-      this.#recordLoss()
+      if (isRetry || this.#current !== undefined) this.replacedAtMs = runtime.clock.monotonicMs()
+      this.#starts = 0
+      this.#logLoss()
       watchEventLoop(this.#context, ttlMs, lease.signal)
       this.#current = { lease, fencingRow: { key, version } }
       return this.#current
@@ -218,12 +223,11 @@ export class ClaimSession {
   }
 
   /**
-   * Records that the previous session's lease was lost. It is called when the next session opens, rather than when the
+   * Logs that the previous session's lease was lost. It is called when the next session opens, rather than when the
    * lease ends, so that a normal shutdown is not logged as a loss.
    */
-  #recordLoss(): void {
+  #logLoss(): void {
     if (this.#current === undefined) return
-    this.replacedAtMs = this.#context.runtime.clock.monotonicMs()
     const err: unknown = this.#current.lease.signal.reason
     logOf(this.#context).warn(
       { event: 'session-lost', err },

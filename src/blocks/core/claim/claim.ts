@@ -174,12 +174,24 @@ export function comparisonsOf(
  * is lost, may have stopped early, so its work does not count as finished.
  */
 export function watchSignal(claim: Claim, onRead: () => void): void {
-  let { signal } = claim
-  Object.defineProperty(claim, 'signal', {
-    get() {
-      onRead()
-      return signal
-    },
-    set: (replacement: AbortSignal) => (signal = replacement),
-  })
+  Object.defineProperty(claim, WATCHED, { value: { signal: claim.signal, onRead } })
+  Object.defineProperty(claim, 'signal', WATCHED_SIGNAL)
+}
+
+/** Reads the signal of a claim for Dure itself, without calling the `onRead` of `watchSignal`. */
+export const unwatchedSignal = (claim: Pick<Claim, 'signal'>): AbortSignal =>
+  ((claim as Partial<Watched>)[WATCHED] ?? claim).signal
+
+const WATCHED = Symbol('watched signal')
+type Watched = { readonly [WATCHED]: { signal: AbortSignal; readonly onRead: () => void } }
+
+/** All claims share these accessors. V8 would keep a closure, and all that it refers to, until a major collection. */
+const WATCHED_SIGNAL: PropertyDescriptor = {
+  get(this: Watched): AbortSignal {
+    this[WATCHED].onRead()
+    return this[WATCHED].signal
+  },
+  set(this: Watched, replacement: AbortSignal): void {
+    this[WATCHED].signal = replacement
+  },
 }

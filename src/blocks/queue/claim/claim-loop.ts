@@ -20,7 +20,7 @@ import { ConcurrencySlots } from './concurrency-slots.ts'
 import { type CrashLimits, isSuspect, NO_LIMITS, withFreeCrashes } from './crashed-jobs.ts'
 import { type AddOutcome, JobClaimer } from './job-claimer.ts'
 import { type Completion, JobCompleter, type WriteOutcome } from './job-completer.ts'
-import { claimsInFlight } from './job-recovery.ts'
+import { type ClaimInFlight, claimsInFlight } from './job-recovery.ts'
 import { awaitTurn, markClaimed } from './suspects.ts'
 
 /** Receives what a `ClaimLoop` claims. It is also the owner of its jobs in `asHandler`. */
@@ -39,6 +39,7 @@ export interface Slot {
   readonly free: () => void
   /** The job's place in its batch, if the loop has `batches`. */
   readonly member: BatchMember | undefined
+  readonly claim: ClaimInFlight
 }
 
 interface ClaimLoopOptions
@@ -71,7 +72,7 @@ export class ClaimLoop {
   readonly #options: ClaimLoopOptions
   readonly #runner: ClaimRunner
   readonly #limits: CrashLimits
-  readonly #claimsInFlight: Set<ClaimedJob>
+  readonly #claimsInFlight: Set<ClaimInFlight>
   readonly #claimer: JobClaimer
   readonly #slots: ConcurrencySlots
   readonly #resuming: BackgroundTask
@@ -235,9 +236,15 @@ export class ClaimLoop {
   /** Commits the writes that end a claim. If they free a slot of the job's key, the loop looks at that key at once. */
   complete(
     { key, version, lease, slot }: ClaimedJob,
-    { operations, prepare }: Completion,
+    { operations, prepare, isFinished }: Completion,
   ): Promise<WriteOutcome> {
-    const writing = this.completer.write({ claimed: { key, version }, lease, operations, prepare })
+    const writing = this.completer.write({
+      claimed: { key, version },
+      lease,
+      operations,
+      prepare,
+      isFinished,
+    })
     if (slot === undefined) return writing
     return writing.then((stored) => {
       if (stored !== 'written') return stored
@@ -296,19 +303,20 @@ export class ClaimLoop {
   }
 
   async #start(job: ClaimedJob): Promise<void> {
-    const slot = this.#occupy(job, this.#slots.releaser())
-    this.#claimsInFlight.add(job)
+    const slot = this.#occupy(job)
+    this.#claimsInFlight.add(slot.claim)
     try {
       await asHandler(
         () => (job.isRecovering ? this.#recover(job, slot) : this.#runner.run(job, slot)),
         this.#runner,
       )
     } finally {
-      this.#claimsInFlight.delete(job)
+      this.#claimsInFlight.delete(slot.claim)
     }
   }
 
-  #occupy(job: ClaimedJob, release: () => void): Slot {
+  #occupy(job: ClaimedJob): Slot {
+    const release = this.#slots.releaser()
     const member = this.#options.batches?.join(job)
     const isProbe = this.breaker.isOpen && this.breaker.holdsBack({ ...job, counted: job.begun - 1 })
     if (isProbe) this.breaker.startProbe()
@@ -320,7 +328,7 @@ export class ClaimLoop {
       member?.leave()
       release()
     }
-    return { free, member }
+    return { free, member, claim: { job } }
   }
 
   /** Runs a job whose last worker died, apart from other jobs that may have been the cause. */
@@ -328,15 +336,12 @@ export class ClaimLoop {
     const { runtime } = this.#context
     const job = withFreeCrashes(recovered, this.#limits)
     if (!isSuspect(job, this.#limits)) return this.#resume(job, slot)
-    using _turnInQueue = await awaitTurn(runtime, job, this.closing, this)
+    // Only the first suspect of each worker waits for those of other workers, so that queues alternate.
+    using _turnInWorker = await awaitTurn(runtime, job, this.closing, this)
     // A worker that allows crashes expects kills, so one is no reason to wait for other queues.
-    if (job.losses === 1 && this.#limits.freeCrashes > 0) return await this.#resume(job, slot)
-    // The queue's other jobs use the slot while those of other queues have their turns.
-    slot.free()
-    using turn = await awaitTurn(runtime, job, this.closing)
-    const regained = this.#occupy(job, await this.acquireSlot())
-    using _laterTurn = turn.hasExpired() ? await awaitTurn(runtime, job, this.closing) : undefined
-    await this.#resume(job, regained)
+    const isExpected = job.losses === 1 && this.#limits.freeCrashes > 0
+    using _turn = isExpected ? undefined : await awaitTurn(runtime, job, this.closing)
+    await this.#resume(job, slot)
   }
 
   async #resume(found: ClaimedJob, slot: Slot): Promise<void> {

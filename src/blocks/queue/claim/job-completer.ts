@@ -19,6 +19,11 @@ export interface Completion {
   readonly operations: readonly Operation[]
   /** Must succeed before the operations are committed. It may be repeated. */
   readonly prepare?: (() => Promise<void>) | undefined
+  /**
+   * Whether the handler has finished the job. Such an outcome is retried after its lease has ended. A failure is not, because
+   * the outage may have caused it.
+   */
+  readonly isFinished?: boolean | undefined
   /** Called once the operations are stored. */
   readonly report?: () => void
 }
@@ -46,7 +51,7 @@ export class JobCompleter {
   #isWriting = false
 
   /**
-   * Until `closing` fires, an outcome is retried even after its lease has ended. The claim's row still fences it, so it is
+   * Until `closing` fires, finished work is retried even after its lease has ended. The claim's row still fences it, so it is
    * stored unless another worker has taken the job.
    */
   constructor(context: BlockContext, reporting: Omit<TaskOptions, 'action'>, closing = AbortSignal.abort()) {
@@ -61,9 +66,10 @@ export class JobCompleter {
     lease,
     operations,
     prepare,
+    isFinished,
   }: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
     return new Promise((resolve) => {
-      this.#pending.push({ claimed, lease, operations, prepare, resolve, mayBeWritten: false })
+      this.#pending.push({ claimed, lease, operations, prepare, isFinished, resolve, mayBeWritten: false })
       if (!this.#isWriting) void this.#writeAll()
     })
   }
@@ -141,8 +147,8 @@ export class JobCompleter {
         closing.aborted ? batch[0]!.lease.signal : closing,
       )
       // Other workers can claim the jobs whose lease has ended, so those must not hold up a shutdown.
-      const keepsTrying = ({ claimed }: Pending): boolean =>
-        claimed !== undefined && isTransient(error) && !closing.aborted
+      const keepsTrying = ({ isFinished = false }: Pending): boolean =>
+        isFinished && isTransient(error) && !closing.aborted
       return abandon(
         batch,
         batch.filter((each) => each.lease.signal.aborted && !keepsTrying(each)),

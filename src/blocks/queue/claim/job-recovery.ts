@@ -3,7 +3,6 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { AFTER_OUTAGE_MS, type ClaimSession } from '../../core/claim/claim-session.ts'
-import { DEFAULT_GRACE_MS } from '../../core/handler-run.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { enqueue } from '../job-moves.ts'
 import {
@@ -23,11 +22,19 @@ import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 /** Maximum number of job rows read at once, which bounds the memory for their data. */
 const ROWS_PER_READ = 32
 const SWEEP_INTERVAL_MS_MAX = 10_000
+/** How long a process leaves its own running job alone after its session has ended. The outage may have made the handler hang. */
+const OWN_JOB_MS_MAX = 10 * 60_000
 
-const inFlight = new WeakMap<ClaimSession, Set<ClaimedJob>>()
+/** A job that this process is running, or whose outcome it is storing. */
+export interface ClaimInFlight {
+  readonly job: ClaimedJob
+  /** A handler that has seen its claim lost is expected to stop, so its job is recovered at once. */
+  handler?: { readonly hasSeenLoss: boolean }
+}
 
-/** The jobs that the workers of a process are running, or whose outcomes they are storing. */
-export function claimsInFlight(session: ClaimSession): Set<ClaimedJob> {
+const inFlight = new WeakMap<ClaimSession, Set<ClaimInFlight>>()
+
+export function claimsInFlight(session: ClaimSession): Set<ClaimInFlight> {
   if (!inFlight.has(session)) inFlight.set(session, new Set())
   return inFlight.get(session)!
 }
@@ -107,11 +114,14 @@ export class JobRecovery {
   #abandonedBy(holder: string, claims: readonly Comparison[]): readonly Comparison[] {
     const nowMs = this.#context.runtime.clock.monotonicMs()
     const endedForMs = nowMs - this.#endedAtMs.get(holder)!
-    if (Math.max(endedForMs, nowMs - this.#session.replacedAtMs) < AFTER_OUTAGE_MS) return []
-    if (endedForMs >= DEFAULT_GRACE_MS) return claims
-    const own = [...claimsInFlight(this.#session)].filter(({ session }) => session === holder)
-    const keys = new Set(own.map(({ key }) => text(key)))
-    return claims.filter(({ key }) => !keys.has(text(key)))
+    const isAfterOutage = endedForMs < AFTER_OUTAGE_MS && this.#session.outageGraceMs > 0
+    const all = [...claimsInFlight(this.#session)].filter(({ job }) => job.session === holder)
+    const own = new Map(all.map((claim) => [text(claim.job.key), claim]))
+    return claims.filter(({ key }) => {
+      const claim = own.get(text(key))
+      if (claim === undefined) return !isAfterOutage
+      return claim.handler?.hasSeenLoss === true || endedForMs >= OWN_JOB_MS_MAX
+    })
   }
 
   /**

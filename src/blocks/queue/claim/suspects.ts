@@ -15,19 +15,16 @@ const TURN_MS = { first: 60_000, factor: 8, max: 60 * 60_000 } as const
 
 const lastTurns = new WeakMap<object, Promise<unknown>>()
 
-/** Disposing ends the turn. */
-export interface Turn extends Disposable {
-  /** Whether the next suspect may have started. */
-  readonly hasExpired: () => boolean
-}
-
-/** Waits until no other suspect runs, or the signal fires. Those with the same `scope` take turns: by default, the whole process. */
+/**
+ * Waits until no other suspect runs, or the signal fires. Those with the same `scope` take turns: by default, the whole
+ * process. Disposing ends the turn.
+ */
 export async function awaitTurn(
   runtime: BlockRuntime,
   { losses = 0 }: Pick<ClaimedJob, 'losses'>,
   signal: AbortSignal,
   scope: object = runtime,
-): Promise<Turn> {
+): Promise<Disposable> {
   const previous = lastTurns.get(scope) ?? Promise.resolve()
   const own = withResolvers<void>()
   lastTurns.set(
@@ -38,12 +35,10 @@ export async function awaitTurn(
   await unlessAborted(previous, signal).catch(() => undefined)
   const ended = new AbortController()
   const { first, factor, max } = TURN_MS
-  let hasExpired = false
-  void pause(runtime, Math.min(first * factor ** Math.max(0, losses - 2), max), ended.signal).then(() => {
-    hasExpired = true
-    own.resolve()
-  })
-  return { hasExpired: () => hasExpired, [Symbol.dispose]: () => ended.abort() }
+  void pause(runtime, Math.min(first * factor ** Math.max(0, losses - 2), max), ended.signal).then(
+    own.resolve,
+  )
+  return { [Symbol.dispose]: () => ended.abort() }
 }
 
 /**

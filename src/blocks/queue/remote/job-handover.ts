@@ -7,13 +7,13 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { sessionKey } from '../../core/claim/session-rows.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
-import { refuseIfExhausted } from '../claim/crashed-jobs.ts'
+import { AttemptsUsed, refuseIfExhausted } from '../claim/crashed-jobs.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
 import { needsPreparation, prepareJob } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import { identityOf, locationInId } from '../job-id.ts'
 import { putLocator, putRunning, unclaim } from '../job-moves.ts'
-import { encodePosition, type Holder, withoutLabel } from '../job-rows.ts'
+import { encodePosition, type Holder, withoutLabel, withoutRun } from '../job-rows.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
@@ -81,7 +81,8 @@ export class JobHandover {
       const { handlerTimeoutMs } = prepared
       return { claimed: prepared, job: { ...job, ...(handlerTimeoutMs && { handlerTimeoutMs }) } }
     } catch (error) {
-      return this.#store(found, failureCompletion(rules, prepared, error, 'retry'))
+      const job = error instanceof AttemptsUsed ? prepared : withoutRun(prepared)
+      return this.#store(found, failureCompletion(rules, job, error, 'retry'))
     }
   }
 

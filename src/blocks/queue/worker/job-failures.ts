@@ -57,6 +57,7 @@ export interface FailureRules extends QueueRef {
   readonly policy: FailurePolicy<never>
   /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
   readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
+  readonly onRetry?: (job: StoredJob, error: unknown, delayMs: number) => void
   /** When the attempt started, which decides whether it is the last (default: now). */
   readonly startedAtMs?: number
   readonly hasInvalidData?: boolean | undefined
@@ -134,6 +135,7 @@ export function failureCompletion(
       `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`,
     )
   if (decision.action === 'retry') {
+    rules.onRetry?.(job, error, decision.delayMs)
     // The backoff grows only with counted attempts, and no breaker may be open to hold these retries back.
     const delayMsMin = isStoreFull ? retryDelayMs(runtime, begun + (spared ?? 0)) : 0
     return {

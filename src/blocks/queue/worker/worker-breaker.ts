@@ -12,8 +12,8 @@ import { type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
 const TTL_MS = 24 * 60 * 60_000
 /** A job that has been failing for this long makes its worker `degraded`, also if no breaker is open. */
 const LONG_FAILURE_MS = 60_000
-/** Twice the longest default backoff. Another worker may have ended the job by then. */
-const LONG_FAILURE_SHOWN_MS = 10 * 60_000
+/** How long after its next retry is due that state ends. Another worker may have ended the job by then. */
+const LONG_FAILURE_SHOWN_MS = 5 * 60_000
 
 /** Connects the circuit breaker of a queue's worker to its claims, its health and the store. */
 export class WorkerBreaker {
@@ -48,6 +48,10 @@ export class WorkerBreaker {
     else if (this.#isLongFailure(job)) background.restore()
   }
 
+  readonly retries = (job: StoredJob, error: unknown, delayMs: number): void => {
+    if (this.#isLongFailure(job)) this.#degrade(error, Math.min(delayMs + LONG_FAILURE_SHOWN_MS, TTL_MS))
+  }
+
   /** A job that is retried by time opens no breaker and becomes no dead letter for hours, so only health shows its outage. */
   #isLongFailure({ failedAt }: StoredJob): boolean {
     if (failedAt === undefined || !this.#isTimed || this.#loop.breaker.isOpen) return false
@@ -69,7 +73,6 @@ export class WorkerBreaker {
     const wasOpen = breaker.isOpen
     const isOutage = breaker.failed(job.id, isLast, { ...job, counted: job.begun })
     if (breaker.isOpen) this.#degrade(error, breaker.outageMs)
-    else if (!isLast && this.#isLongFailure(job)) this.#degrade(error, LONG_FAILURE_SHOWN_MS)
     if (wasOpen && !breaker.isOpen) this.#closed()
     if (wasOpen || !breaker.isOpen) return isOutage
     this.#loop.wake()

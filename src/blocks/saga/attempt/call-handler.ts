@@ -3,13 +3,14 @@ import { DureError } from '../../../foundation/errors.ts'
 import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-span.ts'
 import { callAround, type HandlerCall } from '../../core/around.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
-import { claimOf } from '../../core/claim/claim.ts'
+import { claimOf, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { keyScopes } from '../../core/key-scope.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
-import type { ClaimedSaga, Journal } from '../storage/journal.ts'
+import type { ClaimedSaga } from '../storage/claimed-saga.ts'
+import type { Journal } from '../storage/journal.ts'
 import type { Failure } from '../storage/saga-rows.ts'
 import type { StepConfirmation } from './step-confirmation.ts'
 import type { StepKeys } from './step-keys.ts'
@@ -127,6 +128,12 @@ async function callWithTimeout<Result>(
     undoKey,
     attempt,
   })
+  let hasReadSignal = false
+  const noticeLoss = (): void => void (claimed.hasSeenLoss ||= hasReadSignal && claimed.signal.aborted)
+  watchSignal(step, () => {
+    hasReadSignal = true
+    noticeLoss()
+  })
   const sources = [claimed.signal, ...(signal === undefined ? [] : [signal])]
   let giveUp = (_: unknown): void => {}
   const isReleased = (): boolean => hasCode(claimed.signal.reason, 'closed')
@@ -135,6 +142,7 @@ async function callWithTimeout<Result>(
     // If the worker is shutting down, end the attempt before aborting the handler's signal, so that whatever the
     // handler returns in reaction to the abort is discarded.
     if (isReleased()) giveUp(claimed.signal.reason)
+    noticeLoss()
     controller.abort(sources.find(({ aborted }) => aborted)?.reason)
   }
   for (const source of sources) source.addEventListener('abort', abort, { once: true })

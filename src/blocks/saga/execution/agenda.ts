@@ -77,10 +77,10 @@ export class Agenda {
   /** The time of the latest event that the function has seen. */
   clockMs = 0
   /**
-   * Whether the function has a `steps.messages` loop. Only timers then wait for a late timer, because a periodic one would
+   * How many `steps.messages` loops the function is in. While there is one, only timers wait for a late timer, because a periodic one would
    * delay every reply for as long as the downtime has lasted.
    */
-  hasLoop = false
+  loops = 0
   readonly #originMs: number
   /** The lag of that event's handler. It passes on unchanged, so that the time of commits is not credited too. */
   #handlerLagMs: number | undefined
@@ -145,7 +145,7 @@ export class Agenda {
   /** The time until which an event waits for steps that began late, and whose ends may count as earlier than it. */
   #heldUntilMs(event: EventTime, late: readonly LateStep[]): number {
     const atMs = timeOf(event)
-    const waitsForTimers = !this.hasLoop || event.position === TIMER_POSITION
+    const waitsForTimers = this.loops === 0 || event.position === TIMER_POSITION
     let untilMs = event.realMs
     for (const { realMs, lagMs = 0, beganAt = NEVER, isTimer } of late) {
       if (isTimer && !waitsForTimers) continue

@@ -2,6 +2,7 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { unwatchedSignal } from '../../core/claim/claim.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { Compensation } from '../attempt/compensation.ts'
@@ -324,7 +325,9 @@ export class StepScheduler {
       this.calls.warnOnce('nested-step', name, `${problem}: call it from the saga function`)
     }
     const run = (step: Step) =>
-      this.calls.runHandler({ step: name, isCompensation: true, signal: step.signal }, () => undo!.run(step))
+      this.calls.runHandler({ step: name, isCompensation: true, signal: unwatchedSignal(step) }, () =>
+        undo!.run(step),
+      )
     this.compensations.set(name, undo && { ...undo, run })
     if (undo !== undefined && this.#replayed?.delete(name)) this.#recheck()
     const existing = this.journal.steps.get(name)

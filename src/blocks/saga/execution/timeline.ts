@@ -91,9 +91,10 @@ export class Timeline {
     return this.#agenda.lagMs(call, this.#nowMs())
   }
 
-  /** Records that the function has a `steps.messages` loop. */
-  markLoop(): void {
-    this.#agenda.hasLoop = true
+  /** Records that the function is in a `steps.messages` loop, until the result is disposed. */
+  enterLoop(): Disposable {
+    this.#agenda.loops++
+    return { [Symbol.dispose]: () => void this.#agenda.loops-- }
   }
 
   /** Runs a call of the function, and holds back its outcome until it is the next event. */

@@ -38,6 +38,7 @@ export function messagesStep(
   let count = 0
   return {
     async *[Symbol.asyncIterator]() {
+      using _loop = scheduler.timelines.main.enterLoop()
       for (;;) {
         const number = ++count
         const step = `${name} ${number}`
@@ -67,7 +68,6 @@ function takeMessage(
 ): Promise<Taken | undefined> {
   return scheduler.track(step, async (call) => {
     const existing = scheduler.register(call)
-    scheduler.timelines.of(call).markLoop()
     let end = existing?.end
     if (end !== undefined) scheduler.timelines.of(call).replay(call, existing!)
     else {

@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { unwatchedSignal } from '../../core/claim/claim.ts'
 import { DEFAULT_ATTEMPTS, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
 import { wrapUndo } from '../attempt/call-handler.ts'
@@ -10,7 +11,7 @@ import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
-import { LOSS_CAUSES } from '../storage/journal.ts'
+import { LOSS_CAUSES } from '../storage/claimed-saga.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkStep, compensationOf } from './check-steps.ts'
@@ -94,8 +95,8 @@ async function attemptAndStore(
   const timeline = scheduler.timelines.of(call)
   const { lagMs } = scheduler.lagOf(call)
   const { claimed } = scheduler.journal
-  const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) => {
-    const handler = { step: name, isCompensation: false, signal }
+  const enter = <Result>(step: Step, inside: () => Result | Promise<Result>) => {
+    const handler = { step: name, isCompensation: false, signal: unwatchedSignal(step) }
     claimed.handlers.add(handler)
     return scheduler.calls.runHandler(handler, inside).finally(() => claimed.handlers.delete(handler))
   }

@@ -6,10 +6,8 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
-import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { hasCode, isTransient } from '../../core/classify-error.ts'
-import { retry } from '../../core/retry.ts'
+import { type ClaimedSaga, claimLost, retryPastLease, retryWhileClaimed } from './claimed-saga.ts'
 import { discardDeadJobsOfRun } from './dead-jobs.ts'
 import { deleteRows } from './delete-rows.ts'
 import { deleteFanOuts } from './fan-out.ts'
@@ -29,6 +27,7 @@ import { asIndexed, isUnlisted, putRun, sentinelKey } from './run-index.ts'
 import { enqueueSaga } from './saga-queues.ts'
 import {
   DATA_BYTES_MAX,
+  hasFailed,
   logRange,
   REPAIR_MARKER,
   type RunRecord,
@@ -40,46 +39,6 @@ import {
 } from './saga-rows.ts'
 import { requestedStop, stoppedRows, stoppedState } from './stop-request.ts'
 import { withKeyTargets } from './used-id.ts'
-
-export const LOSS_CAUSES =
-  'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
-
-/**
- * A saga that this worker has claimed. `claim` is a comparison on the version of the saga's queue row. Every write
- * includes it, so it acts as the fencing token.
- */
-export interface ClaimedSaga {
-  readonly saga: string
-  readonly id: string
-  readonly claim: Comparison
-  /** Returns the operations that end the claim, and free the saga's slot in the `perKey` concurrency limit. */
-  readonly leave: () => readonly Operation[]
-  /** Stops counting the saga towards its worker's concurrency. It may keep running. */
-  freeSlot(): void
-  /** Waits for a slot after `freeSlot`. */
-  regainSlot(): Promise<void>
-  /** Whether the claim counts towards a `perKey` limit, which only a suspension frees. */
-  readonly isLimited: boolean
-  /**
-   * Aborts when the worker may have lost its claim on the saga. It also aborts, with a `closed` error, when the worker
-   * gives up the claim.
-   */
-  readonly signal: AbortSignal
-  /** Aborts when the worker closes. Until then, a write is retried even if the claim may be lost. */
-  readonly closing: AbortSignal
-  /** The background task through which store errors are reported. All sagas of the worker share it. */
-  readonly task: BackgroundTask
-  /** Whether the previous worker lost its claim. */
-  readonly isRecovered: boolean
-  /** How many workers in a row have lost it. */
-  readonly losses: number
-  /** How long to wait for a handler to return after its timeout. */
-  readonly graceMs: number
-  /** Additions to `RunRecord.keyTargets`, which are stored when the claim ends. */
-  readonly keyTargets: Set<string>
-  /** The calls of step handlers that have not returned. */
-  readonly handlers: Set<{ readonly step: string }>
-}
 
 /**
  * The stored progress of a saga that this worker has claimed. Each write is conditional on the claim, which fences off
@@ -295,7 +254,9 @@ export class Journal {
   async write(name: string, record: StepRecord, more: readonly Operation[] = []): Promise<void> {
     const own = this.#stepRow(name)
     const value = encode(record)
-    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }, ...more])
+    const isFinished = record.end !== undefined && (!hasFailed(record) || record.undo === 'done')
+    const operations: Operation[] = [{ kind: 'put', key: own.key, value }, ...more]
+    const version = await this.#commit(own, operations, undefined, isFinished && !this.claimed.hasSeenLoss)
     this.#setRow(name, { value, version: version! })
     this.steps.set(name, record)
   }
@@ -425,6 +386,7 @@ export class Journal {
     own: Comparison,
     operations: readonly Operation[],
     inbox?: Comparison,
+    isFinished = false,
   ): Promise<Version | undefined> {
     const { claim } = this.claimed
     const comparisons = [claim, own, ...(inbox === undefined ? [] : [inbox])].map(({ key, version }) => ({
@@ -432,7 +394,7 @@ export class Journal {
       version,
     }))
     this.#unconfirmedCommits++
-    const version = await this.#retryWrite(async (isRetry) => {
+    const commit = async (isRetry: boolean): Promise<Version | undefined> => {
       const result = await this.#context.store.commit({ comparisons, operations })
       if (result.committed) return result.version
       const [claimed, found] = result.found
@@ -443,49 +405,19 @@ export class Journal {
       assert(found === own.version, 'only the worker that has claimed a saga writes its journal')
       await this.readInbox()
       return undefined
-    })
+    }
+    const version = await (isFinished
+      ? retryPastLease(this.#context.runtime, this.claimed, commit)
+      : this.withRetries(commit))
     this.#unconfirmedCommits--
     if (equalBytes(own.key, this.#runRow().key)) this.#writtenRunVersion = version
     return version
   }
 
-  /**
-   * Like `withRetries`, but outlasts an outage that ends the lease. The claim's row fences the write, so a finished step is
-   * kept unless another worker has taken the saga. The run then continues under a new claim.
-   */
-  async #retryWrite<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
-    const { task, signal, closing } = this.claimed
-    let hasOutlastedLease = false
-    const value = await retry(this.#context.runtime, (attempt) => request(attempt > 1), {
-      onSuccess: () => task.succeeded(),
-      onFailure: (error) => {
-        if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
-        hasOutlastedLease = signal.aborted
-        if (signal.aborted && closing.aborted) throw claimLost(this.claimed)
-        return task.failed(error)
-      },
-    })
-    if (hasOutlastedLease) throw claimLost(this.claimed)
-    return value
-  }
-
-  /** Retries transient errors until the request succeeds, or the claim may have been lost. */
   withRetries<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
-    const { task, signal } = this.claimed
-    return retry(this.#context.runtime, (attempt) => request(attempt > 1), {
-      signal,
-      onSuccess: () => task.succeeded(),
-      onFailure: (error) => {
-        if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
-        if (signal.aborted) throw claimLost(this.claimed)
-        return task.failed(error)
-      },
-    })
+    return retryWhileClaimed(this.#context.runtime, this.claimed, request)
   }
 }
-
-const claimLost = ({ saga, id }: ClaimedSaga): DureError =>
-  new DureError('lease-lost', `another worker has claimed the saga ${saga}/${id}`)
 
 /** Round-trips a result through JSON, so that the saga function sees the same value on its first run and on replay. */
 export const encodeResult = (result: unknown, what: string): unknown => {

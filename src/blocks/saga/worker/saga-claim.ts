@@ -9,8 +9,7 @@ import { logOf } from '../../core/monitor.ts'
 import type { ClaimLoop } from '../../queue/claim/claim-loop.ts'
 import type { ClaimedJob } from '../../queue/claim/claim-writer.ts'
 import { dequeue } from '../../queue/job-moves.ts'
-import type { ClaimedSaga } from '../storage/journal.ts'
-import { LOSS_CAUSES } from '../storage/journal.ts'
+import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
 import { putRun } from '../storage/run-index.ts'
 import { enqueueSaga, queueOf } from '../storage/saga-queues.ts'
 import { readRun, rowKey } from '../storage/saga-rows.ts'
@@ -26,6 +25,7 @@ export class SagaClaim implements ClaimedSaga {
   readonly id: string
   readonly claim: Comparison
   readonly closing: AbortSignal
+  hasSeenLoss = false
   readonly task: BackgroundTask
   readonly isRecovered: boolean
   readonly isLimited: boolean

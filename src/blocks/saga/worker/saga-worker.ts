@@ -206,6 +206,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   async run(job: ClaimedJob, slot: Slot): Promise<void> {
     const claimed = new SagaClaim(this.#context, this.#definition, job, this.#writing, this.loop)
     this.#claims.add(claimed)
+    slot.claim.handler = claimed
     void claimed.ended.then(() => this.#claims.delete(claimed))
     if (this.#releaseReason !== undefined) void claimed.release(this.#releaseReason)
     void this.#work(claimed, job).finally(() => claimed.end())
