@@ -5,7 +5,7 @@ import { cache } from './cache/application.ts'
 import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
-import { scenarios } from './harness/scenario.ts'
+import { recentScenarios } from './harness/recent.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
@@ -79,7 +79,7 @@ export async function runSeed(
   if (features === SAGA_REPLAY) return runProgram(seed, shrinkRuns)
   let failure: Failure | undefined
   let runs = 0
-  const property = fc.asyncProperty(scenarios(features), async (scenario) => {
+  const property = fc.asyncProperty(recentScenarios(features), async (scenario) => {
     if (runs++ > shrinkRuns) return true
     await using environment = createEnvironment()
     const run = new ScenarioRun(environment, features)

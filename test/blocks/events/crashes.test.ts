@@ -60,7 +60,7 @@ test.for([
 test.for([
   [1, 1_000],
   [2, 31_000],
-] as const)('after %i kills, mails wait for at most one export', ([kills, interruptedMs]) =>
+] as const)('after %i kills, mails wait for at most one export', ([kills, waitMs]) =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start({}, {})
     const [exports, mails] = [dure.topic('exports'), dure.topic('mails')]
@@ -79,9 +79,7 @@ test.for([
     const sent: unknown[] = []
     await mails.subscribe('g', ({ data }) => sent.push(data), { retryForMs: HOUR })
     await mails.publish('new')
-    await sleep(1_000)
-    expect(sent).toContain('new')
-    await sleep(interruptedMs)
-    expect(sent).toContain('old')
+    await sleep(waitMs)
+    expect(sent.sort()).toEqual(['new', 'old'])
   }),
 )

@@ -94,3 +94,16 @@ test.for([
     for (const mail of [interrupted, await mails.add('new')]) await mail.result({ waitMs: interruptedMs })
   }),
 )
+
+test('a job that has started does not expire after an allowed crash', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [doomed, { dure }] = [start(), start()]
+    const queue = dure.queue<number, string>('index')
+    const { id } = await queue.add(0, { expiresInMs: 5_000 })
+    await doomed.dure.queue('index').work(never, { crashes: 1 })
+    await sleep(1_000)
+    doomed.kill()
+    await queue.work(() => 'built', { crashes: 1 })
+    await sleep(MINUTE)
+    expect(await queue.get(id).state()).toMatchObject({ state: 'done', runs: 2 })
+  }))

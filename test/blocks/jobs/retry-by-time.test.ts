@@ -159,3 +159,12 @@ test("a job's handlerTimeoutMs replaces its worker's, also from a schedule, a sa
   await dure.advance(MINUTE)
   expect(aborted).toEqual(['add', 'add', 'schedule', 'saga'].map((data) => [data, 5_000]))
 })
+
+test('an attempt that fails before its handler is called is not a run', async () => {
+  const { dure } = await start()
+  const queue = dure.queue('mails')
+  await queue.work(() => {}, { limiter: dure.limiter('api', { count: 1, perMs: HOUR }), cost: () => 2 })
+  const { id } = await queue.add(0)
+  await dure.advance(MINUTE)
+  expect(await queue.get(id).state()).toMatchObject({ state: 'failed', attempts: 1, runs: 0 })
+})

@@ -7,11 +7,14 @@ import type { World } from './world.ts'
 export const BREAKER_JOBS = 5
 const BREAKER_WINDOW = 9
 const DEFAULT_OUTAGE_MS = 3_600_000
+const DEFAULT_CRASHES = 4
 
 /** The options of a worker or a subscription, or of a job. */
 export interface Policy {
   readonly name?: string | undefined
+  readonly retryForMs?: number | undefined
   readonly attempts?: number | undefined
+  readonly crashes?: number | undefined
   readonly backoffMs?: BackoffMs | undefined
   readonly outageMs?: number | undefined
   readonly onError?: unknown
@@ -25,7 +28,53 @@ export const policyOf = (worker: Policy, own: Policy): Policy => ({
   backoffMs: own.backoffMs ?? worker.backoffMs,
 })
 
-export const limitOf = ({ attempts = 5 }: Policy): number => attempts
+export const limitOf = ({ attempts, retryForMs }: Policy): number =>
+  attempts ?? (retryForMs === undefined ? 5 : Infinity)
+export const outageMsOf = ({ outageMs, retryForMs }: Policy): number =>
+  outageMs ?? (retryForMs === undefined ? DEFAULT_OUTAGE_MS : 0)
+
+/** Whether this many failures and crashes may use up the attempts or the crashes that a policy allows. */
+export const mayBeUsedUp = (policy: Policy, failures: number, crashes: number): boolean =>
+  failures + Math.max(0, crashes - (policy.crashes ?? 0)) >= limitOf(policy) ||
+  (policy.retryForMs !== undefined && crashes > (policy.crashes ?? DEFAULT_CRASHES))
+
+/** Whether an attempt was told that its time is up. `retriedByTime` checks that it was. */
+export const isOutOfTime = ({ attempts }: Pick<Work, 'attempts'>, { retryForMs }: Policy): boolean =>
+  retryForMs !== undefined && attempts.some(({ told }) => told.isLastAttempt)
+
+/** The earliest time at which `retryForMs` may have passed on some clock. A crash alone does not start that period. */
+function earliestDeadlineMs(
+  { skewMs }: World,
+  { attempts }: Work,
+  { retryForMs = Infinity }: Policy,
+): number {
+  const first = attempts.find(
+    ({ isSnoozed, outcome, abortMs }) => abortMs < Infinity || (!isSnoozed && outcome !== 'is killed'),
+  )
+  return Math.min(first?.endMs ?? Infinity, first?.abortMs ?? Infinity) + retryForMs - skewMs
+}
+
+/** Yields the attempts that were the last before `retryForMs` had passed, or were not after it. `isPrompt` says that failures are stored at once. */
+export function* retriedByTime(world: World, work: Work, policy: Policy, isPrompt = true): Generator<string> {
+  const { retryForMs, onError } = policy
+  if (retryForMs === undefined) return
+  const failed = work.attempts.find(hasFailed)
+  // A failure is lost if its worker crashes or is cut off before it is stored.
+  const next = failed && work.attempts[work.attempts.indexOf(failed) + 1]
+  const isStored =
+    isPrompt && onError !== snooze && next !== undefined && !mayHaveCrashed(world, failed!, next)
+  for (const { told, startMs } of work.attempts) {
+    if (
+      told.isLastAttempt &&
+      told.attempt! < limitOf(policy) &&
+      startMs < earliestDeadlineMs(world, work, policy)
+    )
+      yield `${work.name} had its last attempt with time and attempts left`
+    if (!told.isLastAttempt && isStored && startMs > (failed?.endMs ?? Infinity) + retryForMs + world.skewMs)
+      yield `${work.name} was retried after its time`
+  }
+}
+
 export const failsAtOnce = ({ onError }: Policy): boolean => onError === deadLetter || onError === skip
 
 /** Whether an attempt failed by throwing, without having been aborted or snoozed. */
@@ -41,30 +90,39 @@ export function* misinformed({ name, attempts }: Work, policy: Policy, queue?: s
   const limit = limitOf(policy)
   for (const { told } of attempts) {
     if (told.name !== (policy.name ?? queue)) yield `${name} had the name ${told.name}`
-    if (told.attempt! > limit || told.isLastAttempt !== (told.attempt === limit))
+    const mayBeEarly = policy.retryForMs !== undefined && told.isLastAttempt === true
+    if (told.attempt! > limit || (told.isLastAttempt !== (told.attempt === limit) && !mayBeEarly))
       yield `${name} had isLastAttempt ${told.isLastAttempt} in attempt ${told.attempt} of ${limit}`
   }
 }
 
-/** Only a snooze or a shutdown repeats a last attempt, and what `isExcused` accepts. */
+const mayHaveCrashed = ({ crashes }: World, attempt: Attempt, next: Attempt): boolean =>
+  crashes.some(({ line }) => attempt.start < line && line < next.start)
+
+/** Only a snooze, a shutdown or an allowed crash repeats a last attempt, and what `isExcused` accepts. */
 export function* repeatedLastAttempts(
+  world: World,
   { name, attempts }: Work,
-  { onError }: Policy,
+  { onError, retryForMs, crashes }: Policy,
   isExcused: (attempt: Attempt) => boolean = () => false,
 ): Generator<string> {
-  for (const attempt of attempts.slice(0, -1)) {
+  for (const [at, attempt] of attempts.slice(0, -1).entries()) {
     const { told, isSnoozed, shutDown, outcome } = attempt
     const mayRepeat = isSnoozed || shutDown !== undefined || (onError === snooze && outcome !== 'is killed')
-    if (told.isLastAttempt && !mayRepeat && !isExcused(attempt)) yield `${name} ran after its last attempt`
+    // These options allow crashes that use no attempt.
+    const mayBeFree =
+      (retryForMs ?? crashes) !== undefined && mayHaveCrashed(world, attempt, attempts[at + 1]!)
+    if (told.isLastAttempt && !mayRepeat && !mayBeFree && !isExcused(attempt))
+      yield `${name} ran after its last attempt`
   }
 }
 
-export function* earlyRetries(
-  { skewMs }: World,
-  { name, attempts }: Work,
-  policy: Policy,
-): Generator<string> {
+export function* earlyRetries(world: World, work: Work, policy: Policy): Generator<string> {
+  const { name, attempts } = work
+  const { skewMs } = world
   for (const [at, next] of attempts.slice(1).entries()) {
+    // The last attempt starts when the time is up.
+    if (next.startMs >= earliestDeadlineMs(world, work, policy)) return
     const waitedMs = next.startMs - attempts[at]!.endMs
     if (hasFailed(attempts[at]!) && waitedMs < (fixedBackoffMs(policy) ?? 0) - skewMs)
       yield `${name} was retried after ${waitedMs} ms`
@@ -76,13 +134,17 @@ export function* earlyRetries(
  * had opened its circuit breaker. `all` is the work of one queue or consumer group.
  */
 export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Generator<string> {
-  const { outageMs = DEFAULT_OUTAGE_MS, onError } = worker
+  const outageMs = outageMsOf(worker)
   // These failures are not reported to the breaker.
-  if (failsAtOnce(worker) || onError === snooze) return
+  if (failsAtOnce(worker) || worker.onError === snooze) return
   const byEnd = all.flatMap(({ attempts }) => attempts).sort((left, right) => left.end - right.end)
-  for (const { name, attempts, isHurried } of all) {
+  for (const work of all) {
+    const { name, attempts, isHurried } = work
     if (isHurried) continue
     const last = attempts.find(({ told }) => told.isLastAttempt)
+    // The breaker holds back only the last of the allowed attempts.
+    if (worker.retryForMs !== undefined && last && last.startMs >= earliestDeadlineMs(world, work, worker))
+      continue
     if (last === undefined || last === attempts[0] || !hasFailed(attempts[0]!)) continue
     // A recovered job starts without asking the breaker.
     if (world.crashes.some(({ line }) => attempts[0]!.start < line && line < last.start)) continue

@@ -1,4 +1,5 @@
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
+import { DureError } from '../../../src/foundation/errors.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import { TestProcess } from '../../../src/proof/test-dure/test-process.ts'
 import { TestWorld } from '../../../src/proof/test-dure/test-world.ts'
@@ -13,6 +14,8 @@ export interface Connection {
   readonly runtime: BlockRuntime
   /** Afterwards no timer of the runtime fires, and no call to the store returns. */
   kill(): void
+  /** Fails all calls to the store and lets the leases expire, until the result is called. That must be after they have expired. */
+  disconnect?(): () => void
 }
 
 /** A store and a clock. */
@@ -23,6 +26,33 @@ export interface Environment extends AsyncDisposable {
   advance(durationMs: number): Promise<void>
   /** Lets time pass until a call has returned. */
   complete<Result>(call: Promise<Result>): Promise<Result>
+}
+
+function connect(world: TestWorld, name: string, onRequest: () => void): Connection {
+  let isConnected = true
+  const process = new TestProcess(world, {
+    name,
+    logger: undefined,
+    onRequest() {
+      onRequest()
+      if (!isConnected) throw new DureError('unavailable', 'the store is unreachable', { retryable: true })
+    },
+  })
+  const { store, runtime } = process
+  return {
+    store,
+    runtime,
+    kill: () => process.kill(),
+    disconnect() {
+      isConnected = false
+      for (const lease of store.leases) {
+        lease.unpin(false)
+        // A client gives up its lease before the store does.
+        runtime.timer(0.9 * lease.ttlMs, () => lease.abandon())
+      }
+      return () => (isConnected = true)
+    },
+  }
 }
 
 /** The store and the clock of `testDure`, for any number of processes. */
@@ -39,7 +69,7 @@ export function virtualEnvironment({ seed = 1, iterationsMax = ITERATIONS_MAX } 
     })
   return {
     isVirtual: true,
-    connect: async (name, onRequest) => new TestProcess(world, { name, logger: undefined, onRequest }),
+    connect: async (name, onRequest) => connect(world, name, onRequest),
     advance: async (durationMs) => void (await run(durationMs, () => false)),
     async complete(call) {
       let hasReturned = false

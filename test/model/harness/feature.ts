@@ -5,6 +5,13 @@ import type { Process, World } from './world.ts'
 export interface Feature<Setup = unknown, Operation = unknown> {
   readonly setup: fc.Arbitrary<Setup>
   readonly operation: fc.Arbitrary<Operation>
+  /**
+   * The options that earlier releases lack, by the end of the path of the objects that get them, such as `jobs.work`. A path
+   * consists of the names of the feature and its fields, and of the kinds of operations.
+   */
+  readonly recent?: Readonly<Record<string, fc.Arbitrary<object>>>
+  /** Whether its guarantees cover an outage of the store. */
+  readonly checksOutages?: true
   /** The rows, as `part/part = value`, that outlast retention. Their number must not grow with use. */
   readonly permanentRows: RegExp
   create(world: World, setup: Setup): Application<Operation>

@@ -32,6 +32,8 @@ export interface Attempt extends Call {
   confirmed?: number
   /** The line at which it was aborted while its process was closing. */
   shutDown?: number
+  /** The line at which it was aborted while its process could not reach the store. Another worker may then take its work. */
+  lost?: number
   /** Whether it called `job.snooze`. */
   isSnoozed?: boolean
 }
@@ -79,6 +81,7 @@ export async function handle<Result>(
   const aborted = (): void => {
     const line = world.log(`${name} is aborted`)
     if (process.state === 'closing') attempt.shutDown = line
+    if (process.isCutOff) attempt.lost = line
     attempt.abortMs = Date.now()
   }
   const end = (outcome: Attempt['outcome']): void => {
@@ -126,10 +129,10 @@ export function runningAt(
   )
 }
 
-/** A confirmed job is done, so the rest of its handler occupies only its worker. */
+/** A job that is confirmed is done, and one that is lost belongs to no key, so the rest of its handler occupies only its worker. */
 export const untilConfirmed = (attempt: Attempt): Attempt => ({
   ...attempt,
-  end: attempt.confirmed ?? attempt.end,
+  end: attempt.confirmed ?? attempt.lost ?? attempt.end,
 })
 
 /** For a subscription or a schedule in code, the timeout of `close` is the grace period. */

@@ -77,7 +77,7 @@ export class ScenarioRun {
 
   async #disturb(disturbance: Disturbance): Promise<void> {
     const { world } = this
-    const index = 'worker' in disturbance ? disturbance.worker % world.workers.length : 0
+    const index = 'worker' in disturbance ? (disturbance.worker ?? 0) % world.workers.length : 0
     const worker = world.workers[index]!
     switch (disturbance.kind) {
       case 'wait':
@@ -88,6 +88,11 @@ export class ScenarioRun {
         if (disturbance.afterRequests === 0) world.crash(worker)
         else worker.requestsUntilCrash = disturbance.afterRequests
         return
+      case 'outage':
+        return this.#cutOff(
+          disturbance.worker === undefined ? world.workers : [worker],
+          disturbance.durationMs,
+        )
       case 'deploy':
         await this.#stop(worker, disturbance.close)
         return this.#start(index, disturbance.release)
@@ -100,6 +105,12 @@ export class ScenarioRun {
       default:
         return disturbance satisfies never
     }
+  }
+
+  async #cutOff(workers: readonly Process[], durationMs: number): Promise<void> {
+    const reconnect = this.world.cutOff(workers, durationMs)
+    await this.#wait(durationMs)
+    reconnect()
   }
 
   async #start(index: number, release: Release): Promise<void> {

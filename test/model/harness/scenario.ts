@@ -28,7 +28,14 @@ const disturbance = fc.oneof(
   }),
 )
 
-export type Disturbance = Drawn<typeof disturbance>
+/** The store is unreachable for one worker, or by default for all. */
+export interface Outage {
+  readonly kind: 'outage'
+  readonly worker: number | undefined
+  readonly durationMs: number
+}
+
+export type Disturbance = Drawn<typeof disturbance> | Outage
 
 export interface Scenario {
   readonly workers: number

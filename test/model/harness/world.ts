@@ -15,6 +15,7 @@ export interface Process {
   readonly connection: Connection
   state: 'starting' | 'up' | 'closing' | 'gone'
   requestsUntilCrash: number
+  isCutOff?: boolean
   /** Called when the process has exited or crashed. */
   readonly onExit: Set<() => void>
 }
@@ -56,8 +57,15 @@ export class World {
   readonly producers: Dure[] = []
   /** A client whose clock is always right. */
   observer!: Dure
-  /** `by` names the handler that crashed its process. */
+  /** `by` names the handler that crashed its process. An outage counts too, from its line until `atMs`, because it ends leases. */
   readonly crashes: { readonly atMs: number; readonly line: number; readonly by: string | undefined }[] = []
+  /** The periods in which the store was unreachable for one worker, or for all if `isGeneral`. */
+  readonly outages: {
+    readonly line: number
+    readonly fromMs: number
+    readonly toMs: number
+    readonly isGeneral: boolean
+  }[] = []
   /** From the exit of each worker to the start of its replacement. */
   readonly downtimes: { readonly name: string; readonly fromMs: number; toMs: number }[] = []
   readonly releases = new Set<Release>()
@@ -151,6 +159,23 @@ export class World {
     const line = this.log(`${process.name} crashes`)
     this.crashes.push({ atMs: Date.now(), line, by })
     this.exit(process)
+  }
+
+  /** Makes the store unreachable for these workers, where the environment can. Call the result after `durationMs`. */
+  cutOff(workers: readonly Process[], durationMs: number): () => void {
+    const affected = workers.filter(({ state, connection }) => state !== 'gone' && connection.disconnect)
+    if (affected.length === 0) return () => {}
+    const line = this.log(`the store is unreachable for ${affected.map(({ name }) => name).join(', ')}`)
+    const [fromMs, toMs] = [Date.now(), Date.now() + durationMs]
+    this.outages.push({ line, fromMs, toMs, isGeneral: affected.length === this.workers.length })
+    this.crashes.push({ atMs: toMs, line, by: undefined })
+    const reconnects = affected.map(({ connection }) => connection.disconnect!())
+    for (const process of affected) process.isCutOff = true
+    return () => {
+      this.log('the store is reachable again')
+      for (const process of affected) process.isCutOff = false
+      for (const reconnect of reconnects) reconnect()
+    }
   }
 
   exit(process: Process): void {

@@ -14,15 +14,18 @@ import { Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
 import { attemptGuarantees, timedAttemptGuarantees } from './attempt-guarantees.ts'
-import { type Operation, operation, type Setup, setup } from './generator.ts'
+import { type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { guarantees, timedGuarantees } from './guarantees.ts'
 import { handleJob } from './handle-job.ts'
 import { concurrencyAt, type History, type Job, type Observation, resultOf } from './history.ts'
 import { keyGuarantees, timedKeyGuarantees } from './key-guarantees.ts'
+import { laws } from './laws.ts'
 
 export const jobs: Feature<Setup, Operation> = {
   setup,
   operation,
+  recent,
+  checksOutages: true,
   permanentRows: /^\+queue\/jobs\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new JobsApplication(world, drawn),
 }
@@ -52,6 +55,7 @@ class JobsApplication implements Application<Operation> {
       calls: [],
       observations: [],
       listings: [],
+      runCounts: [],
       refusals: [],
       resizes: [],
       limitRaised: Infinity,
@@ -160,6 +164,19 @@ class JobsApplication implements Application<Operation> {
       }
       // The list has the displaced id of a dead letter whose id a later job has.
       for (const each of listed) if (each.state === 'failed' && each.data !== undefined) this.#identify(each)
+      for (const { id, data, state, runs } of listed) {
+        const job = history.jobs.findLast((each) =>
+          data === undefined ? each.id === id && !each.duplicateOf : each.number === data,
+        )
+        if (job)
+          history.runCounts.push({
+            job,
+            state,
+            runs,
+            started: job.attempts.length,
+            line: this.#world.trace.length,
+          })
+      }
     }
     history.observations.push({
       line: this.#world.trace.length,
@@ -197,6 +214,7 @@ class JobsApplication implements Application<Operation> {
 
   async check(): Promise<void> {
     this.#history.effects = await readEffects(this.#world.observer)
+    if (this.#world.environment.isVirtual) verify(laws, this.#history)
     verify({ ...keyGuarantees, ...attemptGuarantees, ...guarantees }, this.#history)
     if (this.#world.environment.isVirtual)
       verify({ ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees }, this.#history)
@@ -324,8 +342,8 @@ class JobsApplication implements Application<Operation> {
       if (earlier) {
         earlier.mergedInto = job
         // Only the data is replaced.
-        const { name, attempts, backoffMs } = earlier.options
-        job.options = { ...job.options, name, attempts, backoffMs }
+        const { name, attempts, backoffMs, handlerTimeoutMs } = earlier.options
+        job.options = { ...job.options, name, attempts, backoffMs, handlerTimeoutMs }
       }
     } else if (added.isDuplicate) job.duplicateOf = earlier
     if (!added.isDuplicate) pending.push(job)
@@ -359,14 +377,14 @@ class JobsApplication implements Application<Operation> {
     const replays = jobs
       .filter((job) => letters.includes(job) && !isSuperseded(jobs[job.number]!))
       .map((letter, at): Job => {
-        const { priority, name, attempts, backoffMs, uniqueKey } = letter.options
+        const { priority, name, attempts, backoffMs, handlerTimeoutMs, uniqueKey } = letter.options
         return {
           name: `${letter.name} replayed`,
           number: letter.number,
           // If a later job has reused the id, the replay may get another one.
           id: this.#target([letter], 0) === letter ? letter.id : undefined,
           behaviour: { ...letter.behaviour, failures: 0, quirk: undefined },
-          options: { priority, name, attempts, backoffMs, uniqueKey },
+          options: { priority, name, attempts, backoffMs, handlerTimeoutMs, uniqueKey },
           key: letter.key,
           added: this.#world.trace.length,
           addedMs: Date.now(),

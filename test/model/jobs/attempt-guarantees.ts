@@ -21,12 +21,20 @@ export const attemptGuarantees: Guarantees<History> = {
         if (state.name !== options.name) yield `${name} is listed with the name ${state.name}`
   },
 
+  *"an attempt is aborted when its job's handlerTimeoutMs has passed"({ jobs, setup, world }) {
+    if (setup.batch || !world.environment.isVirtual) return
+    for (const { name, attempts, options } of jobs)
+      for (const { startMs, endMs, abortMs } of attempts)
+        if (Math.min(endMs, abortMs) > startMs + (options.handlerTimeoutMs ?? Infinity))
+          yield `${name} ran longer`
+  },
+
   *'a job that runs out of attempts sees exactly one last attempt'({ jobs, setup, world, calls }) {
     // When a batch is aborted because of one job, the others are requeued.
     const isRebatched = (attempt: Attempt): boolean =>
       attempt.abortMs < Infinity && calls.some((call) => call.length > 1 && call.includes(attempt))
     for (const job of jobs) {
-      yield* repeatedLastAttempts(job, setup.work, isRebatched)
+      yield* repeatedLastAttempts(world, job, setup.work, isRebatched)
       const hasRunOut = job.deadLettered && !failsAtOnce(setup.work) && !canNeverFit(setup, job)
       // A crash between the claim and the handler uses up an attempt too.
       const mayBeLost = world.crashes.some(

@@ -1,4 +1,4 @@
-import { BREAKER_JOBS } from '../harness/attempt-rules.ts'
+import { BREAKER_JOBS, outageMsOf } from '../harness/attempt-rules.ts'
 import { type Attempt, DEFAULT_GRACE_MS } from '../harness/handler.ts'
 import {
   canNeverFit,
@@ -42,8 +42,9 @@ export function couldStart(history: History, job: Job, from: Observation, to: Ob
   const failing = jobs.filter(({ attempts }) =>
     attempts.some((each) => each.outcome === 'throws' || each.abortMs < Infinity),
   )
-  if (isRetry && work.outageMs !== 0 && failing.length >= BREAKER_JOBS) return false
+  if (isRetry && outageMsOf(work) !== 0 && failing.length >= BREAKER_JOBS) return false
   if (world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + RECOVERY_MS > from.atMs)) return false
+  if (world.outages.some(({ fromMs, toMs }) => fromMs <= to.atMs && toMs >= from.atMs)) return false
   if (usesRate(calls.flat(), work.perSecond)) return false
   if (setup.quota !== undefined) {
     const { count, perMs } = setup.quota.limiter

@@ -11,6 +11,7 @@ import {
   DAY_MS,
   type Drawn,
   deadLetter,
+  HOUR_MS,
   ignore,
   linearBackoff,
   options,
@@ -68,7 +69,13 @@ export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
   schema: [anySchema()],
 })
 
-export const workOptions = options<Omit<WorkOptions<number>, 'limiter' | 'cost'>>({
+export type RetryLimits = Pick<WorkOptions, 'retryForMs' | 'crashes'>
+export const retryLimits = options<RetryLimits>({ retryForMs: [2_500, 20_000, HOUR_MS], crashes: [0, 1, 3] })
+export const handlerTimeout = options<Pick<AddOptions, 'handlerTimeoutMs'>>({
+  handlerTimeoutMs: [1_000, 60_000],
+})
+
+export const workOptions = options<Omit<WorkOptions<number>, 'limiter' | 'cost' | keyof RetryLimits>>({
   concurrency: [2, 5],
   attempts: [1, 2, 3],
   backoffMs: [0, 8_000, linearBackoff],
@@ -83,7 +90,7 @@ export const workOptions = options<Omit<WorkOptions<number>, 'limiter' | 'cost'>
 type AllAddOptions = AddOptions & Omit<AddManyOptions<number>, keyof AddOptions>
 
 const jobKind = record({
-  options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce' | 'uniqueKey'>>(
+  options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce' | 'uniqueKey' | 'handlerTimeoutMs'>>(
     {
       delayMs: [1_500, 2 * DAY_MS],
       // Relative to the time of the call.
@@ -152,5 +159,7 @@ export const operation = fc.oneof(
   variant(2, 'resume', {}),
 )
 
-export type Setup = Drawn<typeof setup> & SetupWithSchema
+export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
+
+export type Setup = Drawn<typeof setup> & SetupWithSchema & { readonly work: RetryLimits }
 export type Operation = Drawn<typeof operation> & OperationWithData

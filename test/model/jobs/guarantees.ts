@@ -1,4 +1,4 @@
-import { failsAtOnce, limitOf, policyOf } from '../harness/attempt-rules.ts'
+import { failsAtOnce, isOutOfTime, mayBeUsedUp, policyOf } from '../harness/attempt-rules.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
@@ -233,10 +233,11 @@ function mayFail({ world, calls, setup: { work } }: History, job: Job): boolean 
   const crashes = world.crashes.filter(
     ({ atMs, line }) => atMs >= job.addedMs && line < (job.deadLettered ?? Infinity),
   )
-  // Jobs that crash their workers cannot fail a sound job, unless it has only one attempt.
+  // Jobs that crash their workers cannot fail a sound job, unless one crash does.
   const isBystander = failures === 0 && crashes.every(({ by }) => by !== undefined && by !== job.name)
-  const limit = limitOf(policyOf(work, job.options))
-  return failures + crashes.length >= limit && (!isBystander || limit === 1)
+  const policy = policyOf(work, job.options)
+  if (failures > 0 && isOutOfTime(job, policy)) return true
+  return mayBeUsedUp(policy, failures, isBystander ? Math.min(1, crashes.length) : crashes.length)
 }
 
 function reportedEnds({ reply = {}, cancelled, deadLettered }: Job): string[] {

@@ -75,6 +75,14 @@ export interface History {
     readonly counts: JobCounts
     readonly listed: readonly JobState<number>[]
   }[]
+  /** The `runs` of each listed job, and how often its handler had `started` then. */
+  readonly runCounts: {
+    readonly job: Job
+    readonly state: JobState['state']
+    readonly runs: number
+    readonly started: number
+    readonly line: number
+  }[]
   readonly refusals: Refusal[]
   /** The calls of `setConcurrency`. */
   readonly resizes: { readonly process: Process; readonly line: number; readonly concurrency: number }[]

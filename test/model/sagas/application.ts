@@ -10,7 +10,7 @@ import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { checkLists, purgeAndCheck } from './find-and-purge.ts'
-import { holds, type Operation, operation, type Setup, setup } from './generator.ts'
+import { holds, type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
 import { addProgram, type History, type Run } from './history.ts'
 import { SagaCode } from './saga-code.ts'
@@ -22,6 +22,7 @@ const UNDO_RETRIED_FOR_MS = DAY_MS - 5 * 60_000
 export const sagas: Feature<Setup, Operation> = {
   setup,
   operation,
+  recent,
   permanentRows:
     /^\+queue\/[^/]+\/(limits|gate|consumer)\b|^\+saga\/\w+\/in\/\/tasks\b|:ended\/job\/09\/0+\/ =/,
   create: (world, drawn) => new SagasApplication(world, drawn),

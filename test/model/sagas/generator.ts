@@ -19,7 +19,16 @@ import {
   variant,
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
-import { type JobBehaviour, oneKey, perKey, queueOptions, threeKeys, workOptions } from '../jobs/generator.ts'
+import {
+  handlerTimeout,
+  type JobBehaviour,
+  oneKey,
+  perKey,
+  queueOptions,
+  retryLimits,
+  threeKeys,
+  workOptions,
+} from '../jobs/generator.ts'
 
 export const failAtOnce = () => 'fail' as const
 const hold = () => 'stuck' as const
@@ -94,7 +103,7 @@ const leaf = fc.oneof(
       { maxLength: 3 },
     ),
     undo,
-    options: options<Omit<JobsOptions, 'undo'>>(
+    options: options<Omit<JobsOptions, 'undo' | 'handlerTimeoutMs'>>(
       {
         allSettled: [true],
         delayMs: [1_500],
@@ -151,5 +160,7 @@ export const operation = fc.oneof(
 )
 
 export type Instruction = Drawn<typeof instruction>
+export const recent = { 'sagas.queueWork': retryLimits, '.jobs.options': handlerTimeout }
+
 export type Setup = Drawn<typeof setup>
 export type Operation = Drawn<typeof operation>

@@ -1,4 +1,11 @@
-import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
+import {
+  earlyRetries,
+  isOutOfTime,
+  mayBeUsedUp,
+  misinformed,
+  policyOf,
+  repeatedLastAttempts,
+} from '../harness/attempt-rules.ts'
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
@@ -99,7 +106,7 @@ export const guarantees: Guarantees<History> = {
         mayRepeat && told.attempt === 1 ? ++round : round,
       )
       for (const attempts of rounds.values()) {
-        yield* repeatedLastAttempts({ ...action, attempts }, policy)
+        yield* repeatedLastAttempts(world, { ...action, attempts }, policy)
         yield* earlyRetries(world, { ...action, attempts }, policy)
       }
     }
@@ -135,5 +142,8 @@ function mayFail({ world, setup }: History, { instruction, behaviour, attempts }
     instruction.kind === 'jobs' ? policyOf(setup.queueWork, instruction.options) : instruction.options
   const isFinal = [failAtOnce, deadLetter, skip].some((each) => each === policy.onError)
   const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
-  return failures + world.crashes.length >= (isFinal ? 1 : (policy.attempts ?? 5))
+  if (isFinal) return failures + world.crashes.length > 0
+  return (
+    mayBeUsedUp(policy, failures, world.crashes.length) || (failures > 0 && isOutOfTime({ attempts }, policy))
+  )
 }

@@ -7,12 +7,13 @@ import type { Application, Feature } from '../harness/feature.ts'
 import { addEffect, handle, readEffects, type Work } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
-import { CRON, type Operation, operation, type Setup, setup, WORK_OPTIONS } from './generator.ts'
+import { CRON, type Operation, operation, recent, type Setup, setup, WORK_OPTIONS } from './generator.ts'
 import { guarantees, type History, jobGuarantees, timedGuarantees } from './guarantees.ts'
 
 export const schedules: Feature<Setup, Operation> = {
   setup,
   operation,
+  recent,
   permanentRows: /^\+queue\/digests\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new SchedulesApplication(world, drawn),
 }

@@ -6,7 +6,7 @@ import type {
 } from '../../../src/blocks/schedule/stored/put-options.ts'
 import { type Drawn, HOUR_MS, ignore, options, record, variant } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
-import { perKey, queueOptions } from '../jobs/generator.ts'
+import { handlerTimeout, perKey, queueOptions } from '../jobs/generator.ts'
 
 /** The cron expression that is equivalent to each interval. */
 export const CRON: Readonly<Record<number, string>> = {
@@ -28,7 +28,7 @@ export const setup = record({
   behaviour: options<Behaviour>({ ...behaviours, failures: [1] }, 3),
   queue: queueOptions,
   perKey,
-  stored: options<Omit<PutScheduleOptions, keyof ScheduleWriteOptions>>({
+  stored: options<Omit<PutScheduleOptions, keyof ScheduleWriteOptions | 'handlerTimeoutMs'>>({
     catchUp: ['all', 'all', 'once', 'never'],
     overlap: ['allow', 'skip'],
     spreadMs: [1_000],
@@ -57,6 +57,8 @@ export const operation = fc.oneof(
   variant(2, 'resume', {}),
   variant(1, 'delete', {}),
 )
+
+export const recent = { 'schedules.stored': handlerTimeout }
 
 export type Setup = Drawn<typeof setup>
 export type Operation = Drawn<typeof operation>

@@ -48,7 +48,7 @@ export const jobGuarantees: Guarantees<History> = {
     const policy = policyOf(WORK_OPTIONS, options)
     for (const run of runs.values()) {
       yield* misinformed(run, policy, 'digests')
-      yield* repeatedLastAttempts(run, policy)
+      yield* repeatedLastAttempts(world, run, policy)
       yield* earlyRetries(world, run, policy)
     }
   },

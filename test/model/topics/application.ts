@@ -8,12 +8,14 @@ import { addEffect, handle, readEffects } from '../harness/handler.ts'
 import { InvalidData } from '../harness/invalid-data.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
-import { type Operation, operation, type Setup, setup } from './generator.ts'
+import { type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { type Delivery, guarantees } from './guarantees.ts'
 
 export const topics: Feature<Setup, Operation> = {
   setup,
   operation,
+  recent,
+  checksOutages: true,
   permanentRows:
     /^\+group\/events\/[^/]+\/(members\/(member|owner|used)|progress\/position)\b|^\+published\/events =|^\+topic\/.* = \[\]$/,
   create: (world, drawn) => new TopicsApplication(world, drawn),
@@ -85,8 +87,8 @@ class TopicsApplication implements Application<Operation> {
   async check(): Promise<void> {
     const effects = await readEffects(this.#world.observer)
     for (const group of this.#groups) {
-      for await (const { data } of this.#topic.deadLetters(group.name))
-        group.deliveries[data]!.isDeadLetter = true
+      for await (const { data, runs } of this.#topic.deadLetters(group.name))
+        Object.assign(group.deliveries[data]!, { isDeadLetter: true, runs })
       verify(guarantees, { ...group, effects, world: this.#world })
     }
   }

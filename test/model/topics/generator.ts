@@ -20,11 +20,11 @@ import {
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
 import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
-import { oneKey, threeKeys } from '../jobs/generator.ts'
+import { oneKey, type RetryLimits, retryLimits, threeKeys } from '../jobs/generator.ts'
 
 const group = record({
   confirms: fc.boolean(),
-  options: options<SubscribeOptions<number>>({
+  options: options<Omit<SubscribeOptions<number>, keyof RetryLimits>>({
     concurrency: [2, 5],
     attempts: [1, 2],
     graceMs: [0, 5_000],
@@ -56,6 +56,8 @@ export const operation = fc.oneof(
   }),
   variant(1, 'replay', {}),
 )
+
+export const recent = { 'topics.groups.options': retryLimits }
 
 export type Setup = Drawn<typeof setup> & SetupWithSchema
 export type Operation = Drawn<typeof operation> & OperationWithData

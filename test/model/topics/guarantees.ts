@@ -1,11 +1,16 @@
 import {
   failsAtOnce,
+  isOutOfTime,
+  limitOf,
+  mayBeUsedUp,
   misinformed,
   probingLastAttempts,
   repeatedLastAttempts,
+  retriedByTime,
 } from '../harness/attempt-rules.ts'
-import { deadLetter, skip } from '../harness/draw.ts'
-import { hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
+import { skip } from '../harness/draw.ts'
+import { isUndisputed } from '../harness/finished-work.ts'
+import { type Attempt, hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { Guarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
@@ -15,6 +20,8 @@ export interface Delivery extends Work {
   readonly key: string | undefined
   readonly isDuplicate: boolean
   isDeadLetter?: boolean
+  /** The `runs` of its dead letter. */
+  runs?: number
   /** The lines of the trace at which its dead letter was replayed. */
   readonly replays: number[]
 }
@@ -26,12 +33,57 @@ export type History = Setup['groups'][number] & {
   readonly world: World
 }
 
+/** A member that has lost its lease does not wait for its handlers beyond their timeouts, nor does the next owner. */
+const untilLost = (attempt: Attempt): Attempt => ({
+  ...attempt,
+  end: Math.min(attempt.lost ?? Infinity, attempt.end),
+})
+
+/** The attempts of an event, by the number of replays before them. */
+const roundsOf = ({ attempts, replays }: Delivery): Map<number, Attempt[]> =>
+  Map.groupBy(attempts, ({ start }) => replays.filter((line) => line < start).length)
+
 export const guarantees: Guarantees<History> = {
-  *'every event is handled, or fails for a reason'({ deliveries, options, confirms, effects }) {
-    const allowed = options.onError === deadLetter || options.onError === skip ? 1 : (options.attempts ?? 5)
+  *'with retryForMs, an event is retried until that time has passed or its attempts are used'({
+    deliveries,
+    options,
+    world,
+  }) {
+    if (!world.environment.isVirtual) return
+    for (const delivery of deliveries)
+      for (const attempts of roundsOf(delivery).values())
+        yield* retriedByTime(world, { ...delivery, attempts }, options)
+  },
+
+  *'a dead letter shows how often its handler ran'({ deliveries, world }) {
+    // The runs that end with their process are estimated.
+    if (world.crashes.length > 0) return
+    for (const delivery of deliveries) {
+      const started = roundsOf(delivery).get(delivery.replays.length)?.length ?? 0
+      if (delivery.isDeadLetter && delivery.runs !== started)
+        yield `${delivery.name} shows ${delivery.runs} of ${started} runs`
+    }
+  },
+
+  *'a finished event is not redelivered while its member lives and no other has taken over'({
+    deliveries,
+    world,
+  }) {
+    for (const { name, attempts } of deliveries)
+      for (const [at, next] of attempts.slice(1).entries())
+        if (hasSucceeded(attempts[at]!) && isUndisputed(world, attempts[at]!, next.start))
+          yield `${name} ran again`
+  },
+
+  *'every event is handled, or fails for a reason'({ deliveries, options, confirms, effects, world }) {
+    const allowed = failsAtOnce(options) ? 1 : limitOf(options)
     for (const { name, attempts, isDuplicate, isDeadLetter } of deliveries) {
       const isHandled = confirms ? effects.has(name) : attempts.some(({ outcome }) => outcome === 'returns')
-      const mayFail = attempts.filter((attempt) => !hasSucceeded(attempt)).length >= allowed
+      const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
+      const mayFail =
+        failures >= allowed ||
+        (failures > 0 && isOutOfTime({ attempts }, options)) ||
+        mayBeUsedUp(options, 0, Math.min(attempts.length, world.crashes.length))
       if (isDeadLetter && !mayFail) yield `${name} is a dead letter with attempts left`
       if (!isDuplicate && !isHandled && !isDeadLetter && !(mayFail && options.onError === skip))
         yield `${name} is lost`
@@ -51,12 +103,8 @@ export const guarantees: Guarantees<History> = {
       yield* misinformed(delivery, options)
       // A member that crashes has not stored its latest failures.
       if (world.crashes.length > 0) continue
-      const rounds = Map.groupBy(
-        delivery.attempts,
-        ({ start }) => replays.filter((line) => line < start).length,
-      )
-      for (const [round, attempts] of rounds) {
-        yield* repeatedLastAttempts({ ...delivery, attempts }, options)
+      for (const [round, attempts] of roundsOf(delivery)) {
+        yield* repeatedLastAttempts(world, { ...delivery, attempts }, options)
         const hasRunOut = (round < replays.length || isDeadLetter) && !failsAtOnce(options)
         if (hasRunOut && !attempts.at(-1)!.told.isLastAttempt)
           yield `${name} is a dead letter without a last attempt`
@@ -76,7 +124,14 @@ export const guarantees: Guarantees<History> = {
     for (const { key, attempts } of deliveries) {
       for (const attempt of attempts) {
         const running = (among: readonly Delivery[]) =>
-          runningAt(attempt, among.flatMap((each) => each.attempts).map(untilShutdown), options.graceMs)
+          runningAt(
+            attempt,
+            among
+              .flatMap((each) => each.attempts)
+              .map(untilShutdown)
+              .map(untilLost),
+            options.graceMs,
+          )
         if (
           running(deliveries).filter(({ process }) => process === attempt.process).length >
           (options.concurrency ?? 1)

@@ -14,7 +14,9 @@ export const NO_LIMITS: CrashLimits = { attempts: Infinity, crashesMax: Infinity
 export function withFreeCrashes(job: ClaimedJob, limits: CrashLimits): ClaimedJob {
   const freeCrashes = Math.min(limits.freeCrashes, crashesOf(job))
   const refund = Math.min(freeCrashes - (job.freeCrashes ?? 0), job.begun - 1)
-  return job.isLost && refund > 0 ? { ...withAttempts(job, job.begun - refund), freeCrashes } : job
+  if (!job.isLost || refund <= 0) return job
+  // A job that has started does not expire, even if it now has no attempt on record.
+  return { ...withAttempts(job, job.begun - refund), freeCrashes, expiresAt: undefined }
 }
 
 /**

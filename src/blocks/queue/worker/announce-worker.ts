@@ -1,6 +1,6 @@
 import { text } from '../../../foundation/bytes.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
-import { backoffTimers, pause } from '../../core/block-context.ts'
+import { pause } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
@@ -35,8 +35,7 @@ export async function announceWorker(
   await task.loop(signal, async () => {
     // The claim loop needs the same session, and reports why it cannot be opened.
     const opened = await session.open().catch(() => undefined)
-    if (opened === undefined || signal.aborted)
-      return pause(backoffTimers(context.runtime), REOPEN_MS, signal)
+    if (opened === undefined || signal.aborted) return pause(context.runtime, REOPEN_MS, signal)
     const { lease, fencingRow } = opened
     key = rowKey(queue, 'consumer', `${text(fencingRow.key).split('\0')[1]}\0${ordinal}`)
     await context.store.put(key, new Uint8Array(), { lease })

@@ -59,8 +59,6 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   /** The member's running handlers, which a shutdown interrupts. */
   readonly runs: Set<HandlerRun>
   readonly renewOwner: (slot: Slot) => Promise<void>
-  /** Lets other keys use the attempt's concurrency slot while it waits. */
-  readonly withoutSlot: <Result>(wait: Promise<Result>) => Promise<Result>
 }
 
 /** One call of the handler. */
@@ -172,7 +170,7 @@ export class Delivery<Data> {
   /** Records the attempt while it runs, and dead-letters an event whose attempts keep ending with their process. */
   async #handleGuarded(data: Data): Promise<number | undefined> {
     const { store, runtime } = this.#context
-    const { rows, policy, withoutSlot } = this.#options
+    const { rows, policy } = this.#options
     const key = rows.running(this.#entry.event)
     const update = <Result>(operation: () => Promise<Result>): Promise<Result | undefined> =>
       this.#retryOrLoseSlot('record an attempt', operation)
@@ -188,9 +186,7 @@ export class Delivery<Data> {
       }
       const { handlerSignal } = this.#slot
       using _turn =
-        crashes > 0
-          ? await withoutSlot(awaitSuspectTurn(runtime, this.#options, crashes, handlerSignal))
-          : undefined
+        crashes > 0 ? await awaitSuspectTurn(runtime, this.#options, crashes, handlerSignal) : undefined
       await update(() => writeCrashes(store, key, crashes + 1))
       return await this.#handle(data)
     } finally {

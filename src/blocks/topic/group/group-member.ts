@@ -110,7 +110,6 @@ export class GroupMember<Data> implements Closable {
       compacted,
       runs: new Set(),
       renewOwner: (slot) => this.#committer.renewOwner(slot),
-      withoutSlot: (wait) => this.#scheduler.withoutSlot(wait),
       succeeded: () => this.#succeeded(),
       failed: ({ id }, error, isLast) => this.#failed(id, error, isLast),
     }

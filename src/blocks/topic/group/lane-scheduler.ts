@@ -1,6 +1,6 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import { type BlockRuntime, pause } from '../../core/block-context.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
 import type { AttemptCounts } from '../../core/failure-policy.ts'
 import type { Entry } from './lane-entry.ts'
@@ -45,10 +45,6 @@ export class LaneScheduler {
    */
   #suspended: Lane[] = []
   readonly #runningKeys = new Map<string, Slot>()
-  /** How many of the running attempts have given up their concurrency slot. */
-  #waitingCount = 0
-  /** Resumes those of them that need their slot back. */
-  readonly #returning: (() => void)[] = []
   readonly #idle = withResolvers<void>()
   #probeTimer: Timer | undefined
   #isRetryNext = false
@@ -88,20 +84,6 @@ export class LaneScheduler {
     this.#dispatch()
   }
 
-  /** Lets other keys use the concurrency slot of a running attempt while that waits. `wait` must not reject. */
-  async withoutSlot<Result>(wait: Promise<Result>): Promise<Result> {
-    const isImmediate = await Promise.race([wait.then(() => true), pause(this.#runtime, 1).then(() => false)])
-    if (isImmediate) return wait
-    this.#waitingCount++
-    this.#dispatch()
-    await wait
-    await new Promise<void>((resume) => {
-      this.#returning.push(resume)
-      this.#dispatch()
-    })
-    return wait
-  }
-
   drop(slot: Slot): void {
     const isKept = (lane: Lane): boolean => lane.slot !== slot
     this.#ready = this.#ready.filter(isKept)
@@ -130,15 +112,10 @@ export class LaneScheduler {
   }
 
   #dispatch(): void {
-    const { concurrency, breaker } = this.#options
-    const hasRoom = (): boolean => this.#runningKeys.size - this.#waitingCount < concurrency
-    while (this.#returning.length > 0 && hasRoom()) {
-      this.#waitingCount--
-      this.#returning.shift()!()
-    }
     if (this.#isClosed) return
+    const { concurrency, breaker } = this.#options
     if (!breaker.isOpen && this.#heldBack.size > 0) this.#release(() => true)
-    while (hasRoom()) {
+    while (this.#runningKeys.size < concurrency) {
       const lane = this.#choose()
       if (lane === undefined) break
       if (lane.slot.drain.isPaused || this.#runningKeys.has(lane.key)) this.#suspended.push(lane)

@@ -232,7 +232,7 @@ export class JobProcess {
     return queue.work((job) => this.#handle(job), {
       concurrency,
       attempts: 4,
-      outageMs: OUTAGE_MS,
+      ...(random.next() < 0.3 ? { retryForMs: OUTAGE_MS, crashes: 1 } : { outageMs: OUTAGE_MS }),
       onError: (_, { data }) =>
         isHopeless(data.value - OVERWRITTEN) && random.next() < DEAD_LETTER_RATE ? 'dead-letter' : 'retry',
     })

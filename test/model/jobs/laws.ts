@@ -1,0 +1,47 @@
+import { policyOf, retriedByTime } from '../harness/attempt-rules.ts'
+import { isUndisputed } from '../harness/finished-work.ts'
+import type { Attempt } from '../harness/handler.ts'
+import type { Guarantees } from '../harness/verify.ts'
+import type { History, Job } from './history.ts'
+
+/** The three laws for jobs. They need exact times. */
+export const laws: Guarantees<History> = {
+  *'with retryForMs, a job is retried until that time has passed or its attempts are used'({
+    jobs,
+    setup,
+    world,
+  }) {
+    // The failure of a job is stored when its batch ends.
+    for (const job of jobs) yield* retriedByTime(world, job, policyOf(setup.work, job.options), !setup.batch)
+  },
+
+  *"a job's state shows how often its handler ran"({ runCounts, world, setup }) {
+    for (const { job, state, runs, started, line } of runCounts) {
+      // A claim counts before its handler starts: it may wait for its batch or its units, or be lost with its worker.
+      const isClaimed = state === 'running' || (job.cancelled !== undefined && (setup.batch || setup.quota))
+      const lost = world.crashes.filter((each) => each.atMs >= job.addedMs && each.line <= line).length
+      if (runs < started || runs > started + lost + (isClaimed ? 1 : 0))
+        yield `${job.name} is ${state} with ${runs} runs, and its handler had started ${started} times`
+    }
+  },
+
+  *'finished work is not discarded while its worker lives and no other has taken the job'(history) {
+    for (const job of history.jobs) {
+      for (const [at, attempt] of job.attempts.entries()) {
+        const discarded = job.attempts[at + 1]?.start ?? job.deadLettered
+        if (
+          discarded !== undefined &&
+          isFinished(history, job, attempt) &&
+          isUndisputed(history.world, attempt, discarded)
+        )
+          yield `${job.name} ran again or failed after it had returned`
+      }
+    }
+  },
+}
+
+/** Whether the handler has returned, and neither it nor its batch was aborted. A handler that has seen that may have stopped early. */
+const isFinished = ({ calls }: History, job: Job, attempt: Attempt): boolean =>
+  attempt.outcome === 'returns' &&
+  job.cancelled === undefined &&
+  calls.find((call) => call.includes(attempt))!.every(({ abortMs }) => abortMs === Infinity)
