@@ -26,6 +26,7 @@ export const SUMMARY_PARTS = [
   'saga-sizes',
   'postgres-jobs',
   'postgres-backlog',
+  'postgres-history',
   'postgres-locks-sagas',
   'postgres-clients',
   'blob-memory',

@@ -116,7 +116,7 @@ function* batchesOf({ jobs }: Sizes): Generator<object[]> {
 }
 
 /** The CPU time of one call, in this process and in the server. The call must report all the jobs. */
-async function cpuMsOf(pid: number, call: () => Promise<number>, jobs: number): Promise<number> {
+export async function cpuMsOf(pid: number, call: () => Promise<number>, jobs: number): Promise<number> {
   const serverMs = treeCpuTimeMs(pid)!
   const before = process.cpuUsage()
   const found = await call()

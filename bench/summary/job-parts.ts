@@ -2,6 +2,7 @@ import { type MeasuredCase, measureSubjects } from '../benchmarks/measure-subjec
 import { measureJobLibraries, measureLocksAndSagas } from '../benchmarks/postgres.ts'
 import { BACKLOG_LOADS, measureBacklog } from '../benchmarks/postgres-backlog.ts'
 import { CLIENT_LOADS, clientLoadName, measureClients } from '../benchmarks/postgres-clients.ts'
+import { HISTORY_LOADS, measureHistory } from '../benchmarks/postgres-history.ts'
 import { type Figure, KEYED_LOAD } from '../benchmarks/postgres-jobs.ts'
 import { startQueues } from '../benchmarks/queue.ts'
 import { measureSagaSizes, type SizeFigures } from '../benchmarks/saga-sizes.ts'
@@ -110,6 +111,16 @@ export const JOB_PARTS = {
       { load: BACKLOG_LOADS.idle, peer: 'pg-boss', unit: '' as const, target: { figure: 5.6 } },
     ].flatMap(({ load, peer, unit, target }) =>
       onPostgres(load, load, [peer], { unit }).map((row) => ({ ...row, target })),
+    ),
+  }),
+  'postgres-history': definePart<readonly Figure[]>({
+    measure: measureHistory,
+    rows: [
+      { load: HISTORY_LOADS.newest, peers: ['dure.jobs'], target: { ratio: 0.05 } },
+      { load: HISTORY_LOADS.newestOfMany, peers: [], target: { figure: 9.5 } },
+      { load: HISTORY_LOADS.drain, peers: ['Dure without history'], target: { ratio: 1.3 } },
+    ].flatMap(({ load, peers, target }) =>
+      onPostgres(load, load, peers, { unit: 'ms' }).map((row) => ({ ...row, target })),
     ),
   }),
   'postgres-locks-sagas': definePart<readonly Figure[]>({

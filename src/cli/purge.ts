@@ -1,6 +1,8 @@
 import { Dure } from '../app/dure.ts'
 import { checkResourceName } from '../foundation/resource-name.ts'
 import { counted } from '../foundation/text/counted.ts'
+import { refuseArgument } from '../ports/key-value/limits.ts'
+import { formatDuration } from '../terminal/format.ts'
 import { printable } from '../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from './command-context.ts'
 import { confirmRemoval } from './confirm-removal.ts'
@@ -15,17 +17,23 @@ export async function purge(
   context: CommandContext,
   kind: 'saga' | 'queue',
   name: string,
-  options: GlobalOptions & { readonly key: string; readonly yes?: boolean },
+  options: GlobalOptions & { readonly key?: string; readonly olderThan?: number; readonly yes?: boolean },
 ): Promise<void> {
-  const { key, yes, timeoutMs } = options
+  const { key, olderThan: olderThanMs, yes, timeoutMs } = options
+  if (key === undefined && olderThanMs === undefined)
+    refuseArgument('queue purge needs a selection', 'give --key, --older-than or both')
   checkResourceName(kind, name)
   const noun = kind === 'saga' ? 'run' : 'job'
-  const effect = `permanently deletes the ended ${noun}s of ${name} with the key ${printable(key)}`
-  await confirmRemoval(context, { name: key, effect, yes })
+  const withKey = key === undefined ? '' : ` with the key ${printable(key)}`
+  const ofAge = olderThanMs === undefined ? '' : ` that ended at least ${formatDuration(olderThanMs)} ago`
+  const effect = `permanently deletes the ended ${noun}s of ${name}${withKey}${ofAge}`
+  await confirmRemoval(context, { name: key ?? name, effect, yes })
   const purged = await withStore(context, options, `${kind} purge`, async (store) => {
     const dure = new Dure(store)
-    const block = kind === 'saga' ? dure.saga(name, () => undefined) : dure.queue(name)
-    return block.purge({ key, timeoutMs, signal: context.shell.interrupted })
+    const call = { timeoutMs, signal: context.shell.interrupted }
+    if (key === undefined) return dure.queue(name).purge({ olderThanMs: olderThanMs!, ...call })
+    if (kind === 'queue') return dure.queue(name).purge({ key, olderThanMs, ...call })
+    return dure.saga(name, () => undefined).purge({ key, ...call })
   })
   const { jobs, kept } = purged
   if (kept.length > 0) context.exitCode = exitCodes.no

@@ -106,20 +106,23 @@ export type { EventSource, ProjectionSource } from '../blocks/projection/run-pro
 export { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
 export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
+export type { AddedJob } from '../blocks/queue/added-job.ts'
 export type { DeadLetter, DeadLetterOptions } from '../blocks/queue/dead-letter/dead-letters.ts'
 export type { DiscardManyOptions, DiscardOptions } from '../blocks/queue/dead-letter/resolve-dead-letters.ts'
 export type { Debounce } from '../blocks/queue/debounce.ts'
 export type { JobHandle } from '../blocks/queue/handle/job-handle.ts'
 export type { JobPhase, JobState } from '../blocks/queue/handle/job-state.ts'
 export type { ListedJob, ListJobsOptions } from '../blocks/queue/handle/list-jobs.ts'
+export type { EndedJobCounts } from '../blocks/queue/history/read-records.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
 export type { DeliveredJob, Job, JobHandler, QueueWorker, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { JobOptions } from '../blocks/queue/job-options.ts'
-export type { FailedAttempt } from '../blocks/queue/job-rows.ts'
+export type { FailedAttempt, JobHistory } from '../blocks/queue/job-rows.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
-export type { PurgedJobs, PurgeOptions } from '../blocks/queue/purge-jobs.ts'
-export { type AddedJob, Queue } from '../blocks/queue/queue.ts'
+export type { PurgedJobs, PurgeJobsOptions, PurgeOptions } from '../blocks/queue/purge-jobs.ts'
+export { Queue } from '../blocks/queue/queue.ts'
 export type {
+  AddForIdOptions,
   AddManyOptions,
   AddOptions,
   PerJob,

@@ -13,6 +13,7 @@ import { contentionSuite } from './contention-suite.ts'
 import { getManySuite } from './get-many-suite.ts'
 import { indexSuite } from './index-suite.ts'
 import { jobControlSuite } from './job-control-suite.ts'
+import { jobHistorySuite } from './job-history-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
 import { remoteWorkerSuite } from './remote-worker-suite.ts'
@@ -41,6 +42,7 @@ describe('in a directory', PATIENT, () => {
   getManySuite(() => [dure, dure])
   describe('blobs', () => blobSuite(() => [dure, dure]))
   describe('job control', () => jobControlSuite(() => [dure, dure]))
+  describe('job history', () => jobHistorySuite(() => [dure, dure]))
   describe('remote workers', () => remoteWorkerSuite(() => [dure, dure]))
   sagaSuite(() => [dure, dure])
 })
@@ -64,6 +66,7 @@ describe('on a cluster', PATIENT, () => {
   describe('blobs', () => blobSuite(() => clients))
   describe('blobs with their own replicas', () => blobSuite(() => clients, { acknowledge: 2 }))
   describe('job control', () => jobControlSuite(() => clients))
+  describe('job history', () => jobHistorySuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 

@@ -58,6 +58,23 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     ).toEqual([])
   }
 
+  test('a history is listed newest first, with its counts, data and runs', async () => {
+    const queue = dure.queue<string, string>('history', { history: true })
+    let runs = 0
+    await using _ = await queue.work(({ data, snooze }) => (runs++ === 0 ? snooze(0) : `${data}.pdf`))
+    for (const id of ['april', 'may'])
+      await (await queue.add(id, { idempotencyKey: id, attempts: 3 })).result()
+    await open('/history?state=done')
+    await rows().toEqual(['may', 'april'])
+    await page.getByRole('link', { name: /^Done\s*2$/ }).waitFor()
+    await page.getByText('(2 runs)').waitFor()
+    await link('april').click()
+    for (const text of ['1 of 3', 'Runs', 'Started', '"april"'])
+      await page.getByText(text, { exact: true }).waitFor()
+    await expectAccessibleText()
+    await queue.remove()
+  })
+
   async function addDeadLetters(name: string, ids: readonly string[]) {
     const queue = dure.queue<string, string>(name)
     const jobs = await Promise.all(

@@ -73,7 +73,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       [
         { priority: -9, name: AWKWARD, attempts: 10_000, backoffMs: 86_400_000 },
         { priority: 9, runAt: FUTURE_MS, backoffMs: 0.5 },
-        { runAt: 0, backoffMs: 0 },
+        { runAt: 0, backoffMs: 0, handlerTimeoutMs: 2 ** 31 - 1 },
       ].map((rest): JobOptions => ({ key, ...deduplication, ...rest })),
     ),
   )
@@ -91,6 +91,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       name: options.name,
       attempts: options.attempts,
       backoff: `${options.backoffMs} milliseconds`,
+      handler_timeout: options.handlerTimeoutMs && `${options.handlerTimeoutMs} milliseconds`,
       unique_key: options.uniqueKey,
     })
     const rows: StoredRow[] = []
@@ -100,7 +101,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     // The library builds the same job at the same moment, with the same random digits.
     const random = { next: () => 0, id: () => Number.parseInt(id.slice(13, 21), 36) } as never
     const captured = { data: utf8(data), moment: { atMs: addedAt, order: order! }, group }
-    const expected = newJob({ ...nodeTime, random }, queue, captured, options)
+    const expected = newJob({ ...nodeTime, random }, { queue }, captured, options)
     expect(id).toBe(expected.id)
     const asText = (row: { key: Uint8Array; value?: Uint8Array }) => [text(row.key), text(row.value!)]
     // The server has one clock, so its moment identifies a job without the library's random part.
@@ -196,6 +197,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       [{ attempts: 0 }, 'attempts is 0'],
       [{ attempts: 10_001 }, 'attempts is 10001'],
       [{ backoff: '-1 second' }, 'backoff is'],
+      [{ handler_timeout: '0' }, 'handler_timeout is'],
     ]
     for (const [args, message] of refused)
       await expect(addJob(client, { queue: 'limits', ...args })).rejects.toMatchObject({

@@ -70,6 +70,8 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
           ended_at: dateOf(job.endedAtMs),
           result: job.result ?? null,
           priority: job.priority ?? null,
+          started_at: dateOf(job.startedAtMs),
+          runs: job.runs,
         }))
         expect(await jobsOf(queue.name)).toMatchObject(expected)
         return true
@@ -77,9 +79,16 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       .toBe(true)
   }
 
-  describe.each([undefined, AWKWARD])('jobs with the key %j', (key) => {
+  describe.each([
+    [undefined, false],
+    [AWKWARD, false],
+    [undefined, true],
+  ])('jobs with the key %j and history %s', (key, history) => {
     const queueOf = (name: string) =>
-      dure.queue<unknown, unknown>(`${name}:${key === undefined ? 'plain' : 'Keyed'}`)
+      dure.queue<unknown, unknown>(
+        `${name}:${key === undefined ? 'plain' : 'Keyed'}${history ? '-history' : ''}`,
+        { history },
+      )
 
     test('waiting, delayed, expired and cancelled jobs', async () => {
       const queue = queueOf('idle')
@@ -140,7 +149,7 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     test('a claimed job that waits for a quota is waiting', async () => {
       const queue = queueOf('quota')
       const [first, second] = [await queue.add(1, { key }), await queue.add(2, { key })]
-      const limiter = dure.limiter(key === undefined ? 'plain' : 'keyed', { count: 1, perMs: HOUR_MS })
+      const limiter = dure.limiter(queue.name, { count: 1, perMs: HOUR_MS })
       await using _worker = await queue.work(() => {}, { limiter })
       const claims = () =>
         Array.fromAsync(dure.store.range(partRange(queue.name, 'run')), ({ value }) => text(value))

@@ -10,6 +10,7 @@ import { contentionSuite } from '../blocks/contention-suite.ts'
 import { getManySuite } from '../blocks/get-many-suite.ts'
 import { indexSuite } from '../blocks/index-suite.ts'
 import { jobControlSuite } from '../blocks/job-control-suite.ts'
+import { jobHistorySuite } from '../blocks/job-history-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
 import { remoteWorkerSuite } from '../blocks/remote-worker-suite.ts'
@@ -41,6 +42,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   getManySuite(() => clients)
   describe('blobs', () => blobSuite(() => clients))
   describe('job control', () => jobControlSuite(() => clients))
+  describe('job history', () => jobHistorySuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 
@@ -55,6 +57,50 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
       await tx.end()
     }
   }
+
+  test('add returns the id inside an SQL transaction, and cancel commits or rolls back with one', async () => {
+    const queue = clients[0].queue<string>('sql-ids')
+    let id = ''
+    await inSql('commit', async (tx) => ({ id } = await queue.add('a', { tx, returnId: true })))
+    await inSql('rollback', (tx) => queue.get(id).cancel('no', { tx }))
+    expect(await queue.get(id).state()).toMatchObject({ state: 'waiting', data: 'a' })
+    await inSql('commit', (tx) => queue.get(id).cancel('no', { tx }))
+    expect(await queue.get(id).state()).toMatchObject({ state: 'cancelled' })
+  })
+
+  test.each([10, 500_000])('a job of %i bytes that is confirmed in SQL has one record', async (size) => {
+    const queue = clients[0].queue<string, string>(`sql-history-${size}`, { history: true })
+    await using _worker = await queue.work(async (job) => {
+      await inSql('commit', (tx) => clients[0].transact((own) => own.confirm(job), { tx }))
+      return 'late'
+    })
+    await queue.add('x'.repeat(size), { idempotencyKey: 'a' })
+    const read = async () =>
+      (await Array.fromAsync(queue.list({ newestFirst: true }))).map((job) => [job.data?.length, job.result])
+    await eventually(read).toEqual([[size, 'late']])
+    expect((await queue.countEnded()).done).toBe(1)
+  })
+
+  test('dure.jobs shows large data, runs, and the start of a remote attempt', async () => {
+    const queue = clients[0].queue<string>('sql-view', { history: true })
+    const job = await queue.add('x'.repeat(20_000))
+    let runs = 0
+    const worker = await queue.work(({ snooze }) => void (runs++ === 0 && snooze(0)))
+    await job.result()
+    await worker.close()
+    await queue.add('remote')
+    await queue.remote.claim({ waitMs: 10_000 })
+    const jobs = await Array.fromAsync(queue.list())
+    expect(jobs.map(({ state, runs }) => `${state} ${runs}`)).toEqual(['running 1', 'done 2'])
+    await inSql('rollback', async (tx) => {
+      const { rows } = await tx.query(
+        `select data, runs, started_at from dure.jobs where queue = 'sql-view' order by runs`,
+      )
+      expect(rows).toEqual(
+        jobs.map(({ data, runs, startedAtMs }) => ({ data, runs, started_at: new Date(startedAtMs!) })),
+      )
+    })
+  })
 
   test('the change feed holds no second copy of a blob', async () => {
     await clients[0].blobs('unfed').put('a', new Uint8Array(100_000), { ttlMs: 600_000 })
@@ -215,6 +261,7 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   getManySuite(() => clients)
   describe('blobs', () => blobSuite(() => clients))
   describe('job control', () => jobControlSuite(() => clients))
+  describe('job history', () => jobHistorySuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 })

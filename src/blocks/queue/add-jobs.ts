@@ -6,8 +6,12 @@ import { keepsCommitOrder } from '../../ports/key-value/pipelining.ts'
 import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { countThatFits, withoutRepeats } from '../core/rows/commit-size.ts'
-import { commitsOf } from '../transaction/creations.ts'
+import { joinAttempt } from '../transaction/attempt.ts'
+import { Creations, commitsOf } from '../transaction/creations.ts'
+import type { Tx } from '../transaction/tx.ts'
 import { addDebounced } from './debounce.ts'
+import type { JobSource } from './job-callback.ts'
+import type { JobOptions } from './job-options.ts'
 import type { QueueRef } from './job-rows.ts'
 import type { NewJob } from './new-jobs.ts'
 import { findKeyOwner } from './unique-keys.ts'
@@ -133,6 +137,19 @@ function batchesOf(jobs: readonly NewJob[]): (readonly NewJob[])[] {
 function operationsOf(jobs: readonly NewJob[]): Operation[] {
   const operations = jobs.flatMap((job) => job.operations)
   return operations.length === jobs.length ? operations : withoutRepeats(operations)
+}
+
+/** Like `tx.add`, but returns the job's id. The job joins the transaction before this returns. */
+export async function addToAttempt<Data>(
+  tx: Tx,
+  source: JobSource<Data>,
+  data: Data,
+  options: JobOptions,
+): Promise<{ readonly id: string }> {
+  const creations = joinAttempt(tx, source).writeSet(Creations)
+  const creating = source.create(data, options)
+  creations.add(creating)
+  return { id: (await creating).id }
 }
 
 /** Adds the jobs inside the application's SQL transaction. */

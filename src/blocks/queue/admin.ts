@@ -4,10 +4,8 @@ import { internal } from '../../foundation/internal.ts'
 import type { CallOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { COUNT_MAX, JOB_NAME_CHARACTERS_MAX } from '../core/job-settings.ts'
-import { joinAttempt } from '../transaction/attempt.ts'
-import { Creations } from '../transaction/creations.ts'
 import type { Tx } from '../transaction/tx.ts'
-import { addJobs } from './add-jobs.ts'
+import { addJobs, addToAttempt } from './add-jobs.ts'
 import { decodeLetter, pagesOf } from './dead-letter/dead-letter-rows.ts'
 import {
   type DiscardManyOptions,
@@ -50,11 +48,7 @@ export async function addInTransaction(
   data: unknown,
   options: JobOptions,
 ): Promise<string | undefined> {
-  const source = queue[internal]
-  const creations = joinAttempt(tx, source).writeSet(Creations)
-  const creating = source.create(data, options)
-  creations.add(creating)
-  const { id } = await creating
+  const { id } = await addToAttempt(tx, queue[internal], data, options)
   return options.debounce === undefined && options.uniqueKey === undefined ? id : undefined
 }
 

@@ -26,6 +26,7 @@ import { storedKey } from './keys/long-keys.ts'
 import { readQueues } from './read-queues.ts'
 import { scheduledQueue } from './scheduled-queue.ts'
 
+export { countRecords } from './history/read-records.ts'
 export type { ActivitySummary, Latency, PerKey }
 
 export interface QueueSummary extends JobCounts {

@@ -48,7 +48,7 @@ export const foreignWorkOptions: Advice = {
   ...retries('queue.work'),
   ...advising('use "concurrency"', 'teamSize', 'teamConcurrency', 'localConcurrency', 'concurrentJobs'),
   ...advising('use queue.workMany', 'batchSize', 'batch'),
-  ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs', 'keepFailedMs'),
+  ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs', 'keepFailedMs', 'history'),
   ...retention,
   ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'limiter', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),

@@ -11,8 +11,11 @@ import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { forgetKey } from './activity/record-activity.ts'
 import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
+import { olderThan } from './dead-letter/resolve-dead-letters.ts'
 import { debounceKey } from './debounce.ts'
 import { decodeLocator, isOfEarlierJob } from './find-job.ts'
+import { deleteRecords } from './history/delete-records.ts'
+import { decodeRecord, deleteRecord, endedAtOf, idOfRecord, nameOfRecord } from './history/record-rows.ts'
 import { decodeOutcome } from './job-outcome.ts'
 import { decodeJob, partRange, positionOf, type QueueRef, rowKey, withoutLabel } from './job-rows.ts'
 import { groupKey, hashOf } from './keys/group-rows.ts'
@@ -25,6 +28,13 @@ export interface PurgeOptions extends CallOptions {
   readonly key: string
 }
 
+/** Selects ended jobs by their key, their age, or both. */
+export type PurgeJobsOptions = CallOptions & {
+  readonly key?: string | undefined
+  /** Deletes only the jobs that ended at least this long ago. */
+  readonly olderThanMs?: number | undefined
+} & ({ readonly key: string } | { readonly olderThanMs: number })
+
 export interface PurgedJobs {
   /** The number of deleted jobs. */
   readonly jobs: number
@@ -33,6 +43,8 @@ export interface PurgedJobs {
 }
 
 const names: Names<PurgeOptions> = { key: 'name the key whose data is to be deleted', ...callNames }
+
+const jobNames: Names<PurgeJobsOptions> = { key: true, olderThanMs: true, ...callNames }
 
 /** Refuses an unknown option, because ignoring a filter would delete more than the caller intended. */
 export function checkPurge(context: BlockContext, call: string, options: PurgeOptions): CallOptions {
@@ -45,10 +57,28 @@ export function checkPurge(context: BlockContext, call: string, options: PurgeOp
   return { signal: options.signal, timeoutMs: options.timeoutMs }
 }
 
-export async function purgeQueue(ref: QueueRef, options: PurgeOptions): Promise<PurgedJobs> {
-  const call = checkPurge(ref.context, 'queue.purge', options)
-  const { key } = options
-  const kept = new Map<string, 'waiting' | 'running'>()
+export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Promise<PurgedJobs> {
+  const advice = 'it selects ended jobs by "key" and "olderThanMs"'
+  refuseUnknownOptions('queue.purge', options, { names: jobNames, advice })
+  checkOptionNames<object>(ref.context, options, { call: 'queue.purge', names: jobNames })
+  const { olderThanMs, signal, timeoutMs } = options
+  const key = keyOf({}, undefined, options.key)
+  // A key that is undefined by mistake must not select the jobs of all keys.
+  if (key === undefined && (olderThanMs === undefined || 'key' in options))
+    refuseArgument('queue.purge has no key', `${names.key}, or pass only "olderThanMs"`)
+  const call = { signal, timeoutMs }
+  const isOld = olderThan(ref.context, olderThanMs)
+  const kept = key === undefined ? new Map<string, OpenState>() : await findOpenJobs(ref, key, call)
+  const { jobs, busy } = await deleteEndedJobs(ref, { key, isOld, keepsKeys: key === undefined }, call)
+  for (const id of busy) kept.set(id, 'running')
+  if (key !== undefined && olderThanMs === undefined) await forgetKey(ref.context, ref.queue, key, call)
+  return { jobs, kept: [...kept].map(([id, state]) => ({ id, state })) }
+}
+
+type OpenState = PurgedJobs['kept'][number]['state']
+
+async function findOpenJobs(ref: QueueRef, key: string, call: CallOptions): Promise<Map<string, OpenState>> {
+  const kept = new Map<string, OpenState>()
   const waiting = prefixRange(groupKey(ref.queue, hashOf(key)))
   // Jobs move in both directions, so the waiting ones are read before and after the running ones.
   for (const range of [waiting, partRange(ref.queue, 'run'), waiting]) {
@@ -62,10 +92,7 @@ export async function purgeQueue(ref: QueueRef, options: PurgeOptions): Promise<
       else if (decodeJob(withoutLabel(row).row).group === key) kept.set(id, 'running')
     }
   }
-  const { jobs, busy } = await deleteEndedJobs(ref, { key }, call)
-  for (const id of busy) kept.set(id, 'running')
-  await forgetKey(ref.context, ref.queue, key, call)
-  return { jobs, kept: [...kept].map(([id, state]) => ({ id, state })) }
+  return kept
 }
 
 /** Finds a job that has not ended, among those whose idempotency keys have this prefix. */
@@ -79,15 +106,28 @@ export async function findOpenJob(
   return undefined
 }
 
+interface Selection {
+  readonly key?: string | undefined
+  readonly idPrefix?: string
+  readonly isOld?: (endedAtMs: number) => boolean
+  /** Leaves the idempotency keys taken, until they expire by themselves. */
+  readonly keepsKeys?: boolean
+}
+
 /**
  * Deletes ended jobs, each in one commit. `busy` lists those that stay: they changed meanwhile, or their handler has yet
  * to store its result after `tx.confirm`.
  */
 export async function deleteEndedJobs(
-  { context: { store }, queue }: QueueRef,
-  { key, idPrefix }: { readonly key?: string; readonly idPrefix?: string },
+  ref: QueueRef,
+  selection: Selection,
   call: CallOptions,
 ): Promise<{ readonly jobs: number; readonly busy: readonly string[] }> {
+  const {
+    context: { store },
+    queue,
+  } = ref
+  const { key, idPrefix, isOld = () => true, keepsKeys } = selection
   const busy: string[] = []
   let jobs = 0
   for (const kind of ['dead', 'end'] as const) {
@@ -96,15 +136,20 @@ export async function deleteEndedJobs(
       const deletions = page.map(async (row) => {
         const id = idOf(row.key)
         const letter = kind === 'dead' ? decodeLetter(row).metadata : undefined
-        const { job, pending } = kind === 'end' ? decodeOutcome(queue, id, row.value) : {}
+        const {
+          job,
+          pending,
+          record = letter?.record,
+        } = kind === 'end' ? decodeOutcome(queue, id, row.value) : {}
         if (key !== undefined && (letter?.group ?? job?.[3]) !== key) return
+        if (!isOld(letter?.failedAt ?? job?.[1] ?? 0)) return
         if (pending && (await store.get(utf8(pending.session), call)).exists) return void busy.push(id)
         const related = (['used', 'end', 'checkpoint'] as const).map((each) => rowKey(queue, each, id))
         if (letter?.debounce) related.push(debounceKey(queue, letter.debounce.key, 'dead'))
         const stored = await getMany(store, related, call)
         const [used, end, , debounced] = stored
         // The other rows may belong to a later job with the same idempotency key or debounce key.
-        const keys = isOfEarlierJob(row, used, end) ? [] : related.slice(0, 3)
+        const keys = isOfEarlierJob(row, used, end) ? [] : related.slice(keepsKeys ? 1 : 0, 3)
         if (kind === 'dead' || keys.length === 0) keys.push(row.key)
         if (debounced?.exists && text(debounced.value) === id) keys.push(related[3]!)
         for await (const notice of store.range(prefixRange(rowKey(queue, 'cancel', `${id}\0`)), call))
@@ -112,13 +157,36 @@ export async function deleteEndedJobs(
         const comparisons = related.map((key, at) => ({ key, version: stored[at]!.version }))
         comparisons.push({ key: row.key, version: row.version })
         const operations = keys.map((key): Operation => ({ kind: 'delete', key }))
+        if (record !== undefined) operations.push(...deleteRecord(queue, record))
         if ((await store.commit({ comparisons, operations }, call)).committed) jobs++
         else busy.push(id)
       })
       await Promise.all(deletions)
     }
   }
-  return { jobs, busy }
+  return { jobs: jobs + (await deleteOtherRecords(ref, selection, call)), busy }
+}
+
+/** Deletes the records that no outcome refers to, because a later job has used their idempotency key. */
+async function deleteOtherRecords(
+  ref: QueueRef,
+  { key, idPrefix = '', isOld = () => true }: Selection,
+  call: CallOptions,
+): Promise<number> {
+  const page = key === undefined ? { limit: 1_000, valueBytesMax: 0 } : { limit: 4 * PAGE_ROWS }
+  let count = 0
+  for await (const rows of readPages(ref.context.store, partRange(ref.queue, 'archive'), {
+    ...call,
+    ...page,
+  })) {
+    const selected = rows.filter((row) => {
+      const name = nameOfRecord(row.key)
+      if (!idOfRecord(name).startsWith(idPrefix) || !isOld(endedAtOf(name))) return false
+      return key === undefined || decodeRecord(row).head.group === key
+    })
+    count += await deleteRecords(ref, selected, call)
+  }
+  return count
 }
 
 const idOf = (key: Uint8Array): string => text(key).split('\0')[3]!

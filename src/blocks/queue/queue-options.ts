@@ -11,6 +11,7 @@ import { logOf } from '../core/monitor.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import { type JobOptions, jobNames, jobOptionsOf } from './job-options.ts'
+import type { JobHistory } from './job-rows.ts'
 import type { KeyOptions } from './keys/key-limits.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 
@@ -24,9 +25,20 @@ export interface QueueOptions<Data, SchemaInput = never> extends KeyOptions<Data
   readonly keepMs?: number | undefined
   /** How long a job that fails permanently stays a dead letter. By default it stays until it is replayed or discarded. */
   readonly keepFailedMs?: number | undefined
+  /**
+   * Keeps a complete record of each ended job for `keepMs`, with its data, settings and times. The records can be listed
+   * newest first, and counted. It costs one more row for each job.
+   */
+  readonly history?: boolean | JobHistory | undefined
 }
 
 export interface AddOptions extends JobOptions, CallOptions {}
+
+/** The options of an `add` that returns the job's id even inside a transaction. */
+export interface AddForIdOptions extends AddOptions {
+  readonly tx?: JoinOptions['tx'] | undefined
+  readonly returnId: true
+}
 
 /** A function of a job's data that returns one of its options, or undefined for the default. */
 export type PerJob<Data, Name extends keyof JobOptions> = (data: Data) => JobOptions[Name]
@@ -53,12 +65,14 @@ export type AddManyOptions<Data> = {
 } & { readonly idempotencyKey?: (data: Data) => AddedLater<string | undefined> } & PerJobOptions<Data>
 
 const addNames = { ...jobNames, ...callNames, tx: true } as const
-const RECENT_NAMES = [...JOB_SETTINGS, 'uniqueKey']
+const namesOfOne = { ...addNames, returnId: true } as const
+const RECENT_NAMES = [...JOB_SETTINGS, 'uniqueKey', 'returnId']
 
 export function checkQueueOptions<Data>(context: BlockContext, options: QueueOptions<Data>): void {
   checkOptionNames(context, options, {
     call: 'dure.queue',
-    names: { schema: true, key: true, perKey: true, keepMs: true, keepFailedMs: true },
+    names: { schema: true, key: true, perKey: true, keepMs: true, keepFailedMs: true, history: true },
+    recent: ['history'],
     foreign: foreignQueueOptions,
   })
   for (const name of ['keepMs', 'keepFailedMs'] as const) {
@@ -66,6 +80,46 @@ export function checkQueueOptions<Data>(context: BlockContext, options: QueueOpt
     if (value !== undefined && !(Number.isFinite(value) && value >= 0 && value <= limits.ttlMsMax))
       refuseArgument(`${name} is ${described(value)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
   }
+}
+
+/** Validates the option `history`, and returns it in the form that jobs store. */
+export function parseHistory({
+  history,
+  keepMs,
+}: Pick<QueueOptions<unknown>, 'history' | 'keepMs'>): JobHistory | undefined {
+  if (history === undefined || history === false) return undefined
+  if (keepMs === 0)
+    refuseArgument(
+      'the queue has history, but keepMs is 0',
+      'raise keepMs, which is how long a record is kept',
+    )
+  if (history === true) return {}
+  if (
+    typeof history !== 'object' ||
+    history === null ||
+    Object.keys(history).some((name) => name !== 'count')
+  )
+    refuseArgument(`history is ${described(history)}`, 'use true or { count }, and keepMs for the time')
+  const { count } = history
+  if (count !== undefined && !(Number.isSafeInteger(count) && count > 0))
+    refuseArgument(`history.count is ${described(count)}`, 'use a positive integer')
+  return { count }
+}
+
+/** Returns whether an `add` inside a transaction returns the job's id. Refuses that if only the commit decides the id. */
+export function wantsId({
+  returnId = false,
+  tx,
+  uniqueKey,
+  debounce,
+}: AddOptions & Partial<JoinOptions> & { readonly returnId?: unknown }): boolean {
+  if (typeof returnId !== 'boolean') refuseArgument(`returnId is ${described(returnId)}`, 'use true or false')
+  if (returnId && tx !== undefined && (uniqueKey ?? debounce) !== undefined)
+    refuseArgument(
+      `returnId cannot be combined with ${debounce ? 'debounce' : 'uniqueKey'} in a transaction, because its commit may use another job instead`,
+      'use idempotencyKey, which is the id in either case, or add the job after the commit',
+    )
+  return returnId
 }
 
 /** Checks the option names of a call that adds jobs. `names` lists those that the call accepts. */
@@ -79,7 +133,7 @@ export function parseAddOptions(
   call: string,
   options: CallOptions & Partial<JoinOptions>,
 ): Partial<JoinOptions> & { readonly call: CallOptions } {
-  checkAddNames(context, call, options, addNames)
+  checkAddNames(context, call, options, call === 'queue.add' ? namesOfOne : addNames)
   const { tx, signal, timeoutMs } = options
   validateCallOptions({ signal, timeoutMs })
   return { tx, call: { signal, timeoutMs } }
@@ -93,7 +147,7 @@ export function warnOfNameAsData(
   options: unknown,
 ): void {
   if (typeof data !== 'string' || typeof options !== 'object' || options === null) return
-  if (Object.keys(options).every((name) => Object.hasOwn(addNames, name))) return
+  if (Object.keys(options).every((name) => Object.hasOwn(namesOfOne, name))) return
   const where = `queue ${queue}`
   logOf(context).warnOnce(
     { event: 'unknown-option', where },

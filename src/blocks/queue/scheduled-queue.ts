@@ -3,16 +3,21 @@ import type { ScheduledQueue } from '../schedule/stored/scheduled-queue.ts'
 import { hasAbortedHandler } from './aborted-handlers.ts'
 import { findJob } from './find-job.ts'
 import { nextMoment } from './job-id.ts'
-import { isExpired, kindOf, peekJob, rowKey } from './job-rows.ts'
+import { isExpired, kindOf, peekJob, type QueueRef, rowKey } from './job-rows.ts'
 import { newJob } from './new-jobs.ts'
 
-/** Gives the stored schedules of a queue access to it. */
-export const scheduledQueue = (context: BlockContext, name: string): ScheduledQueue => ({
+/** Gives the stored schedules of a queue access to it. With `history`, their jobs store the options for their record. */
+export const scheduledQueue = (
+  context: BlockContext,
+  name: string,
+  { history, keepMs }: Pick<QueueRef, 'history' | 'keepMs'> = {},
+): ScheduledQueue => ({
   name,
   rowKey: (kind, rest) => rowKey(name, kind, rest),
   newJob({ data, key, isExclusive, ...options }) {
     const { runtime } = context
-    return newJob(runtime, name, { data, moment: nextMoment(runtime), group: key, isExclusive }, options)
+    const queue = { queue: name, history, keepMs: history && keepMs }
+    return newJob(runtime, queue, { data, moment: nextMoment(runtime), group: key, isExclusive }, options)
   },
   async isActive(id) {
     const { live } = await findJob(context, name, id)

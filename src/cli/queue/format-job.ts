@@ -57,11 +57,19 @@ const iso = (atMs: number | undefined): string | undefined =>
   atMs === undefined ? undefined : new Date(atMs).toISOString()
 
 /** Converts a job for `--json` output, with times in ISO 8601 like the CLI's other JSON output. */
-export const jobToJson = ({ addedAtMs, dueAtMs, endedAtMs, failures, ...rest }: JobState): object => ({
+export const jobToJson = ({
+  addedAtMs,
+  dueAtMs,
+  startedAtMs,
+  endedAtMs,
+  failures,
+  ...rest
+}: JobState): object => ({
   ...rest,
   failures: failures.map(({ failedAtMs, ...failure }) => ({ ...failure, failedAt: iso(failedAtMs) })),
   addedAt: iso(addedAtMs),
   dueAt: iso(dueAtMs),
+  startedAt: iso(startedAtMs),
   endedAt: iso(endedAtMs),
 })
 

@@ -122,3 +122,18 @@ test('clear and remove need confirmation, and remove refuses a queue that has jo
     stderr: expect.stringContaining('there is no queue called scrap'),
   })
 })
+
+test('the history is listed newest first, counted, and purged by age', async () => {
+  await using dure = open()
+  const queue = dure.queue<string>('archive', { history: true })
+  await using _worker = await queue.work(() => {})
+  for (const id of ['a', 'b']) await (await queue.add(id, { idempotencyKey: id, attempts: 3 })).result()
+  expect((await run('job', 'list', 'archive', '--newest-first')).stdout).toMatch(/\nb +done .*\na +done /)
+  expect((await run('job', 'show', 'archive', 'a')).stdout).toMatch(
+    /attempts +1 of 3\n.*started .*data +"a"/s,
+  )
+  expect((await run('queue', 'history', 'archive')).stdout).toMatch(/^DONE +FAILED .*\n +2 +0 /)
+  const purge = (...args: string[]) => run('queue', 'purge', 'archive', '--yes', ...args)
+  expect((await purge()).stderr).toContain('give --key, --older-than or both')
+  expect((await purge('--older-than', '1h')).stderr).toBe('deleted 0 jobs\n')
+})

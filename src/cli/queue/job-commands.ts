@@ -25,6 +25,7 @@ export function addJobCommands(program: Command, context: CommandContext): void 
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(JOB_PHASES))
     .option('--name <name>', 'only jobs with this name')
     .option('--key <key>', 'only jobs with this key')
+    .option('--newest-first', 'list the ended jobs by time, the latest first; the queue must keep a history')
     .option(
       '--limit <count>',
       `maximum number of jobs (default: ${TABLE_ROWS}, or all with --json)`,

@@ -34,19 +34,22 @@ interface ListOptions extends GlobalOptions {
   readonly state?: JobPhase
   readonly name?: string
   readonly key?: string
+  readonly newestFirst?: boolean
   readonly limit?: number
   readonly after?: string
 }
 
 /** Implements `dure job list`. */
 export async function listJobs(context: CommandContext, queue: string, options: ListOptions): Promise<void> {
-  const { timeoutMs, state, name, key, after, json } = options
+  const { timeoutMs, state, name, key, newestFirst, after, json } = options
   const { limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
   const rows: Cell[][] = []
   let count = 0
   let cursor = ''
   const hasMore = await withStore(context, options, 'job list', async (store) => {
-    for await (const job of new Dure(store).queue(queue).list({ state, name, key, after, timeoutMs })) {
+    for await (const job of new Dure(store)
+      .queue(queue)
+      .list({ state, name, key, newestFirst, after, timeoutMs })) {
       if (count++ === limit) return true
       if (json) await writeJson(context, jobToJson(job))
       else rows.push(rowOf(job))
@@ -55,7 +58,11 @@ export async function listJobs(context: CommandContext, queue: string, options: 
     return false
   })
   if (rows.length > 0) await writeData(context, renderUsedColumns(COLUMNS, rows, context.styles.stdout))
-  if (hasMore) say(context, `there are more jobs: continue with --after ${cursor}`)
+  if (hasMore)
+    say(
+      context,
+      `there are more jobs: continue with ${newestFirst ? '--newest-first ' : ''}--after ${cursor}`,
+    )
   if (count > 0 || json) return
   const which = [
     after !== undefined && 'more',

@@ -4,11 +4,13 @@ import { type CommandContext, say, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo } from '../parse/arguments.ts'
+import { duration } from '../parse/time-to-live.ts'
 import { purge } from '../purge.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
 import { clearQueue, removeQueue } from './clear-queue.ts'
 import { listQueues } from './list-queues.ts'
 import { showActivity } from './show-activity.ts'
+import { showHistory } from './show-history.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [
@@ -19,7 +21,7 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
       'dure queue run mails --processes 1-8 -- node worker.js',
       'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('job queues: list, activity, pause, resume, clear, purge, remove, run')
+  ]).description('job queues: list, activity, history, pause, resume, clear, purge, remove, run')
   queue
     .command('list')
     .description('show the job counts of each queue, its longest wait, and its perKey limits')
@@ -28,6 +30,10 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .command('activity <queue>')
     .description('show the throughput, failures, wait and run times, and busiest keys of the last hour')
     .action((name, _own, command) => showActivity(context, name, command.optsWithGlobals()))
+  queue
+    .command('history <queue>')
+    .description('count the ended jobs that the history of the queue has, by state')
+    .action((name, _own, command) => showHistory(context, name, command.optsWithGlobals()))
   queue
     .command('pause <queue>')
     .description('stop workers from claiming jobs; running jobs continue')
@@ -43,8 +49,13 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .action((name, _own, command) => clearQueue(context, name, command.optsWithGlobals()))
   queue
     .command('purge <queue>')
-    .description('permanently delete the ended jobs and dead letters of one key')
-    .requiredOption('--key <key>', 'the key, such as a customer')
+    .description('permanently delete the ended jobs and dead letters of one key or age')
+    .option('--key <key>', 'the key, such as a customer')
+    .option(
+      '--older-than <duration>',
+      'only jobs that ended at least this long ago, such as 12h or 30d',
+      duration,
+    )
     .option('--yes', 'do not ask for confirmation')
     .action((name, _own, command) => purge(context, 'queue', name, command.optsWithGlobals()))
   queue

@@ -69,12 +69,15 @@ function renderJob(job: JobState, style: Style): string {
     key: printable(job.key ?? ''),
     'unique key': printable(job.uniqueKey ?? ''),
     priority: job.priority ? String(job.priority) : '',
-    attempts: String(job.attempts),
+    attempts: `${job.attempts}${job.settings?.attempts === undefined ? '' : ` of ${job.settings.attempts}`}`,
     runs: job.runs === job.attempts ? '' : String(job.runs),
     added: time(job.addedAtMs),
     due: state === 'delayed' ? time(job.dueAtMs) : '',
+    started: time(job.startedAtMs),
     ended: time(job.endedAtMs),
-    data: formatValue(job.data, VALUE_CHARACTERS_MAX),
+    data: job.isDataLost
+      ? style('warn', 'lost, because its worker stopped after tx.confirm')
+      : formatValue(job.data, VALUE_CHARACTERS_MAX),
     progress: formatValue(job.progress, VALUE_CHARACTERS_MAX),
     result: formatValue(job.result, VALUE_CHARACTERS_MAX),
     [state === 'cancelled' ? 'reason' : 'error']: hasOwnError ? printable(error) : '',

@@ -5,6 +5,7 @@ import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
+import { withPartsFirst } from '../large-record-parts.ts'
 
 const COMMITS_IN_FLIGHT_MAX = 16
 
@@ -61,13 +62,9 @@ export class JobCompleter {
   }
 
   /** Resolves when the outcome is stored, or when the claim is lost and another process will complete the job. */
-  write({
-    claimed,
-    lease,
-    operations,
-    prepare,
-    isFinished,
-  }: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
+  write(writes: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
+    const { claimed, lease, isFinished } = writes
+    const { operations, prepare } = withPartsFirst(this.#context.store, writes)
     return new Promise((resolve) => {
       this.#pending.push({ claimed, lease, operations, prepare, isFinished, resolve, mayBeWritten: false })
       if (!this.#isWriting) void this.#writeAll()

@@ -1,7 +1,8 @@
-import { equalBytes } from '../../../foundation/bytes.ts'
+import { concatBytes, equalBytes } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { type BlockContext, type BlockRuntime, pause, unlessAborted } from '../../core/block-context.ts'
 import { putRunning } from '../job-moves.ts'
+import { claimId } from '../job-rows.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 
 // When a process dies, nothing shows which of its jobs was the cause. If they were always retried together, they would all
@@ -46,19 +47,22 @@ export async function awaitTurn(
  * fencing token, or undefined if it was cancelled. It is safe to retry after any error.
  */
 export async function markClaimed(
-  { store }: BlockContext,
+  { store, runtime }: BlockContext,
   queue: string,
   job: ClaimedJob,
   state: 'waiting' | 'running',
 ): Promise<ClaimedJob | undefined> {
   const { key, version, session } = job
   const marked = { ...job, isRecovering: state === 'waiting' }
-  const put = putRunning(queue, { ...marked, begun: job.begun - 1 }, { session, worker: `r${version}` })
+  const holder = { session, worker: claimId(`r${version}`, runtime.clock.wallMs()) }
+  const put = putRunning(queue, { ...marked, begun: job.begun - 1 }, holder)
   const result = await store.commit({ comparisons: [{ key, version }], operations: [put] })
   if (result.committed) return { ...marked, version: result.version }
-  // An earlier commit may have been applied without a response.
+  // An earlier commit may have been applied without a response. It differs only in the time in its label.
+  const withoutTime = (value: Uint8Array): Uint8Array =>
+    concatBytes([value.subarray(0, holder.worker.indexOf('@')), value.subarray(holder.worker.length)])
   const found = await store.get(key)
-  return found.exists && equalBytes(found.value, put.value)
+  return found.exists && equalBytes(withoutTime(found.value), withoutTime(put.value))
     ? { ...marked, version: found.version }
     : undefined
 }

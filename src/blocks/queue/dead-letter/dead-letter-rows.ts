@@ -8,6 +8,7 @@ import { withJobSettings } from '../../core/job-settings.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { debounceKey } from '../debounce.ts'
+import { historyOf, recordName } from '../history/record-rows.ts'
 import { type CallbackOwner, ownerOf } from '../job-callback.ts'
 import { displacedId, identityOf } from '../job-id.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
@@ -35,11 +36,13 @@ const FIRST_PAGE_ROWS = 4
 export interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
   readonly priority: number
+  /** The name of the job's record in the history. */
+  readonly record?: string | undefined
   /** The run whose `steps.jobs` added the job, unless the job is replayable. Earlier releases do not record it. */
   readonly sagaRun?: CallbackOwner | undefined
 }
 
-type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data'>
+type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data' | 'ending'>
 
 export function deadLetterOf(
   ref: QueueRef,
@@ -71,6 +74,11 @@ export function deadLetterOf(
     keepFailedMs: ttlMs,
     callback: job.callback,
     isReplayable: job.isReplayable,
+    ...(job.ending && {
+      history: historyOf(ref, job),
+      startedAt: job.startedAt,
+      record: recordName('failed', job.ending, id),
+    }),
     ...(job.callback && !job.isReplayable && { sagaRun: ownerOf(job.callback) }),
   }
   const letter = putLetter(queue, withJobSettings(metadata, job), job.data, failedAt)
@@ -132,7 +140,11 @@ export async function deadLetterMalformed(
     const data = row.value.subarray(0, DATA_BYTES_MAX)
     const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
     const operations = [
-      ...completionOperations(ref, { key: row.key, id, priority: 0 }, failureOf(message, details)),
+      ...completionOperations(
+        { ...ref, history: undefined },
+        { key: row.key, id, priority: 0 },
+        failureOf(message, details),
+      ),
       ...deadLetterOf(ref, job, nowMs, details),
     ]
     const comparisons = [{ key: row.key, version: row.version }]

@@ -20,6 +20,7 @@ import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
 import { isOfEarlierJob } from '../find-job.ts'
+import { deleteRecord } from '../history/record-rows.ts'
 import { replayedCallback } from '../job-callback.ts'
 import { displacedId, identityOf, nextMoment } from '../job-id.ts'
 import { enqueue, putLocator, putUnique } from '../job-moves.ts'
@@ -307,6 +308,7 @@ async function changeOf(
     callback,
     uncounted: 0,
     failedAt: undefined,
+    startedAt: undefined,
     details: undefined,
     trace: undefined,
   }
@@ -317,5 +319,6 @@ async function changeOf(
   )
   for (const kind of ['end', 'checkpoint'] as const)
     operations.push({ kind: 'delete', key: rowKey(queue, kind, id) })
+  if (metadata.record !== undefined) operations.push(...deleteRecord(queue, metadata.record))
   return { row, comparisons, operations, uniqueKey }
 }

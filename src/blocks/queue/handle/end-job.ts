@@ -9,7 +9,7 @@ import { withdraw } from '../job-moves.ts'
 import { cancelledMessage, cancelledOutcome, completionOperations, expiredOutcome } from '../job-outcome.ts'
 import { attemptName, isExpired, type QueueRef, rowKey, withoutLabel } from '../job-rows.ts'
 import { decodeLease, REMOTE_WORKER } from '../remote-lease.ts'
-import { decodeLive } from './job-state.ts'
+import { decodeLive, startOfAttempt } from './job-state.ts'
 
 /**
  * The TTL of the row that notifies a worker that its job was cancelled. It is long enough for a worker that reconnects
@@ -44,6 +44,9 @@ export async function cancellationOf(
   const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
   // A claimed job that still waits for its turn or its quota has not started this attempt.
   if (session !== undefined && job.isRecovering) job.begun--
+  const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
+  const lease = isClaimed ? (await context.store.get(utf8(session), options)).value : undefined
+  if (lease !== undefined && !job.isRecovering) job.startedAt = startOfAttempt(live!, lease)
   const hasExpired = isExpired(job, runtime.clock.wallMs())
   // The handler may store progress between our read and this cancellation, so the progress row is deleted even if the
   // read did not find it.
@@ -64,8 +67,6 @@ export async function cancellationOf(
   }
   const comparisons: Comparison[] = [{ key: job.key, version: job.version }]
   if (debounced !== undefined) comparisons.push(debounced.running, debounced.next)
-  const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
-  const lease = isClaimed ? (await context.store.get(utf8(session), options)).value : undefined
   if (lease !== undefined) {
     // A remote worker learns of the cancellation only at its next heartbeat.
     const noticeMs = withoutLabel(live!).holder.worker === REMOTE_WORKER ? decodeLease(lease).leaseMs : 0

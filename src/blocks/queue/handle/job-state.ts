@@ -4,10 +4,14 @@ import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { traceIdOf } from '../../../tracing/trace-parent.ts'
 import { readDeadLetterData } from '../../core/dead-letter.ts'
+import { type JobSettings, withJobSettings } from '../../core/job-settings.ts'
 import { readDebounced } from '../debounce.ts'
 import type { JobRows } from '../find-job.ts'
-import { decodeOutcome } from '../job-outcome.ts'
+import { readPart, readRecord } from '../history/read-records.ts'
+import { historyOf, type JobRecord } from '../history/record-rows.ts'
+import { decodeOutcome, type JobOutcome } from '../job-outcome.ts'
 import {
+  claimTimeOf,
   decodeJob,
   decodeMetadata,
   type FailedAttempt,
@@ -20,6 +24,7 @@ import {
   type StoredJob,
   withoutLabel,
 } from '../job-rows.ts'
+import { decodeLease, REMOTE_WORKER } from '../remote-lease.ts'
 
 /**
  * - `waiting`: due, and waits for a worker, a quota or the limits of its key.
@@ -49,8 +54,12 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly key?: string
   /** The job's unique key, or the hash of one that has over 128 characters. Kept as long as `data`. */
   readonly uniqueKey?: string
-  /** The job's data. It is kept until the job ends, and for as long as the job is a dead letter. */
+  /** The job's data. It is kept until the job ends, while the job is a dead letter, and with `history`. */
   readonly data?: Data
+  /** Set if the history lacks the job's large data, because its worker stopped between `tx.confirm` and storing it. */
+  readonly isDataLost?: true
+  /** With `history`: the job's own `name`, `attempts`, `backoffMs` and `handlerTimeoutMs`, as it was added with them. */
+  readonly settings?: JobSettings
   readonly priority?: number
   /** The number of attempts that have started and count toward the limit. */
   readonly attempts: number
@@ -70,6 +79,8 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly result?: Result
   readonly addedAtMs?: number
   readonly dueAtMs?: number
+  /** With `history`: when the latest attempt started. */
+  readonly startedAtMs?: number
   readonly endedAtMs?: number
   /** The id of the trace in which the job was added. Kept as long as `data`. */
   readonly trace?: string
@@ -103,20 +114,26 @@ export function decodeLive(row: StoredRow): {
   return { job: { ...job, begun: job.begun + 1 }, session: claimed.holder.session }
 }
 
+/** When a running attempt was claimed. `lease` is the value of its session's row. */
+export function startOfAttempt(row: StoredRow, lease: Uint8Array): number | undefined {
+  const { holder } = withoutLabel(row)
+  return holder.worker === REMOTE_WORKER ? Math.floor(decodeLease(lease).claimedAt) : claimTimeOf(holder)
+}
+
 /** Builds the state of a job from its rows. Returns undefined if it has none. */
 export async function stateOf<Data, Result>(
   reader: QueueReader<Data>,
   id: string,
-  { live, dead, end, checkpoint }: JobRows,
+  { live, dead, end, checkpoint, record }: JobRows & { readonly record?: JobRecord },
   options?: CallOptions,
 ): Promise<JobState<Data, Result> | undefined> {
   const state = live
     ? await liveState(reader, live, options)
     : dead
       ? await deadState(reader, dead)
-      : end && endState(reader, id, end)
+      : end && (await recordedState(reader, id, decodeOutcome(reader.queue, id, end.value), record, options))
   if (state === undefined) return undefined
-  const ended = dead && end ? endState(reader, id, end) : state
+  const ended = dead && end ? decodeOutcome(reader.queue, id, end.value) : state
   const progress: unknown = checkpoint?.value ? JSON.parse(text(checkpoint.value)) : ended.progress
   const fields = Object.entries({ ...state, id, progress }).filter(([, value]) => value !== undefined)
   return Object.fromEntries(fields) as unknown as JobState<Data, Result>
@@ -153,12 +170,13 @@ async function liveState<Data>(
   const nowMs = context.runtime.clock.wallMs()
   // A worker may claim a debounced job only to postpone it, and a claimed job may wait for a quota. Neither is an attempt.
   const isPostponed = session !== undefined && (job.debounce?.isStarted === false || job.isRecovering)
-  const isRunning =
-    session !== undefined && !isPostponed && (await context.store.get(utf8(session), options)).exists
+  const lease =
+    session === undefined || isPostponed ? undefined : (await context.store.get(utf8(session), options)).value
+  const startedAt = lease === undefined ? job.startedAt : startOfAttempt(row, lease)
   const waits = isExpired(job, nowMs) ? 'expired' : isDue({ ...job, dueAt }, nowMs) ? 'waiting' : 'delayed'
   return {
-    ...(await commonState(reader, isPostponed ? { ...job, begun: job.begun - 1 } : job, job.data)),
-    state: isRunning ? 'running' : waits,
+    ...(await commonState(reader, { ...job, begun: job.begun - (isPostponed ? 1 : 0), startedAt }, job.data)),
+    state: lease === undefined ? waits : 'running',
     priority: job.priority,
     dueAtMs: dueAt,
   }
@@ -176,7 +194,7 @@ async function deadState<Data>(reader: QueueReader<Data>, row: StoredRow): Promi
 }
 
 async function commonState<Data>(
-  { read }: QueueReader<Data>,
+  reader: QueueReader<Data>,
   job: JobMetadata,
   data: Uint8Array,
 ): Promise<Omit<JobState<Data>, 'state'>> {
@@ -194,7 +212,7 @@ async function commonState<Data>(
     name: job.name,
     key,
     uniqueKey: job.uniqueKey,
-    data: await readDeadLetterData(data, read),
+    data: await readDeadLetterData(data, reader.read),
     attempts,
     runs: runsOf(job),
     failures,
@@ -202,15 +220,37 @@ async function commonState<Data>(
     errorDetails,
     addedAtMs,
     trace: traceIdOf(job.trace),
+    ...(historyOf(reader, job) && { settings: withJobSettings({}, job), startedAtMs: job.startedAt }),
   }
 }
 
-function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): JobState<never> {
-  const { result, error, lost, details, ended, job, name, progress, runs } = decodeOutcome(
-    queue,
-    id,
-    row.value,
-  )
+/** The state of an ended job, completed from its record if it has one. `known` saves reading that. */
+async function recordedState<Data>(
+  reader: QueueReader<Data>,
+  id: string,
+  outcome: JobOutcome,
+  known: JobRecord | undefined,
+  options?: CallOptions,
+): Promise<JobState<Data>> {
+  const state = endState(id, outcome)
+  const record =
+    known ?? (outcome.record === undefined ? undefined : await readRecord(reader, outcome.record, options))
+  if (record === undefined) return state
+  const { head } = record
+  const data = await readPart(reader, record, 'data', options)
+  return {
+    ...state,
+    ...(data === undefined ? { isDataLost: true } : { data: await readDeadLetterData(data, reader.read) }),
+    uniqueKey: head.uniqueKey,
+    priority: head.priority,
+    settings: withJobSettings({}, head),
+    startedAtMs: head.startedAt,
+    trace: traceIdOf(head.trace),
+  }
+}
+
+function endState(id: string, outcome: JobOutcome): JobState<never> {
+  const { result, error, lost, details, ended, job, name, progress, runs } = outcome
   const [addedAtMs, endedAtMs, attempts = 0, key, failures] = job ?? []
   return {
     id,

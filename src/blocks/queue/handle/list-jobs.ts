@@ -10,7 +10,11 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { checkJobName } from '../../core/job-settings.ts'
+import { logOf } from '../../core/monitor.ts'
+import { decodeLetter } from '../dead-letter/dead-letter-rows.ts'
 import { isOfEarlierJob } from '../find-job.ts'
+import { hasRow, newestRecords, readRecord } from '../history/read-records.ts'
+import { END_STATES, nameOfRecord } from '../history/record-rows.ts'
 import { displacedId } from '../job-id.ts'
 import type { JobOutcome } from '../job-outcome.ts'
 import {
@@ -27,7 +31,8 @@ import {
 } from '../job-rows.ts'
 import { groupKey, hashOf } from '../keys/group-rows.ts'
 import { keyOf } from '../keys/key-limits.ts'
-import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
+import { hasEnded, JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
+import { readRecordedJobs, recordMatches } from './list-history.ts'
 
 const KEYS_PER_PAGE = 500
 /** Jobs are read in batches of this size, to bound the memory for their data. */
@@ -44,6 +49,8 @@ export interface ListJobsOptions extends CallOptions {
   readonly state?: JobPhase | undefined
   readonly name?: string | undefined
   readonly key?: string | undefined
+  /** Lists the ended jobs by the time of their end, the latest first. It needs the queue's `history`. */
+  readonly newestFirst?: boolean | undefined
   readonly limit?: number | undefined
   /** Continues after the job with this `cursor`. */
   readonly after?: string | undefined
@@ -57,6 +64,7 @@ const listNames: Names<ListJobsOptions> = {
   state: true,
   name: true,
   key: true,
+  newestFirst: true,
   limit: true,
   after: true,
   ...callNames,
@@ -69,6 +77,7 @@ const KINDS: readonly (readonly [RowKind, readonly JobPhase[]])[] = [
   ['run', ['running', 'waiting', 'delayed']],
   ['job', ['waiting', 'delayed', 'expired']],
   ['group', ['waiting', 'delayed', 'expired']],
+  ['archive', END_STATES],
   ['dead', ['failed']],
   ['end', ['done', 'failed', 'cancelled', 'expired']],
 ]
@@ -78,10 +87,16 @@ export async function* listJobs<Data, Result>(
   reader: QueueReader<Data>,
   options: ListJobsOptions,
 ): AsyncGenerator<ListedJob<Data, Result>, void> {
-  checkNames('the options of queue.list', options, listNames, {
-    status: { meant: 'state' },
-    cursor: { meant: 'after' },
-  })
+  checkNames(
+    'the options of queue.list',
+    options,
+    listNames,
+    {
+      status: { meant: 'state' },
+      cursor: { meant: 'after' },
+    },
+    ['newestFirst'],
+  )
   const { state, limit = Number.POSITIVE_INFINITY } = options
   if (state !== undefined && !JOB_PHASES.includes(state))
     refuseArgument(`state is ${described(state)}`, `use one of ${JOB_PHASES.join(', ')}`)
@@ -97,7 +112,7 @@ export async function* listJobs<Data, Result>(
   }
 }
 
-interface ScanOptions extends Omit<ListJobsOptions, 'state' | 'limit'> {
+interface ScanOptions extends Omit<ListJobsOptions, 'state'> {
   /** The job state to filter by. The extra value `dead` selects only the failed jobs that are dead letters. */
   readonly state?: JobPhase | 'dead' | undefined
 }
@@ -122,10 +137,13 @@ export async function readJobPage(
 ): Promise<JobPage> {
   const jobs: JobPage['jobs'][number][] = []
   let cost = 0
-  for await (const step of scanJobs(reader, options)) {
+  for await (const step of scanJobs(reader, { ...options, limit: limit + 1 })) {
     for (const job of step.jobs) {
       if (jobs.length === limit) return { jobs, next: jobs.at(-1)!.cursor }
-      jobs.push({ ...job, isDeadLetter: kindOf(step.lastKey) === 'dead' })
+      jobs.push({
+        ...job,
+        isDeadLetter: step.deadLetters?.has(job.cursor) ?? kindOf(step.lastKey) === 'dead',
+      })
     }
     cost += step.cost
     if (cost >= PAGE_COST_MAX) return { jobs, next: encodeCursor(reader.queue, step.lastKey) }
@@ -138,12 +156,15 @@ interface ScanStep<Data, Result> {
   readonly jobs: readonly ListedJob<Data, Result>[]
   readonly lastKey: Uint8Array
   readonly cost: number
+  /** For records: the cursors of the jobs that are also dead letters. */
+  readonly deadLetters?: ReadonlySet<string>
 }
 
 async function* scanJobs<Data, Result>(
   reader: QueueReader<Data>,
-  { state: selected, name, key, after, signal, timeoutMs }: ScanOptions,
+  options: ScanOptions,
 ): AsyncGenerator<ScanStep<Data, Result>, void> {
+  const { state: selected, name, key, after, signal, timeoutMs } = options
   const { context, queue } = reader
   const { clock } = context.runtime
   const state = selected === 'dead' ? 'failed' : selected
@@ -151,6 +172,20 @@ async function* scanJobs<Data, Result>(
   if (name !== undefined) checkJobName(name)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
+  const lastRecord =
+    start !== undefined && kindOf(start.from) === 'archive'
+      ? nameOfRecord(start.from.subarray(0, -1))
+      : undefined
+  const { newestFirst = lastRecord !== undefined } = options
+  if (lastRecord !== undefined && !newestFirst)
+    refuseArgument('after is the cursor of a list with newestFirst', 'pass newestFirst for every page')
+  if (typeof newestFirst !== 'boolean')
+    refuseArgument(`newestFirst is ${described(newestFirst)}`, 'use true or false')
+  if (newestFirst && state !== undefined && !hasEnded(state))
+    warnOfOrder(
+      reader,
+      `${state} jobs in queue order, because newestFirst orders only the jobs that have ended`,
+    )
   // Rows are normally prefiltered by the due time in their key. That would miss delayed debounced jobs, whose key keeps
   // the old due time when a later add postpones them, so skip the prefilter if the queue has any.
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
@@ -160,7 +195,18 @@ async function* scanJobs<Data, Result>(
     (group === undefined || job.key === group)
   for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
     if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue
+    if (kind === 'archive') {
+      if (newestFirst) yield* scanHistory<Data, Result>(reader, { ...options, after: lastRecord })
+      continue
+    }
     if (selected === 'dead' && kind !== 'dead') continue
+    if (newestFirst && (kind === 'dead' || kind === 'end')) {
+      const hasHistory = await hasRow(reader, 'archive', call)
+      // Dead letters outlive their records. Finding an outcome without one would take a scan of the whole history.
+      if (hasHistory && kind === 'end') continue
+      if (!hasHistory && reader.history === undefined && (await hasRow(reader, kind, call)))
+        warnOfOrder(reader, 'ended jobs by id, because newestFirst needs the option "history" of dure.queue')
+    }
     const whole =
       group !== undefined && kind === 'group'
         ? prefixRange(groupKey(queue, hashOf(group)))
@@ -173,12 +219,49 @@ async function* scanJobs<Data, Result>(
       const keys = page.filter((each) => mayMatch(each, kind, keysShow, nowMs)).map((row) => row.key)
       for (let at = 0; at < keys.length; at += JOBS_PER_READ) {
         const some = keys.slice(at, at + JOBS_PER_READ)
-        const { jobs, sizeBytes } = await readJobs<Data, Result>(reader, some, call)
+        const { jobs, sizeBytes } = await readJobs<Data, Result>(reader, some, call, newestFirst)
         const cost = some.length * COST_PER_JOB_READ + sizeBytes / BYTES_PER_COST
         yield { jobs: jobs.filter(matches), lastKey: some.at(-1)!, cost }
       }
       if (page.length > 0) yield { jobs: [], lastKey: page.at(-1)!.key, cost: page.length }
     }
+  }
+}
+
+function warnOfOrder({ context, queue }: QueueReader<unknown>, what: string): void {
+  const where = `queue ${queue}`
+  const message = `${where}: list returns ${what}`
+  logOf(context).warnOnce({ event: 'unknown-option', where, option: 'newestFirst' }, message, message)
+}
+
+/** Scans the records, newest first. `after` is the name of one. */
+async function* scanHistory<Data, Result>(
+  reader: QueueReader<Data>,
+  { state, name, key, after, limit = JOBS_PER_READ, signal, timeoutMs }: ScanOptions,
+): AsyncGenerator<ScanStep<Data, Result>, void> {
+  const call = { signal, timeoutMs }
+  const filter = { name, group: keyOf({}, undefined, key) }
+  const states = END_STATES.filter(
+    (each) => state === undefined || each === (state === 'dead' ? 'failed' : state),
+  )
+  const isFiltered = name !== undefined || key !== undefined || state === 'dead'
+  const size = isFiltered ? 4 * JOBS_PER_READ : Math.max(1, Math.min(limit, JOBS_PER_READ))
+  for await (const page of newestRecords(reader, { states, after }, { ...call, limit: size })) {
+    const rows = page.filter((row) => recordMatches(reader.queue, row, filter))
+    for (let at = 0; at < rows.length; at += JOBS_PER_READ) {
+      const some = rows.slice(at, at + JOBS_PER_READ)
+      const { jobs, sizeBytes } = await readRecordedJobs<Data, Result>(reader, some, call)
+      const found = jobs.map((each) => ({ ...each, cursor: encodeCursor(reader.queue, each.key) }))
+      const letters = found.filter(({ isDeadLetter }) => isDeadLetter)
+      yield {
+        jobs: (state === 'dead' ? letters : found).map(({ job, cursor }) => ({ ...job, cursor })),
+        deadLetters: new Set(letters.map(({ cursor }) => cursor)),
+        lastKey: some.at(-1)!.key,
+        cost: some.length * COST_PER_JOB_READ + sizeBytes / BYTES_PER_COST,
+      }
+    }
+    const cost = page.reduce((sum, { value }) => sum + 1 + value.length / BYTES_PER_COST, 0)
+    yield { jobs: [], lastKey: page.at(-1)!.key, cost }
   }
 }
 
@@ -270,6 +353,7 @@ async function readJobs<Data, Result>(
   reader: QueueReader<Data>,
   keys: readonly Uint8Array[],
   call: CallOptions,
+  omitsRecorded: boolean,
 ): Promise<{ readonly jobs: ListedJob<Data, Result>[]; readonly sizeBytes: number }> {
   const { context, queue } = reader
   const ids = keys.map((key) => text(key).split('\0').at(-1)!)
@@ -292,6 +376,8 @@ async function readJobs<Data, Result>(
     const rows = { live: dead || end ? undefined : row, dead, end, checkpoint }
     const cursor = encodeCursor(queue, key)
     try {
+      const record = omitsRecorded && dead && !isDisplaced ? decodeLetter(dead).metadata.record : undefined
+      if (record !== undefined && (await readRecord(reader, record, call))) return []
       return [{ ...(await stateOf<Data, Result>(reader, id, rows, call))!, cursor }]
     } catch (error) {
       // A malformed row is listed with its error, so that it does not hide the others.

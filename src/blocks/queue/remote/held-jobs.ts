@@ -54,11 +54,13 @@ export async function readHeld(
       if (found === undefined || session?.value === undefined) return undefined
       const stored = decodeJob(found.row)
       const job = stored.debounce ? (await readDebounced(context, queue, stored, call)).job : stored
+      const lease = decodeLease(session.value)
+      const startedAt = Math.floor(lease.claimedAt)
       return {
-        job: { ...job, begun: job.begun + 1, progress: checkpoints[at]!.value },
+        job: { ...job, begun: job.begun + 1, progress: checkpoints[at]!.value, startedAt },
         checkpoint: { key: checkpointKeys[at]!, version: checkpoints[at]!.version },
         session: { key: utf8(found.holder.session), version: session.version },
-        lease: decodeLease(session.value),
+        lease,
       }
     }),
   )

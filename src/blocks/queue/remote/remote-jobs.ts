@@ -1,3 +1,4 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
 import type { Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
@@ -11,11 +12,13 @@ import { checkDelay, DEFAULT_ATTEMPTS, type FailureAction, RETRY_LIMITS } from '
 import { unmarkAborted } from '../aborted-handlers.ts'
 import { recordAttempt } from '../activity/record-activity.ts'
 import type { QueueReader } from '../handle/job-state.ts'
+import { endingOf } from '../history/record-rows.ts'
 import { checkWorkLimits } from '../job-handler.ts'
 import { putProgress } from '../job-moves.ts'
-import { completionOperations, confirmedResult, type EncodedOutcome } from '../job-outcome.ts'
+import { completionOperations, confirmedResult, type EncodedOutcome, NO_RESULT } from '../job-outcome.ts'
 import { type PerKey, storeLimits } from '../keys/key-limits.ts'
 import { checkKey, storedKey } from '../keys/long-keys.ts'
+import { splitConfirmation } from '../large-record-parts.ts'
 import { putLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { encodeProgress } from '../worker/job-progress.ts'
@@ -185,11 +188,18 @@ export class RemoteJobs<Data, Result> {
       throw new DureError(code, message)
     }
     // A heartbeat may store progress after this read, so the progress row is deleted even if the read did not find it.
-    const ending = { ...held.job, hasProgress: true }
+    const ending = { ...held.job, hasProgress: true, ending: endingOf(reader, held.job) }
     const { key, version } = ending
+    // No worker follows up on the transaction, so data that is too large for it is stored first.
+    const stored = ending.ending
+      ? splitConfirmation(completionOperations(reader, ending, NO_RESULT), false).parts
+      : []
+    for (const part of stored) await reader.context.store.commit({ operations: [part] }, options)
     const confirming = (outcome: EncodedOutcome): Confirmation => ({
       get operations() {
-        return completionOperations(reader, ending, outcome)
+        return completionOperations(reader, ending, outcome).filter(
+          (operation) => !stored.some((part) => equalBytes(part.key, operation.key)),
+        )
       },
       confirmed: () => this.#count(held, false),
       withResult: (own) => confirming(confirmedResult({ ...tickets[0]!, result: own })),

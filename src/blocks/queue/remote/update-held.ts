@@ -6,6 +6,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { Completion } from '../claim/job-completer.ts'
 import type { QueueRef } from '../job-rows.ts'
+import { withPartsFirst } from '../large-record-parts.ts'
 import { type HeldJob, type Refusal, readHeld, refusalOf } from './held-jobs.ts'
 import type { JobTicket } from './remote-types.ts'
 
@@ -49,7 +50,10 @@ export async function updateHeld(
       open.map(async (at, i) => {
         const found = held[i]
         if (found === undefined) refusals[at] = await refusalOf(source, tickets[at]!, call)
-        else planned.push({ ...updateOf(found, at), at, claim: found.job })
+        else {
+          const update = updateOf(found, at)
+          planned.push({ ...update, ...withPartsFirst(source.context.store, update), at, claim: found.job })
+        }
       }),
     )
     const conflicts: number[] = []

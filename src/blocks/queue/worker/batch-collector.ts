@@ -13,7 +13,7 @@ import { logOf } from '../../core/monitor.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import type { Batches, BatchMember, Job, WorkOptions } from '../job-handler.ts'
 import { completionOperations, type EncodedOutcome } from '../job-outcome.ts'
-import type { StoredJob } from '../job-rows.ts'
+import type { QueueRef, StoredJob } from '../job-rows.ts'
 import { isSnooze, Rebatch, Snooze, Unclaim } from './job-failures.ts'
 
 /**
@@ -73,6 +73,7 @@ export class BatchCollector<Data, Result> implements Batches {
   waitMs: number
   readonly #context: BlockContext
   readonly #queue: string
+  readonly #history: QueueRef['history']
   readonly #handler: BatchHandler<Data, Result>
   readonly #sizeMax: number
   /** The batches that have not started, the oldest first. */
@@ -89,8 +90,7 @@ export class BatchCollector<Data, Result> implements Batches {
   #starting: Promise<void> | undefined
 
   constructor(
-    context: BlockContext,
-    queue: string,
+    { context, queue, history }: QueueRef,
     handler: BatchHandler<Data, Result>,
     { size, waitMs = 0, concurrency = 1 }: WorkManyOptions<Data>,
   ) {
@@ -105,6 +105,7 @@ export class BatchCollector<Data, Result> implements Batches {
     this.waitMs = waitMs
     this.#context = context
     this.#queue = queue
+    this.#history = history
     this.#handler = handler
     this.#concurrency = concurrency
     this.#latestSize = size
@@ -128,7 +129,9 @@ export class BatchCollector<Data, Result> implements Batches {
   sizeFor(job: StoredJob): number {
     if (job.failures !== undefined || job.isLost || job.isSnoozed) return 1
     const ref = { context: this.#context, queue: this.#queue }
-    const { length } = completionOperations(ref, job, new Uint8Array())
+    const hasRecord = (this.#history ?? job.history) !== undefined
+    const unrecorded = hasRecord ? { ...job, history: undefined } : job
+    const length = completionOperations(ref, unrecorded, new Uint8Array()).length + (hasRecord ? 1 : 0)
     return Math.min(this.size, Math.floor(CONFIRM_OPERATIONS_MAX / length))
   }
 

@@ -6,6 +6,7 @@ import { stagingOf } from '../../../ports/key-value/sql-transaction.ts'
 import { uncommittedError } from '../../core/claim/claim.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
+import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import type { JobCompleter } from '../claim/job-completer.ts'
@@ -18,11 +19,11 @@ import {
   NO_RESULT,
   NOT_KEPT,
   readConfirmed,
-  resultRow,
+  resultRows,
   withToken,
 } from '../job-outcome.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
-import type { Attempt, Outcome, WorkerSettings } from './handler-job.ts'
+import { type Attempt, asConfirmed, latest, type Outcome, type WorkerSettings } from './handler-job.ts'
 import { type FailureRules, reportJob } from './job-failures.ts'
 
 /** Finishes the jobs that their handlers have completed with `tx.confirm`. */
@@ -56,8 +57,9 @@ export class ConfirmedJobs {
     if (!attempt.confirmed) throw uncommittedError()
   }
 
-  /** Stores what is left for a confirmed job: its progress, and its result if that is pending. */
-  async complete(claimed: ClaimedJob, outcome: Outcome, confirmed: Confirmed): Promise<void> {
+  /** Stores what is left for a confirmed job: its progress, the large parts of its record, and its result if that is pending. */
+  async complete(attempt: Attempt, outcome: Outcome, confirmed: Confirmed): Promise<void> {
+    const claimed = asConfirmed(attempt, latest(attempt))
     if ('error' in outcome)
       reportJob(
         this.#failureRules,
@@ -66,23 +68,29 @@ export class ConfirmedJobs {
         outcome.error,
         'is confirmed and will not be retried, but its handler threw',
       )
-    const operations = endProgress(this.#ref, claimed)
+    const operations = [...(attempt.offered?.parts ?? []), ...endProgress(this.#ref, claimed)]
     if (confirmed === 'without-result') {
       if ('value' in outcome) this.#warnOfLateResult(claimed, outcome.value)
       const value = 'value' in outcome ? outcome.value : this.#lostTo(outcome.error)
-      operations.unshift(
-        resultRow(this.#ref, claimed, value),
+      operations.push(
+        ...resultRows(this.#ref, claimed, value),
         ...callbackRows(this.#ref, claimed, withToken(value, claimed.version)),
       )
     }
-    if (operations.length > 0) await this.#completer.write({ lease: claimed.lease, operations })
+    if (operations.length > 0)
+      await this.#completer.write({
+        lease: claimed.lease,
+        operations: attempt.ending ? withoutRepeats(operations) : operations,
+      })
   }
 
   /**
    * Checks the confirmation and stores the result in one request, which shares the commit of the worker's next claim.
    * Returns false if that proved nothing. The jobs of a batch are cheaper to check together.
    */
-  async #storeIfCommitted({ claimed, offered }: Attempt, value: EncodedOutcome): Promise<boolean> {
+  async #storeIfCommitted(attempt: Attempt, value: EncodedOutcome): Promise<boolean> {
+    const { offered } = attempt
+    const claimed = attempt.ending ? asConfirmed(attempt, latest(attempt)) : attempt.claimed
     const { context, queue } = this.#ref
     const staging = stagingOf(context.store)
     const endKey = rowKey(queue, 'end', claimed.id)
@@ -92,8 +100,8 @@ export class ConfirmedJobs {
     const result = withToken(value, claimed.version)
     const operations: Operation[] = offered!.hasResult
       ? []
-      : [resultRow(this.#ref, claimed, result), ...callbackRows(this.#ref, claimed, result)]
-    if (operations[0]?.kind === 'delete') return false
+      : [...resultRows(this.#ref, claimed, result), ...callbackRows(this.#ref, claimed, result)]
+    if (operations[0]?.kind === 'delete' || offered!.parts.length > 0) return false
     await afterMicrotasks(context.runtime)
     try {
       if (!(await staging.commitIfWritten(written, operations))) return false

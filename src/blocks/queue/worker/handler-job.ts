@@ -5,7 +5,9 @@ import { checkDelay, type FailurePolicy } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { isExhausted } from '../claim/crashed-jobs.ts'
+import { endingOf } from '../history/record-rows.ts'
 import type { DeliveredJob } from '../job-handler.ts'
+import type { Moment } from '../job-id.ts'
 import {
   type Confirmed,
   confirmation,
@@ -14,6 +16,7 @@ import {
   readConfirmed,
 } from '../job-outcome.ts'
 import type { QueueRef } from '../job-rows.ts'
+import { splitConfirmation } from '../large-record-parts.ts'
 import { isLastAttempt, Snooze } from './job-failures.ts'
 import { ProgressWriter } from './job-progress.ts'
 import type { Refusal } from './job-quota.ts'
@@ -36,7 +39,14 @@ export interface Attempt extends RunningJob {
   /** Whether the job's data is not JSON, or the worker's schema has rejected it. */
   hasInvalidData?: boolean
   /** The writes of the latest `tx.confirm`, which may not have committed. */
-  offered?: { readonly operations: readonly Operation[]; readonly hasResult: boolean }
+  offered?: {
+    readonly operations: readonly Operation[]
+    /** The parts of the job's record that did not fit. The worker stores them after the handler has returned. */
+    readonly parts: readonly Operation[]
+    readonly hasResult: boolean
+  }
+  /** The moment under which `tx.confirm` records the job. A retried transaction keeps it, because either may commit. */
+  ending?: Moment | undefined
   progress?: ProgressWriter
   /** Whether the handler was called. */
   hasStarted?: boolean
@@ -85,8 +95,10 @@ function confirmationOf(claim: JobClaim, result?: EncodedOutcome): Confirmation 
   return {
     get operations() {
       const job = settings.isBatched ? attempt.claimed : latest(attempt)
+      attempt.ending ??= endingOf(settings.ref, job)
+      const operations = confirmation(settings.ref, asConfirmed(attempt, job), result)
       attempt.offered = {
-        operations: confirmation(settings.ref, job, result),
+        ...splitConfirmation(operations, settings.isBatched),
         hasResult: result !== undefined,
       }
       return attempt.offered.operations
@@ -152,3 +164,7 @@ export function handlerJob<Data>(
 /** The claimed job with the progress that its handler has last reported. */
 export const latest = ({ claimed, progress }: Attempt): ClaimedJob =>
   progress?.latest === undefined ? claimed : { ...claimed, progress: progress.latest }
+
+/** The job as its `tx.confirm` has recorded it. */
+export const asConfirmed = ({ ending }: Attempt, job: ClaimedJob): ClaimedJob =>
+  ending === undefined ? job : { ...job, ending }

@@ -11,6 +11,7 @@ import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { AttemptsUsed, isExhausted } from '../claim/crashed-jobs.ts'
 import type { Completion } from '../claim/job-completer.ts'
 import { deadLetterOf, displaceDeadLetter, letterTtlMs } from '../dead-letter/dead-letter-rows.ts'
+import { endingOf } from '../history/record-rows.ts'
 import { postpone, reschedule } from '../job-moves.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
 import {
@@ -146,9 +147,10 @@ export function failureCompletion(
   const isFinal =
     requested === 'fail' || requested === 'skip' || jobPolicy.attempts === 1 || 'isOutOfTime' in decision
   const outcome = failureOf(last, details, { listedAs, ...(isFinal && job.callback && { isFinal }) })
+  const ended = { ...job, ending: endingOf(rules, job) }
   if (decision.action === 'skip')
     return {
-      operations: completionOperations(rules, job, outcome),
+      operations: completionOperations(rules, ended, outcome),
       report: warn(
         isAnswer
           ? "and is not retried, because its saga's undoOn lists the error"
@@ -158,8 +160,8 @@ export function failureCompletion(
   return {
     // The outcome and the idempotency key expire with the dead letter.
     operations: [
-      ...completionOperations(rules, job, outcome, letterTtlMs(rules, job)),
-      ...deadLetterOf(rules, job, nowMs, details),
+      ...completionOperations(rules, ended, outcome, letterTtlMs(rules, job)),
+      ...deadLetterOf(rules, ended, ended.ending?.atMs ?? nowMs, details),
     ],
     prepare: job.isOnce ? () => displaceDeadLetter(context, queue, claimed) : undefined,
     report: () => reportJob(rules, 'dead-letter', claimed, error, 'was dead-lettered'),

@@ -78,9 +78,10 @@ export function parsePutOptions(
 ): { readonly times: DueTimes; readonly settings: Settings } {
   checkWhenStrictly(when, notInWhen)
   const times = dueTimesOf(context, when, 'schedules.put(id, when)')
-  checkOptionNames(context, options, {
+  checkOptionNames<object>(context, options, {
     call: 'schedules.put',
-    names: putNames,
+    // Programs copy a schedule by passing on the fields of `get` that they do not know.
+    names: 'manualJobId' in Object(options) ? { ...putNames, manualJobId: true } : putNames,
     misplaced: notInOptions,
     recent: JOB_SETTINGS,
   })

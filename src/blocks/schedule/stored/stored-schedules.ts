@@ -61,6 +61,8 @@ export interface StoredSchedule<Data> extends Omit<Settings, 'when'> {
   readonly nextAt: Date | undefined
   /** The id of the most recent job that an occurrence of this schedule added. */
   readonly lastJobId: string | undefined
+  /** The id of the most recent job of `runNow`, until an occurrence adds a job. */
+  readonly manualJobId?: string
   /** The number of occurrences that have added a job. */
   readonly fired: number
   /** The number of occurrences that `overlap: 'skip'` has skipped. */
@@ -364,7 +366,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     if (error !== undefined) throw error
     if (definition === undefined) return undefined
     const state: State = this.#occurrences.current(definition, stored)
-    const { isPaused = false, lastJobId, fired = 0, skipped = 0 } = state
+    const { isPaused = false, lastJobId, manualJobId, fired = 0, skipped = 0 } = state
     const timer = timerFor(id, definition.settings, state)
     return {
       id,
@@ -374,6 +376,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
       isPaused,
       nextAt: timer && dateOf(timer.atMs),
       lastJobId,
+      ...(manualJobId !== undefined && { manualJobId }),
       fired,
       skipped,
     }

@@ -12,6 +12,7 @@ const RESERVED_KEY_BYTES = 2_048
 const KEY_CHARACTERS_MAX = 4_096
 const JOB_NAME_CHARACTERS_MAX = 128
 const ATTEMPTS_MAX = 10_000
+const TIMEOUT_MS_MAX = 2 ** 31 - 1
 const PRIORITY_MAX = 9
 const DELAY_DAYS_MAX = 1_000 * 365
 
@@ -21,13 +22,31 @@ const DELAY_DAYS_MAX = 1_000 * 365
  */
 const NOTIFIED_CLIENTS = 2
 
-/** The parameters of `add_job` up to revision 7. They are public API, and new ones follow them. */
-const EARLIER_PARAMETERS = `queue text, data jsonb default null, delay interval default null, run_at timestamptz default null,
-  priority int default 0, idempotency_key text default null, key text default null, wake_workers boolean default true`
-const EARLIER_TYPES = 'text, jsonb, interval, timestamptz, int, text, text, boolean'
-const PARAMETERS = `${EARLIER_PARAMETERS},
-  name text default null, attempts int default null, backoff interval default null, unique_key text default null`
-const TYPES = `${EARLIER_TYPES}, text, int, interval, text`
+/** The parameters of `add_job`. They are public API, so new ones follow the others. */
+const PARAMETERS = [
+  'queue text',
+  'data jsonb default null',
+  'delay interval default null',
+  'run_at timestamptz default null',
+  'priority int default 0',
+  'idempotency_key text default null',
+  'key text default null',
+  'wake_workers boolean default true',
+  'name text default null',
+  'attempts int default null',
+  'backoff interval default null',
+  'unique_key text default null',
+  'handler_timeout interval default null',
+]
+/** The last revision of each earlier signature, with its number of parameters. */
+const EARLIER_SIGNATURES = [
+  [7, 8],
+  [8, 12],
+] as const
+
+const wordsOf = (parameters: readonly string[], at: number): string =>
+  parameters.map((parameter) => parameter.split(' ')[at]).join(', ')
+const TYPES = wordsOf(PARAMETERS, 1)
 
 /** Returns the SQL that creates `add_job`, with which applications enqueue a job from SQL. `schema` is a quoted identifier. */
 export const addJobFunctionSql = (schema: string): string => `
@@ -38,16 +57,16 @@ begin
   ${functionSql(schema)}
   if is_new then revoke execute on function ${schema}.add_job(${TYPES}) from public; end if;
 end $add_job$;
-${replaceEarlierSql(schema)}`
+${EARLIER_SIGNATURES.map(([revision, count]) => replaceEarlierSql(schema, `add_job_${revision}`, PARAMETERS.slice(0, count))).join('')}`
 
 /**
  * Parameters cannot be added to a function, and an overload would make calls and grants ambiguous. So the new function takes
  * over the name, the owner and the grants of the earlier one. That is not dropped, because calls may be in flight, and views
  * may depend on it. It forwards with its caller's privileges, so that only the grants on `add_job` count.
  */
-const replaceEarlierSql = (schema: string): string => `
+const replaceEarlierSql = (schema: string, renamed: string, parameters: readonly string[]): string => `
 do $earlier$ declare
-  earlier constant regprocedure := to_regprocedure('${schema}.add_job(${EARLIER_TYPES})');
+  earlier constant regprocedure := to_regprocedure('${schema}.add_job(${wordsOf(parameters, 1)})');
   latest constant regprocedure := '${schema}.add_job(${TYPES})';
   privilege record;
 begin
@@ -59,16 +78,16 @@ begin
       execute format('grant execute on function %s to %s %s', latest, privilege.target, case when privilege.is_grantable then 'with grant option' end);
       execute format('revoke execute on function %s from %s cascade', earlier, privilege.target);
     end loop;
-    execute format('alter function %s rename to add_job_7', earlier);
+    execute format('alter function %s rename to ${renamed}', earlier);
   end if;
   -- This also runs after a rename of the schema.
-  if to_regproc('${schema}.add_job_7') is not null then
-    create or replace function ${schema}.add_job_7(${EARLIER_PARAMETERS}) returns text language plpgsql as $function$
+  if to_regproc('${schema}.${renamed}') is not null then
+    create or replace function ${schema}.${renamed}(${parameters.join(', ')}) returns text language plpgsql as $function$
     begin
-      return ${schema}.add_job(queue, data, delay, run_at, priority, idempotency_key, key, wake_workers);
+      return ${schema}.add_job(${wordsOf(parameters, 0)});
     end
     $function$;
-    grant execute on function ${schema}.add_job_7 to public;
+    grant execute on function ${schema}.${renamed} to public;
   end if;
 end $earlier$;
 `
@@ -124,7 +143,7 @@ const shortenSql = (schema: string, key: string): string =>
 
 const functionSql = (schema: string): string => `
 -- It runs with the privileges of its owner, so that a caller needs none on the tables.
-create or replace function ${schema}.add_job(${PARAMETERS})
+create or replace function ${schema}.add_job(${PARAMETERS.join(', ')})
 returns text language plpgsql security definer set search_path = pg_catalog, pg_temp ${PLAN_SETTINGS} as $function$
 declare
   zero constant bytea := decode('00', 'hex');
@@ -170,6 +189,8 @@ begin
     when attempts not between 1 and ${ATTEMPTS_MAX} then format('attempts is %s: use an integer from 1 to ${ATTEMPTS_MAX}', attempts)
     when backoff not between interval '0' and interval '${DELAY_DAYS_MAX} days' then format(
       'backoff is %s: use an interval from 0 to ${DELAY_DAYS_MAX} days', backoff)
+    when handler_timeout not between interval '1 millisecond' and interval '${TIMEOUT_MS_MAX} milliseconds' then format(
+      'handler_timeout is %s: use an interval from 1 to ${TIMEOUT_MS_MAX} milliseconds', handler_timeout)
     when unique_key is not null and idempotency_key is not null then 'the job has both unique_key and idempotency_key: use one of them'
   end;
   if problem is not null then raise invalid_parameter_value using message = 'add_job: ' || problem; end if;
@@ -198,9 +219,10 @@ begin
   job_position := rank_text::bytea || zero || (due_text || order_text)::bytea || zero || convert_to(job_id, 'UTF8');
   job_value := concat('{"id":', to_json(job_id), ',"addedAt":', added_ms, ',"begun":0',
     case when idempotency_key is not null then ',"isOnce":true' end, ',"group":' || to_json(key)::text,
-    ',"name":' || to_json(name)::text, ',"attempts":' || attempts,
+    ',"uniqueKey":' || to_json(unique_key)::text, ',"name":' || to_json(name)::text, ',"attempts":' || attempts,
     ',"backoffMs":' || trim_scale(round(extract(epoch from backoff)::numeric * 1000, 3)),
-    ',"uniqueKey":' || to_json(unique_key)::text, '}', chr(10), data_text);
+    ',"handlerTimeoutMs":' || trim_scale(round(extract(epoch from handler_timeout)::numeric * 1000, 3)),
+    '}', chr(10), data_text);
   if key is null then
     watched_key := queue_prefix || 'job'::bytea || zero || job_position;
     operations := jsonb_build_array(${schema}.staged_put(watched_key, job_value));

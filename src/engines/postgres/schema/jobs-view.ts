@@ -1,5 +1,6 @@
 import { bytesSql } from './change-marks.ts'
 import {
+  INT_MAX,
   IS_CURRENT,
   intSql,
   kindSql,
@@ -40,6 +41,8 @@ const COLUMNS = {
   priority: 'int',
   unique_key: 'text',
   is_dead_letter: 'boolean',
+  started_at: 'timestamptz',
+  runs: 'int',
 } as const
 
 const selectList = (id: string, values: Partial<Record<keyof typeof COLUMNS, string>>): string =>
@@ -65,15 +68,17 @@ const FROM_METADATA = {
   unique_key: `metadata->>'uniqueKey'`,
 }
 const BEGUN = `coalesce(${intSql(`metadata->'begun'`)}, 0)`
+const RUNS = `${BEGUN} + coalesce(${intSql(`metadata->'uncounted'`)}, ${intSql(`metadata->'spared'`)}, 0)`
+const STARTED_MS = msSql(`metadata->'startedAt'`)
 
-/** The rows of jobs that have not ended: their `place` in the queue, their `value`, and the `session` of a claimed one. */
+/** The rows of jobs that have not ended: their `place` in the queue, their `value`, and the `label` and `session` of a claimed one. */
 function liveRowsSql(schema: string): string {
   const label = `substr(value, 1, ${LABEL_BYTES_MAX})`
   const sessionAt = `position(${bytesSql(` ${SESSION_PREFIX}`)} in label)`
-  return `select rest as place, value, null::bytea as session from (${rowsSql(schema, 'job', { withStaged: true })}) as plain
-      union all select substr(rest, ${HASH_LENGTH + 4}), value, null from (${rowsSql(schema, 'group', { withStaged: true })}) as keyed
+  return `select rest as place, value, null::bytea as label, null::bytea as session from (${rowsSql(schema, 'job', { withStaged: true })}) as plain
+      union all select substr(rest, ${HASH_LENGTH + 4}), value, null, null from (${rowsSql(schema, 'group', { withStaged: true })}) as keyed
         where substr(rest, ${HASH_LENGTH + 2}, 1) between 'c' and 'e'
-      union all select rest, case when ${sessionAt} > 0 then ${afterLine('value')} else value end, substr(label, ${sessionAt} + 1)
+      union all select rest, case when ${sessionAt} > 0 then ${afterLine('value')} else value end, label, substr(label, ${sessionAt} + 1)
         from (select rest, value, ${lineOf(label)} as label from (${rowsSql(schema, 'run')}) as stored offset 0) as claimed`
 }
 
@@ -93,6 +98,9 @@ function liveJobsSql(schema: string): string {
   const latestMs = msSql(`${schema}.decode_json(${lineOf('latest')})`)
   const isAlive = `exists (select from ${schema}.entry where entry.key = session and ${IS_CURRENT} and not exists (
       select from ${schema}.lease where lease.id = entry.lease and lease.due <= statement_timestamp()) offset 0)`
+  // The label of a claim has its time, and that of a remote worker is in its lease.
+  const claimedMs = `coalesce(('x' || substring(encode(label, 'escape') from '@([0-9a-f]{12}) '))::bit(48)::bigint,
+      floor(${msSql(`${schema}.decode_json(${storedSql(schema, 'value', 'session')})->'claimedAt'`)}))`
   const data = `case when is_started and length(${afterLine('started')}) > 0 then ${afterLine('started')}
       else coalesce(${afterLine('latest')}, ${afterLine('value')}) end`
   return `select ${selectList(`${schema}.decode_text(id)`, {
@@ -101,6 +109,10 @@ function liveJobsSql(schema: string): string {
       when session is null and ${msSql(`metadata->'expiresAt'`)} < ${NOW_MS} and ${BEGUN} = 0 then 'expired'
       when due_ms > greatest(${NOW_MS}, ${msSql(`metadata->'addedAt'`)}) then 'delayed' else 'waiting' end`,
     attempts: `${BEGUN} + is_attempt::int`,
+    runs: `least(${RUNS}::bigint + is_attempt::int, ${INT_MAX})`,
+    started_at: timeSql(
+      `case when metadata->'history' is null then null when is_attempt and ${isAlive} then ${claimedMs} else ${STARTED_MS} end`,
+    ),
     data: dataOf(schema, data),
     due_at: `case due_ms when ${NEVER_MS} then 'infinity' else ${timeSql('due_ms')} end`,
     priority: `case when is_placed then ${PRIORITY_MAX} - encode(substr(place, 1, 2), 'escape')::int end`,
@@ -139,6 +151,8 @@ const deadLettersSql = (schema: string): string =>
     ...FROM_METADATA,
     state: `'failed'`,
     attempts: BEGUN,
+    runs: `least(${RUNS}::bigint, ${INT_MAX})`,
+    started_at: timeSql(STARTED_MS),
     data: dataOf(schema, afterLine('value')),
     ended_at: timeSql(`ceil(${msSql(`metadata->'failedAt'`)})`),
     priority: intSql(`metadata->'priority'`),
@@ -151,11 +165,21 @@ const deadLettersSql = (schema: string): string =>
 /** An outcome is left out if its job is a dead letter, or if a later job has its id. */
 function outcomesSql(schema: string): string {
   const isValid = `jsonb_typeof(outcome) = 'object'`
+  const attempts = `coalesce(${intSql(`outcome->'job'->2`)}, 0)`
+  const recordRow = (kind: string, start = ''): string =>
+    `case when outcome->'record' is not null then ${storedSql(schema, 'value', `${kindSql(kind)} || convert_to('${start}' || (outcome->>'record'), 'UTF8')`)} end`
+  // A record is a line of metadata, a line with a copy of the outcome, and the data unless that is a part.
+  const data = `case when metadata->'parts' @> '"data"' then ${recordRow('archive-part', 'data/')} else ${afterLine(afterLine('record'))} end`
   return `select ${selectList(`${schema}.decode_text(rest)`, {
     name: `outcome->>'name'`,
     key: `outcome->'job'->>3`,
     state: `coalesce(outcome->>'ended', case when ${isValid} and outcome->'error' is null then 'done' else 'failed' end)`,
-    attempts: `coalesce(${intSql(`outcome->'job'->2`)}, 0)`,
+    attempts,
+    runs: `coalesce(${intSql(`outcome->'runs'`)}, ${attempts})`,
+    data: dataOf(schema, data),
+    priority: intSql(`metadata->'priority'`),
+    unique_key: FROM_METADATA.unique_key,
+    started_at: timeSql(STARTED_MS),
     error: `case when ${isValid} then coalesce(outcome->>'error', outcome->>'lost') else ${MALFORMED} end`,
     added_at: timeSql(msSql(`outcome->'job'->0`)),
     ended_at: timeSql(msSql(`outcome->'job'->1`)),
@@ -163,8 +187,12 @@ function outcomesSql(schema: string): string {
     is_dead_letter: 'false',
   })}
   from (
-    select rest, ${schema}.decode_json(value) as outcome from (${rowsSql(schema, 'end')}) as stored
-    where ${versionOf(schema, 'dead')} < version and ${versionOf(schema, 'used')} <= version offset 0
+    select *, ${schema}.decode_json(${lineOf('record')}) as metadata from (
+      select *, ${recordRow('archive')} as record from (
+        select rest, ${schema}.decode_json(value) as outcome from (${rowsSql(schema, 'end')}) as stored
+        where ${versionOf(schema, 'dead')} < version and ${versionOf(schema, 'used')} <= version offset 0
+      ) as decoded offset 0
+    ) as recorded offset 0
   ) as ended`
 }
 

@@ -8,7 +8,7 @@ export const NUL = bytesSql('\0')
 export const NOW_MS = '(select 1000 * extract(epoch from statement_timestamp())::float8)'
 /** The due time that is never reached. It is also the highest time that a key can hold. */
 export const NEVER_MS = 16 ** 12 - 1
-const INT_MAX = 2 ** 31 - 2
+export const INT_MAX = 2 ** 31 - 2
 
 /** The number in the jsonb expression `json`, or null if it has another type or is out of range. Types sort apart in jsonb. */
 const numberSql = (json: string, min: number, max: number, type: string): string =>

@@ -170,3 +170,27 @@ test('a bulk discard with older_than_ms leaves the younger dead letters', async 
   for await (const { id } of payouts.deadLetters()) left.push(id)
   expect(left).toEqual(['young'])
 })
+
+test('the history is listed newest first, counted, and purged by age', async () => {
+  await using world = await setUp()
+  const { dure, send, call, media } = world
+  await dure
+    .queue('media', { history: true })
+    .addMany(['old', 'new'], { attempts: 3, priority: (data) => (data === 'old' ? 1 : 0) })
+  const [old] = await media.remote.claim()
+  await send(`POST ${JOBS}/${old!.id}/cancel`, {})
+  await dure.advance(60_000)
+  await deadLetterAll(media)
+  const first = await send(`GET ${JOBS}?newest_first=true&limit=1`)
+  expect(first.items).toMatchObject([
+    { data_preview: '"new"', is_dead_letter: true, settings: { attempts: 3 } },
+  ])
+  expect(await send(`GET ${JOBS}?newest_first=true&cursor=${first.next}`)).toMatchObject({
+    items: [{ data_preview: '"old"', is_dead_letter: false, started_at_ms: expect.any(Number) }],
+    next: null,
+  })
+  expect((await send(`GET ${JOBS}?newest_first=true&state=dead`)).items).toEqual(first.items)
+  expect((await call(`POST ${QUEUE}/purge`, {})).status).toBe(400)
+  expect(await send(`POST ${QUEUE}/purge`, { older_than_ms: 30_000 })).toEqual({ jobs: 1, kept: [] })
+  expect(await send(`GET ${QUEUE}/history`)).toEqual({ done: 0, failed: 1, cancelled: 0, expired: 0 })
+})

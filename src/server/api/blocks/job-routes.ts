@@ -209,11 +209,16 @@ export const jobRoutes: readonly Route[] = [
       state: jobFilter.optional(),
       name: jobName.optional().meta({ description: 'Only the jobs with this name.' }),
       key: jobKey.optional().meta({ description: 'Only the jobs with this key.' }),
+      newest_first: z.enum(['true', 'false']).optional().meta({
+        description:
+          'Lists the ended jobs by the time of their end, the latest first. Without a history, they are listed by id, and the server logs a warning.',
+      }),
     }),
     response: jobPage,
-    async handle({ dure, params, query: { cursor, ...filter }, call }) {
+    async handle({ dure, params, query: { cursor, newest_first, ...filter }, call }) {
       const page = await listJobPage(contextOf(dure), params.queue, {
         ...filter,
+        newestFirst: newest_first && newest_first === 'true',
         after: cursor,
         ...call,
       })

@@ -126,7 +126,22 @@ const jobFields = z.object({
   error: z.string().optional().meta({ description: 'The latest error, or the reason of a cancellation.' }),
   added_at_ms: z.number().optional(),
   due_at_ms: z.number().optional(),
+  started_at_ms: z
+    .number()
+    .optional()
+    .meta({ description: 'With history: when the latest attempt started.' }),
   ended_at_ms: z.number().optional(),
+  settings: z
+    .object(jobSettingFields)
+    .optional()
+    .meta({ description: 'With history: the settings with which the job was added.' }),
+  is_data_lost: z
+    .boolean()
+    .optional()
+    .meta({
+      description:
+        'True if the history lacks large data, because the worker stopped right after confirming the job.',
+    }),
   trace: z.string().optional().meta({ description: 'The id of the trace in which the job was added.' }),
 })
 
@@ -140,7 +155,8 @@ export const jobPage = pageOf(jobSummary)
 
 export const jobDetails = jobFields.extend({
   data: z.unknown().optional().meta({
-    description: 'Kept until the job ends, and while it is a dead letter. Missing if the job has none.',
+    description:
+      'Kept until the job ends, while it is a dead letter, and with history. Missing if the job has none.',
   }),
   progress: z.unknown().optional(),
   result: z.unknown().optional(),
@@ -167,6 +183,7 @@ export function jobSummaryOf({
   return {
     ...snakeCased(fields),
     runs: fields.runs,
+    settings: fields.settings && snakeCased(fields.settings),
     data_preview: previewOf(data),
     progress_preview: previewOf(progress),
     result_preview: previewOf(result),
@@ -176,6 +193,7 @@ export function jobSummaryOf({
 export const jobDetailsOf = (job: InspectedJob): JobDetails => ({
   ...snakeCased(job),
   runs: job.runs,
+  settings: job.settings && snakeCased(job.settings),
   failures: job.failures.map(snakeCased),
   error_details: errorBodyOf(job.errorDetails),
 })

@@ -2,10 +2,11 @@ import * as z from 'zod'
 import {
   countQueue,
   countQueues,
+  countRecords,
   type QueueSummary as QueueCounts,
   readPerKey,
 } from '../../../blocks/queue/inspect.ts'
-import { nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
+import { durationMs, nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -27,6 +28,8 @@ const queuePage = pageOf(queueSummary)
 const queueDetails = queueSummary.extend({
   per_key: z.object({ concurrency: z.number().optional(), per_second: z.number().optional() }).optional(),
 })
+const endedJobs = z.object({ done: z.int(), failed: z.int(), cancelled: z.int(), expired: z.int() })
+export type EndedJobs = z.output<typeof endedJobs>
 export type QueueSummary = z.output<typeof queueSummary>
 export type QueuePage = z.output<typeof queuePage>
 export type QueueDetails = z.output<typeof queueDetails>
@@ -69,6 +72,17 @@ export const queueRoutes: readonly Route[] = [
     },
   }),
   route({
+    operationId: 'countQueueHistory',
+    method: 'GET',
+    path: '/v1/queues/{queue}/history',
+    tag,
+    summary: 'Counts the ended jobs in the history of a queue. All counts are 0 if it keeps none.',
+    access: 'view',
+    params: queueParams,
+    response: endedJobs,
+    handle: ({ dure, params: { queue }, call }) => countRecords({ context: contextOf(dure), queue }, call),
+  }),
+  route({
     operationId: 'pauseQueue',
     method: 'POST',
     path: '/v1/queues/{queue}/pause',
@@ -101,15 +115,24 @@ export const queueRoutes: readonly Route[] = [
     method: 'POST',
     path: '/v1/queues/{queue}/purge',
     tag,
-    summary: 'Permanently deletes the ended jobs of one key, with their results and dead letters.',
+    summary: 'Permanently deletes the ended jobs of one key or age, with their results and dead letters.',
     description: 'It is not atomic. Repeat it after an error, and once the jobs in `kept` have ended.',
     access: 'operate',
     params: queueParams,
-    body: purgeRequest,
+    body: purgeRequest
+      .partial()
+      .extend({ older_than_ms: durationMs('Only the jobs that ended at least this long ago.').optional() })
+      .refine(
+        ({ key, older_than_ms }) => (key ?? older_than_ms) !== undefined,
+        'send key, older_than_ms or both',
+      ),
     response: z.object({
       jobs: z.int(),
       kept: z.array(z.object({ id: z.string(), state: z.enum(['waiting', 'running']) })).readonly(),
     }),
-    handle: ({ dure, params, body, call }) => dure.queue(params.queue).purge({ ...body, ...call }),
+    handle: ({ dure, params, body: { key, older_than_ms: olderThanMs }, call }) =>
+      dure
+        .queue(params.queue)
+        .purge(key === undefined ? { olderThanMs: olderThanMs!, ...call } : { key, olderThanMs, ...call }),
   }),
 ]

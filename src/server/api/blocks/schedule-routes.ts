@@ -80,6 +80,10 @@ const scheduleFields = z.object({
     .optional()
     .meta({ description: 'Missing if it is paused, or has no further occurrence.' }),
   last_job_id: z.string().optional(),
+  manual_job_id: z
+    .string()
+    .optional()
+    .meta({ description: 'The latest job that was added on demand, until an occurrence adds one.' }),
   fired: z.int().meta({ description: 'The occurrences that have added a job.' }),
   skipped: z.int().meta({ description: 'The occurrences that `overlap` has skipped.' }),
 })

@@ -1,10 +1,10 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../../server/api/blocks/job-schemas.ts'
-import type { QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
+import type { EndedJobs, QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
 import { href } from '../../view/address.ts'
 import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
-import { apiPath } from '../shell/api.ts'
+import { apiPath, useApi } from '../shell/api.ts'
 import { isReadOnly } from '../shell/console-info.ts'
 import { KeyFilter, Search } from '../shell/list-filters.tsx'
 import { address, hrefWith } from '../shell/location.ts'
@@ -13,7 +13,10 @@ import { type Column, PagedTable, usePage } from '../shell/table.tsx'
 import { actionsOf, JobActions, SelectionActions, StateActions } from './job-actions.tsx'
 import { COUNTED_STATES, isCounted, queueText, StateBadge } from './job-state.tsx'
 
-const STATES = [...COUNTED_STATES, 'done', 'cancelled', 'expired'] as const
+const ENDED_STATES = ['done', 'cancelled', 'expired'] as const
+const STATES = [...COUNTED_STATES, ...ENDED_STATES] as const
+/** Counting a long history costs more than a page of it. */
+const HISTORY_POLL_MS = 10_000
 /** About as many characters as the column of keys has room for. */
 const KEY_CHARACTERS_MAX = 18
 
@@ -26,6 +29,14 @@ interface JobListProps {
 export function JobList({ queue, counts }: JobListProps) {
   const { list, job, states } = queueText.value
   const { state, name, key } = address.value.query
+  const ended = useApi<EndedJobs>(apiPath`/v1/queues/${queue}/history`, {}, HISTORY_POLL_MS).found
+  const history = Object.values(ended ?? {}).some((count) => count > 0) ? ended : undefined
+  // The counts cover the whole queue, so they are hidden when the list is filtered by name or key.
+  const countOf = (each: (typeof STATES)[number] | undefined) => {
+    if (each === undefined || (name ?? key) !== undefined) return undefined
+    const count = isCounted(each) ? counts?.[each] : history?.[each]
+    return count === undefined ? undefined : <Count of={count} isBad={each === 'failed'} />
+  }
   const section = useRef<HTMLElement>(null)
   // Scroll to the list when its filter changes. Users can filter by clicking counts and keys higher up the page, where
   // the list may be out of sight.
@@ -50,20 +61,16 @@ export function JobList({ queue, counts }: JobListProps) {
           text: each === undefined ? shellText.value.all : states[each],
           href: hrefWith({ state: each }),
           isCurrent: each === state,
-          // Hide the counts when the list is filtered by name or key, because they cover the whole queue.
-          count:
-            counts !== undefined && (name ?? key) === undefined && isCounted(each) ? (
-              <Count of={counts[each]} isBad={each === 'failed'} />
-            ) : undefined,
+          count: countOf(each),
         }))}
       />
       {/* The key clears the selection when the filter or the page changes. */}
-      <JobTable key={href([], address.value.query)} queue={queue} />
+      <JobTable key={href([], address.value.query)} queue={queue} hasHistory={history !== undefined} />
     </section>
   )
 }
 
-function JobTable({ queue }: { readonly queue: string }) {
+function JobTable({ queue, hasHistory }: { readonly queue: string; readonly hasHistory: boolean }) {
   const { list, job: text } = queueText.value
   const { state, name, key } = address.value.query
   // The Failed tab lists only dead letters, so that the list matches the count on the tab. Discarded jobs appear only
@@ -72,6 +79,7 @@ function JobTable({ queue }: { readonly queue: string }) {
     state: state === 'failed' ? 'dead' : state,
     name,
     key,
+    newest_first: hasHistory && (state === 'failed' || !isCounted(state)) ? 'true' : undefined,
   })
   const [selectedIds, setSelectedIds] = useState<readonly string[]>([])
   const jobs = polled.found?.items ?? []
@@ -127,7 +135,16 @@ function JobTable({ queue }: { readonly queue: string }) {
           </a>
         ),
     },
-    { title: text.attempts, kind: 'number', cell: (job) => <Count of={job.attempts} /> },
+    {
+      title: text.attempts,
+      kind: 'number',
+      cell: (job) => (
+        <>
+          <Count of={job.attempts} />
+          {job.runs !== job.attempts && <span class="quiet"> {text.runCount(job.runs)}</span>}
+        </>
+      ),
+    },
     { title: list.time, cell: (job) => <JobTime job={job} /> },
     selectable.length > 0 && {
       title: shellText.value.actions,
@@ -164,7 +181,7 @@ function JobTable({ queue }: { readonly queue: string }) {
       )}
       <PagedTable
         of={polled}
-        keyOf={({ id }) => id}
+        keyOf={({ id, ended_at_ms }) => `${id} ${ended_at_ms}`}
         empty={list.none}
         columns={columns.filter((column) => column !== false)}
       />

@@ -51,7 +51,8 @@ function Job({ queue, job }: { readonly queue: string; readonly job: JobDetails 
       {shortKey(key, KEY_CHARACTERS_MAX)}
     </a>
   )
-  const isDataDeleted = job.ended_at_ms !== undefined && !job.is_dead_letter
+  const isDataDeleted = job.ended_at_ms !== undefined && !job.is_dead_letter && job.settings === undefined
+  const limit = job.settings?.attempts
   const traceLink = trace && hasTraces.value ? <a href={href(['traces', trace])}>{trace}</a> : trace
   return (
     <>
@@ -60,10 +61,12 @@ function Job({ queue, job }: { readonly queue: string; readonly job: JobDetails 
           [text.name, nameLink],
           [text.key, keyLink],
           [text.uniqueKey, uniqueKey],
-          [text.attempts, job.attempts],
+          [text.attempts, limit === undefined ? job.attempts : text.attemptsOf(job.attempts, limit)],
+          [text.runs, job.runs !== job.attempts && job.runs],
           [text.priority, job.priority],
           [text.added, time(job.added_at_ms)],
           [text.due, time(job.due_at_ms)],
+          [text.started, time(job.started_at_ms)],
           [text.ended, time(job.ended_at_ms)],
           [text.reason, job.state === 'cancelled' && job.error],
           [text.trace, traceLink],
@@ -87,7 +90,11 @@ function Job({ queue, job }: { readonly queue: string; readonly job: JobDetails 
             ),
         )}
       </div>
-      {job.data === undefined && <p class="footnote">{isDataDeleted ? text.dataDeleted : text.noData}</p>}
+      {job.data === undefined && (
+        <p class="footnote">
+          {job.is_data_lost ? text.dataLost : isDataDeleted ? text.dataDeleted : text.noData}
+        </p>
+      )}
       {failures.length > 0 && (
         <section class="job-failures">
           <h2>{text.failures}</h2>
