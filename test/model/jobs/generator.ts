@@ -66,8 +66,9 @@ export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
   key: [oneKey, threeKeys],
   keepMs: [0, 600_000, 3 * DAY_MS],
   keepFailedMs: [20_000, 600_000, 3 * DAY_MS],
+  history: [true],
   schema: [anySchema()],
-})
+}).map((queue) => (queue.keepMs === 0 ? { ...queue, history: false } : queue))
 
 export type RetryLimits = Pick<WorkOptions, 'retryForMs' | 'crashes'>
 export const retryLimits = options<RetryLimits>({ retryForMs: [2_500, 20_000, HOUR_MS], crashes: [0, 1, 3] })
