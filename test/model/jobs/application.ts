@@ -147,7 +147,7 @@ class JobsApplication implements Application<Operation> {
   async observe(hasStoreChanged: boolean): Promise<void> {
     const history = this.#history
     if (hasStoreChanged) {
-      const listed = await collect(this.#queue.list())
+      const listed = await this.#listWithoutRecords()
       history.listings.push({ atMs: Date.now(), listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
@@ -236,7 +236,31 @@ class JobsApplication implements Application<Operation> {
     return Object.fromEntries(states)
   }
 
+  /** The guarantees recognize a dead letter by its data, which with history the other failed jobs keep too. */
+  async #listWithoutRecords() {
+    const listed = await collect(this.#queue.list())
+    if (!this.#history.setup.queue.history) return listed
+    const letters = (await collect(this.#queue.deadLetters())).map(({ data }) => data)
+    return listed.map((job) =>
+      job.state === 'failed' && !letters.includes(job.data!) ? { ...job, data: undefined } : job,
+    )
+  }
+
+  /** An expiry is not stored until someone finds it, and a dead letter may have another id than its record. */
+  async #checkRecords(): Promise<void> {
+    const ended = (await collect(this.#queue.list())).filter(
+      ({ state }) => state === 'done' || state === 'cancelled',
+    )
+    const recorded = await collect(this.#queue.list({ newestFirst: true }))
+    for (const { id, data, endedAtMs } of ended) {
+      const own = recorded.filter((job) => job.id === id && job.data === data && job.endedAtMs === endedAtMs)
+      if (data === undefined || own.length === 0)
+        throw new Violation('with history, an ended job keeps its record', JSON.stringify({ id, recorded }))
+    }
+  }
+
   async cleanUp(): Promise<void> {
+    if (this.#history.setup.queue.history) await this.#checkRecords()
     const others = (await collect(this.#queue.list())).filter(({ key }) => key !== 'a')
     const { kept } = await this.#queue.purge({ key: 'a' })
     const left = (await collect(this.#queue.list())).filter(({ id }) => !kept.some((job) => job.id === id))

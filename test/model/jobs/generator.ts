@@ -62,13 +62,16 @@ export const perKey = fc.oneof(
   fc.constant<PerKey>({ concurrency: 1 }),
 )
 
-export const queueOptions = options<Omit<QueueOptions<number>, 'perKey'>>({
+/** `history` needs a `keepMs` above 0, so it comes with the longest one. */
+export const queueOptions = options<Omit<QueueOptions<number>, 'perKey' | 'history'>>({
   key: [oneKey, threeKeys],
   keepMs: [0, 600_000, 3 * DAY_MS],
   keepFailedMs: [20_000, 600_000, 3 * DAY_MS],
-  history: [true],
   schema: [anySchema()],
-}).map((queue) => (queue.keepMs === 0 ? { ...queue, history: false } : queue))
+}).map(
+  (queue): Partial<Omit<QueueOptions<number>, 'perKey'>> =>
+    queue.keepMs === 3 * DAY_MS ? { ...queue, history: true } : queue,
+)
 
 export type RetryLimits = Pick<WorkOptions, 'retryForMs' | 'crashes'>
 export const retryLimits = options<RetryLimits>({ retryForMs: [2_500, 20_000, HOUR_MS], crashes: [0, 1, 3] })
