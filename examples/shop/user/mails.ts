@@ -41,11 +41,9 @@ export function mailWorkers(dure: Dure, customers: Customers): Service['workers'
     )
 
   const discardOldDeadLetters = () =>
-    dure.schedule('shop-discard-bounces', { everyMs: 60_000 }, async () => {
-      for await (const letter of mails.deadLetters()) {
-        if (letter.failedAtMs < Date.now() - KEEP_MS) await letter.discard()
-      }
-    })
+    dure.schedule('shop-discard-bounces', { everyMs: 60_000 }, () =>
+      mails.discardDeadLetters({ olderThanMs: KEEP_MS }),
+    )
 
   return [enqueue, send, discardOldDeadLetters]
 }

@@ -79,7 +79,7 @@ test.for([
 ] as const)('with %j, one kill does not make mails wait for the exports', ([options, interruptedMs]) =>
   inVirtualTime(async ({ start, sleep }) => {
     const [killed, { dure }] = [start(), start()]
-    const [exports, mails] = [dure.queue('exports'), dure.queue('mails')]
+    const [exports, mails] = [dure.queue('exports'), dure.queue<string, string>('mails')]
     await exports.addMany(range(20))
     const interrupted = await mails.add('old')
     await killed.dure.queue('exports').work(never, { ...options, concurrency: 20 })

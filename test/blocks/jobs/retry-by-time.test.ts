@@ -57,7 +57,9 @@ test('health shows a job that keeps failing, until it succeeds', async () => {
   const { dure } = await start()
   const queue = dure.queue('mails')
   const upAtMs = Date.now() + 20 * MINUTE
-  await queue.work(({ data }) => data === 'mail' && Date.now() < upAtMs && fail('503'), { retryForMs: HOUR })
+  await queue.work(({ data }) => void (data === 'mail' && Date.now() < upAtMs && fail('503')), {
+    retryForMs: HOUR,
+  })
   const states = []
   await queue.add('mail')
   for (const durationMs of [MINUTE / 2, 15 * MINUTE, 10 * MINUTE]) {
