@@ -18,6 +18,7 @@ import { awaitResult } from './handle/await-result.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { isResultPending, type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
+import { countRecords, type EndedJobCounts } from './history/read-records.ts'
 import { countDeadLetters, countJobs, type JobCounts } from './job-counts.ts'
 import { readJobData } from './job-data.ts'
 import { partRange } from './job-rows.ts'
@@ -26,7 +27,6 @@ import { storedKey } from './keys/long-keys.ts'
 import { readQueues } from './read-queues.ts'
 import { scheduledQueue } from './scheduled-queue.ts'
 
-export { countRecords } from './history/read-records.ts'
 export type { ActivitySummary, Latency, PerKey }
 
 export interface QueueSummary extends JobCounts {
@@ -54,6 +54,13 @@ export const countQueue = async (
   name,
   ...(await countJobs(context, name, options)),
 })
+
+/** Counts the ended jobs in a queue's history. All counts are 0 if it keeps none. */
+export const countHistory = (
+  context: BlockContext,
+  queue: string,
+  options?: ReadOptions,
+): Promise<EndedJobCounts> => countRecords({ context, queue }, options)
 
 /** Counts only the dead letters of each queue, which is cheap however long its backlog is. */
 export const countFailedJobs = (

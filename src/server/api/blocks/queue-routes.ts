@@ -1,8 +1,8 @@
 import * as z from 'zod'
 import {
+  countHistory,
   countQueue,
   countQueues,
-  countRecords,
   type QueueSummary as QueueCounts,
   readPerKey,
 } from '../../../blocks/queue/inspect.ts'
@@ -80,7 +80,7 @@ export const queueRoutes: readonly Route[] = [
     access: 'view',
     params: queueParams,
     response: endedJobs,
-    handle: ({ dure, params: { queue }, call }) => countRecords({ context: contextOf(dure), queue }, call),
+    handle: ({ dure, params: { queue }, call }) => countHistory(contextOf(dure), queue, call),
   }),
   route({
     operationId: 'pauseQueue',
