@@ -278,8 +278,16 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     await expect.poll(() => handled, PATIENT).toEqual([1])
   })
 
-  describe('an upgrade from d0fd73ef', () => {
-    const release = openRelease('d0fd73ef')
+  describe.each(['d0fd73ef', 'e9567fdc'] as const)('an upgrade from %s', (commit) => {
+    const release = openRelease(commit)
+    // The schemas and roles of these tests have fixed names.
+    afterAll(async () => {
+      const admin = new pg.Client(server.url)
+      await admin.connect()
+      await admin.query(`drop schema if exists kept, busy, stale_undefined, stale_acme cascade;
+        drop role if exists keeper, stranger, anyone`)
+      await admin.end()
+    })
     const script = (schema: string) => migrationSql({ schema, role: undefined })
     async function openOld(schema: string, url = server.url): Promise<Dure> {
       const old = await (await release.load()).open({
@@ -362,7 +370,9 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       const earlier = await import(
         pathToFileURL(join(release.directory, 'engines/postgres/schema/schema-sql.js')).href
       )
-      await expect(admin.query(earlier.schemaSql('"busy"', "'busy'"))).rejects.toThrow('is not unique')
+      await expect(admin.query(earlier.schemaSql('"busy"', "'busy'"))).rejects.toThrow(
+        commit === 'd0fd73ef' ? 'is not unique' : 'cannot drop columns',
+      )
       await client.query(`select busy.add_job('jobs', '5')`)
       expect(await old.queue('jobs').count()).toMatchObject({ waiting: 5 })
     })

@@ -149,7 +149,10 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     test('a claimed job that waits for a quota is waiting', async () => {
       const queue = queueOf('quota')
       const [first, second] = [await queue.add(1, { key }), await queue.add(2, { key })]
-      const limiter = dure.limiter(queue.name, { count: 1, perMs: HOUR_MS })
+      const limiter = dure.limiter(`${key === undefined ? 'plain' : 'keyed'}-${history}`, {
+        count: 1,
+        perMs: HOUR_MS,
+      })
       await using _worker = await queue.work(() => {}, { limiter })
       const claims = () =>
         Array.fromAsync(dure.store.range(partRange(queue.name, 'run')), ({ value }) => text(value))

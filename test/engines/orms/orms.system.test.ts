@@ -84,6 +84,17 @@ describe.runIf(requirePostgres())('the transactions of other libraries as tx', (
       expect((await dure.keyspace('all').get(AWKWARD)).value).toBe(AWKWARD)
     })
 
+    test('a job is added with its id, and is cancelled only if the transaction commits', async () => {
+      const jobs = dure.queue('cancelled')
+      let id = ''
+      await library.transaction(async ({ tx }) => void ({ id } = await jobs.add(1, { tx, returnId: true })))
+      const cancel = async ({ tx }: Scope) => void (await jobs.get(id).cancel('no', { tx }))
+      await expect(library.transaction((scope) => cancel(scope).then(fail))).rejects.toThrow('rolled back')
+      expect((await jobs.get(id).state())?.state).toBe('waiting')
+      await library.transaction(cancel)
+      expect((await jobs.get(id).state())?.state).toBe('cancelled')
+    })
+
     test('a nested transaction commits, or rolls back alone', async () => {
       const [kept, dropped] = [writesOn('kept'), writesOn('dropped')]
       await library.transaction(async ({ tx, nested }) => {
