@@ -45,6 +45,8 @@ const RECENT_NAMES = Object.keys(entryNames)
 interface Lookup<Value> {
   readonly counter: keyof CacheStats
   readonly value?: Value
+  /** The tags of a stale value, in their stored form. */
+  readonly tags?: readonly string[] | undefined
   /** The version of the value row, if the store was read. */
   readonly version?: Version
 }
@@ -183,7 +185,11 @@ export class Cache<Value = unknown, SchemaInput = never> {
     if (found.value === undefined)
       return this.#miss(target, compute, { found, calledAt, signal: options?.signal })
     this.#state.stats[found.counter]++
-    if (found.counter === 'staleHits') this.#state.track(this.#refresh(target, compute, found.version))
+    if (found.counter === 'staleHits') {
+      // The refreshed value keeps its tags, also if this caller has named fewer.
+      const refreshed = { ...target, entry: { ...entry, tags: found.tags ?? entry.tags } }
+      this.#state.track(this.#refresh(refreshed, compute, found.version))
+    }
     return found.value
   }
 
@@ -203,7 +209,8 @@ export class Cache<Value = unknown, SchemaInput = never> {
     if (value === undefined)
       return this.#state.reads.isOpen ? { counter: 'bypasses' } : { counter: 'misses', version }
     if (this.#state.invalidatedAt <= tick) this.#store.setLocal(key, entry, startMs)
-    return { counter: overdueMs < 0 ? 'hits' : 'staleHits', value, version }
+    if (overdueMs < 0) return { counter: 'hits', value, version }
+    return { counter: 'staleHits', value, version, tags: entry.stamps?.map(([tag]) => tag) }
   }
 
   /** Returns the value, if it has all of `tags` and the store confirms that none of its own has been invalidated. */

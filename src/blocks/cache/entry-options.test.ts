@@ -142,7 +142,7 @@ test('earlier releases, which read only the time of a value, find one with tags 
 test('invalid options are refused', () =>
   inVirtualTime(async (processes) => {
     const { cache } = spawn(processes, { staleMs: DAY_MS })
-    const many = Array.from({ length: 1_001 }, (_, i) => `${i}`)
+    const many = Array.from({ length: 129 }, (_, i) => `${i}`)
     for (const options of [
       { ttlMs: 0 },
       { ttlMs: '5' },
@@ -159,4 +159,15 @@ test('invalid options are refused', () =>
     for (const options of [undefined, 'tea', {}, { tag: undefined }, { tag: '' }, { tags: [undefined] }])
       await expect(cache.invalidate(options as never)).rejects.toMatchObject({ code: 'invalid' })
     await cache.invalidate({ tags: [] })
+  }))
+
+test('a stale value keeps its tags when a caller without tags refreshes it', () =>
+  inVirtualTime(async (processes) => {
+    const { cache } = spawn(processes, { staleMs: HOUR_MS })
+    await cache.set('a', 'stale', { tags, ttlMs: 1_000 })
+    await processes.sleep(2_000)
+    await cache.getOrCompute('a', () => 'fresh')
+    await processes.eventually(() => cache.get('a'), 'fresh')
+    await cache.invalidate({ tags })
+    expect(await cache.get('a')).toBeUndefined()
   }))

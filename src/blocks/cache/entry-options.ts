@@ -5,8 +5,8 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { CacheSettings } from './cache-options.ts'
 import { storedName } from './cache-rows.ts'
 
-/** Every hit reads the rows of all its tags. */
-const TAGS_PER_ENTRY_MAX = 1_000
+/** Every hit reads the rows of all its tags, and must do so within `storeTimeoutMs`. */
+const TAGS_PER_ENTRY_MAX = 128
 
 export interface CacheEntryOptions {
   /** How long this value is fresh, in place of the cache's `ttlMs`. */

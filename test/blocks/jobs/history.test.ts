@@ -269,3 +269,16 @@ test('add returns the id inside a transaction only on request, and only if the c
     'cannot join',
   )
 })
+
+test('the count of failed jobs equals their list, also after a dead letter has outlived its record', async () => {
+  await using dure = await open()
+  const queue = dure.queue<string>('mails', { history: true })
+  await queue.work(fail, { onError: (_, { data }) => (data === 'skipped' ? 'skip' : 'dead-letter') })
+  await queue.add('old')
+  await dure.advance(2 * HOUR)
+  await queue.addMany(['new', 'skipped'])
+  await dure.advance(1_000)
+  expect([(await newest(queue, { state: 'failed' })).length, (await queue.countEnded()).failed]).toEqual([
+    3, 3,
+  ])
+})

@@ -93,6 +93,11 @@ describe.runIf(requirePostgres())('the transactions of other libraries as tx', (
       expect((await jobs.get(id).state())?.state).toBe('waiting')
       await library.transaction(cancel)
       expect((await jobs.get(id).state())?.state).toBe('cancelled')
+      await library.transaction(async (scope) => {
+        id = (await jobs.add(2, { tx: scope.tx, returnId: true })).id
+        await cancel(scope)
+      })
+      expect((await jobs.get(id).state())?.state).toBe('cancelled')
     })
 
     test('a nested transaction commits, or rolls back alone', async () => {

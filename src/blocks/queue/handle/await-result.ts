@@ -34,7 +34,7 @@ export interface AwaitedJob {
 export const unknownJob = (queue: string, id: string): DureError =>
   new DureError(
     'invalid',
-    `the queue ${queue} has no job ${JSON.stringify(id)}: it was never added, or it ended longer ago than the queue's keepMs`,
+    `the queue ${queue} has no job ${JSON.stringify(id)}: it was never added, or it ended longer ago than the queue's keepMs, or its history.count or a purge has removed it`,
   )
 
 /** Waits for the result of a job, and retries transient errors of the store. Rejects as soon as no result can come. */

@@ -1,4 +1,4 @@
-import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { countRows } from '../../../ports/key-value/count-rows.ts'
 import type {
   CallOptions,
@@ -9,18 +9,22 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { readPage } from '../../core/rows/read-pages.ts'
+import { readPage, readPages } from '../../core/rows/read-pages.ts'
+import { originOf } from '../job-id.ts'
 import { partRange, type QueueRef, type RowKind, rowKey } from '../job-rows.ts'
 import {
   decodeRecord,
   END_STATES,
   type EndState,
+  idOfRecord,
   type JobRecord,
   nameOfRecord,
   orderOf,
   type Part,
   partKey,
 } from './record-rows.ts'
+
+const KEYS_PER_PAGE = 1_000
 
 /** The number of jobs in a queue's history, by the state in which they have ended. */
 export type EndedJobCounts = { readonly [State in EndState]: number }
@@ -43,11 +47,28 @@ export async function countRecords(
   return Object.fromEntries(counts) as EndedJobCounts
 }
 
-/** Like `countRecords`, but does not report zeros for a queue whose jobs end without a record. */
+/** A dead letter stays in the list of failed jobs after its record has expired. Only keys are read. */
+async function countLettersWithoutRecord(ref: QueueRef, call: CallOptions | undefined): Promise<number> {
+  if (!(await hasRow(ref, 'dead', call))) return 0
+  const keysOf = (range: KeyRange) =>
+    readPages(ref.context.store, range, { ...call, limit: KEYS_PER_PAGE, valueBytesMax: 0 })
+  const recorded = new Set<string>()
+  for await (const page of keysOf(stateRange(ref.queue, 'failed')))
+    for (const { key } of page) recorded.add(idOfRecord(nameOfRecord(key)))
+  const prefixLength = rowKey(ref.queue, 'dead').length
+  const hasRecord = (id: string): boolean => recorded.has(id) || recorded.has(originOf(id)?.start ?? '')
+  let count = 0
+  for await (const page of keysOf(partRange(ref.queue, 'dead')))
+    count += page.filter(({ key }) => !hasRecord(text(key.subarray(prefixLength)))).length
+  return count
+}
+
+/** Counts the ended jobs that `newestFirst` lists. It does not report zeros for a queue whose jobs end without a record. */
 export async function countEnded(ref: QueueRef, options?: CallOptions): Promise<EndedJobCounts> {
   const counts = await countRecords(ref, options)
   const isKept = ref.history !== undefined || Object.values(counts).some((count) => count > 0)
-  if (isKept || !(await hasRow(ref, 'end', options))) return counts
+  if (isKept || !(await hasRow(ref, 'end', options)))
+    return { ...counts, failed: counts.failed + (await countLettersWithoutRecord(ref, options)) }
   return refuseArgument(
     `the queue ${ref.queue} keeps no history, so its ended jobs cannot be counted`,
     'pass history: true to dure.queue',
