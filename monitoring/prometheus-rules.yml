@@ -227,6 +227,21 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: Its members are too slow, paused because a dependency is down, or not running.
+      - alert: DureProjectionBehind
+        # A running rebuild works through old events, so their age is no fault.
+        expr: max by (projection, version) (dure_projection_lag_seconds and (dure_projection_live == 1 or dure_projection_processes == 0)) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
+          description: It is too slow, stuck, or run by no process, and its source retains the events. dure projection list says which.
+      - alert: DureProjectionStuck
+        expr: max by (projection, version) (dure_projection_stuck) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is stuck"
+          description: dure projection list shows the error and its repair.
       - alert: DureOutboxBehind
         expr: max by (topic) (dure_outbox_oldest_wait_seconds) > 60
         for: 1m

@@ -4,6 +4,7 @@ import type { ReadOptions } from '../ports/key-value/key-value-store.ts'
 import { databaseMetrics } from './database-metrics.ts'
 import { lockMetrics } from './lock-metrics.ts'
 import { gauge, type Metric } from './metric.ts'
+import { projectionMetrics } from './projection-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { sagaFailureMetrics, sagaMetrics } from './saga-metrics.ts'
 import { scheduleMetrics } from './schedule-metrics.ts'
@@ -20,6 +21,7 @@ const collectors = {
   'two-phase': twoPhaseMetrics,
   topics: topicMetrics,
   outbox: outboxMetrics,
+  projections: projectionMetrics,
 } as const
 
 type Collector = keyof typeof collectors
@@ -54,7 +56,9 @@ export async function blockMetrics(
     const metrics = await run(failed).catch(failed)
     return [gauge('dure_collector_success', SUCCESS, success, { collector }), ...metrics]
   }
-  const all = only.map((collector) => collect(collector, () => collectors[collector](context, read)))
+  const all = only.map((collector) =>
+    collect(collector, (failed) => collectors[collector](context, read, { externalLog, onError: failed })),
+  )
   if (externalLog)
     all.push(collect('kafka', (failed) => externalLagMetrics(context, externalLog, read, failed)))
   return (await Promise.all(all)).flat()

@@ -118,6 +118,17 @@ describe.runIf(requireChromium())('the sections of a cluster with data', () => {
     await page.getByRole('row', { name: 'trip 4 0 0 0' }).waitFor()
   })
 
+  test('the topics page lists each version of a projection, with its lag and its error', async () => {
+    const from = dure.topic<number>('orders')
+    const handle = ({ data }: { data: number }) =>
+      data === 3 ? Promise.reject(new Error(MARKUP)) : undefined
+    const running = await dure.projection('totals', { from, version: 1, handle }).run()
+    onTestFinished(async () => void (await running.close().then(() => dure.deleteKeyspace('totals-v1'))))
+    await open('topics')
+    const row = page.getByRole('row', { name: /^totals 1 stuck orders store 1 2 / })
+    await row.getByText(`${MARKUP}. To continue, deploy a handle`).waitFor()
+  })
+
   test('the lag of a topic in Kafka is shown as unknown, and not as zero', async () => {
     // Offsets of several partitions can only belong to Kafka.
     const key = new GroupRows('orders', 'billing').position(0)

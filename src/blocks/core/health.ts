@@ -32,6 +32,10 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const { signal, timeoutMs = PROBE_TIMEOUT_MS } = options
   const startMs = clock.monotonicMs()
   let isRestored = false
+  // The probe reports an unreachable store, and each worker its own errors.
+  const refreshed = Promise.allSettled(
+    [...monitorOf(context).workers].map((worker) => worker.refresh?.({ signal, timeoutMs })),
+  )
   // Every user may read this key, so the check needs no role.
   const probed = await context.store.get(restoredKey, { signal, timeoutMs }).then(
     ({ exists }) => {
@@ -44,6 +48,7 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
     },
   )
   const connection = { ...probed, latencyMs: Math.round(clock.monotonicMs() - startMs) }
+  await refreshed
   const workers = [...monitorOf(context).workers].map(({ health }) => health)
   const areWorking = workers.every(({ state }) => state === 'running' || state === 'degraded')
   const health = { isHealthy: connection.state === 'up' && areWorking, connection, workers }

@@ -1,5 +1,6 @@
 import type { Logger } from '../../foundation/logger.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { CallsInFlight } from './calls-in-flight.ts'
 import { errorText } from './error-text.ts'
 import { type EntryFields, Log } from './log.ts'
@@ -19,7 +20,11 @@ export interface IdleProbe {
 /** The log of one client, and the background workers that `dure.health()` lists. */
 export class Monitor {
   readonly log: Log
-  readonly workers = new Set<{ readonly health: WorkerHealth }>()
+  readonly workers = new Set<{
+    readonly health: WorkerHealth
+    /** Reads the part of `health` that is in the store. */
+    refresh?(call: CallOptions): Promise<void>
+  }>()
   /** The workers that `dure.close` shuts down. */
   readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
   readonly idleProbes = new Set<IdleProbe>()

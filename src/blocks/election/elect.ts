@@ -32,6 +32,9 @@ const notInElections: Misplaced = {
   signal: 'close the candidate to stop campaigning: `await candidate.close()`',
 }
 
+/** A block's own leader function returns this to end its term. The process then queues behind the other candidates. */
+export const RESIGN = Symbol('resign')
+
 const RESIGN_PAUSE_MS = 1_000
 const OVERRUN_MS = 5_000
 
@@ -127,10 +130,11 @@ export function elect(
       await withDetachedSpan(context, { name: `lead ${name}` }, async (span) => {
         try {
           const leadership = claimOf(context.store, held.rows, termEnd.signal)
-          await unlessAborted(
+          const result = await unlessAborted(
             asHandler(() => lead(leadership), campaign),
             abandoning.signal,
           )
+          if (result === RESIGN && !termEnd.signal.aborted) return
           // The process remains the leader after its function returns, until the term ends.
           if (!termEnd.signal.aborted)
             await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))

@@ -105,7 +105,7 @@ test('a live version keeps its rows if it has lost events', async () => {
   await deploy(1)
   await pay(2)
   await dure[internal].log.trim('payments', [6])
-  expect((await deploy(1, { allowTrimmed: true })).error).toContain('no longer retains')
+  expect((await deploy(1, { allowTrimmed: true })).error).toContain('raise the version to 2')
   // A promotion can commit just after the leader has read the live version.
   await using _running = await totals(1).run()
   await dure.advance(MINUTE_MS)

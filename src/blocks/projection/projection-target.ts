@@ -1,6 +1,6 @@
+import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { StoredCheckpoint } from '../core/rows/projection-checkpoints.ts'
-import type { Stuck } from './stuck-rows.ts'
 
 /**
  * The progress of one projection version, as read from storage. A batch of events is applied only if the stored
@@ -14,6 +14,8 @@ export interface Checkpoint extends Partial<StoredCheckpoint> {
 export interface ProjectionBatch<Access> {
   readonly after: Checkpoint
   readonly next: StoredCheckpoint
+  /** Whether the batch is refused unless its version is live. */
+  readonly ifLive?: boolean
   /** The time limit, for a target whose transactions have one. */
   readonly timeoutMs: number
   /** This process's claim as the projection's elected leader, under which the batch is applied. */
@@ -31,9 +33,17 @@ export interface ProjectionBatch<Access> {
 export interface ProjectionTarget<Access> {
   /** Returns the live version, which is the one that readers see. */
   live(): Promise<number | undefined>
+  /** Like `live`, but reads only the store. */
+  recordedLive(options: ReadOptions): Promise<number | undefined>
   checkpoint(version: number): Promise<Checkpoint>
+  /** Returns the checkpoint that this process has last written since `attach`, if the target remembers it. */
+  lastWritten?(): Checkpoint | undefined
+  /** The row of the store that holds the checkpoint, or a copy of it. */
+  checkpointKey(version: number): Uint8Array
   /** For a target outside the store: throws if the checkpoint is another store's, and else retains its events. */
-  attach?(version: number): Promise<void>
+  attach?(version: number, leadership: Claim): Promise<void>
+  /** Called when the leadership ends. Never rejects. */
+  detach?(): Promise<void>
   /** For a target outside the store: whether the store records progress of a version that this target lacks. */
   isBuiltElsewhere?(version: number): Promise<boolean>
   /** Applies a batch. Returns false, and changes nothing, if the checkpoint has changed since `after` was read. */
@@ -48,11 +58,6 @@ export interface ProjectionTarget<Access> {
   discard(version: number, checkpoint: Checkpoint): Promise<boolean>
   /** Removes the versions that are older than the live one. */
   removeOlder(): Promise<void>
-  /**
-   * Stores why the projection is stuck, for display by `dure projection list`. A target whose projections that command
-   * does not list omits this method.
-   */
-  recordStuck?(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void>
   /**
    * Returns unused keys within the key ranges that this target writes to. At startup, `checkWriteAccess` tests the
    * user's permissions by deleting them.

@@ -135,7 +135,10 @@ test('an event that cannot be handled is retried, and reported to onTrouble', ()
     })
     await using _running = await projection.run()
     for (const item of ['tea', 'salt', 'rice']) await sales(dure).publish({ item, count: 1 })
-    await eventually(async () => reported, ['projection sold: no such item'])
+    await eventually(async () => reported.length, 1)
+    expect(reported[0]).toMatch(
+      /^projection sold: cannot handle event \w+ .*: no such item. To continue, deploy/,
+    )
     isBroken = false
     await eventually(() => rowsOf(projection).catch(() => ({})), { rice: 1, salt: 1, tea: 1 })
   }))

@@ -6,6 +6,7 @@ import { isAtLeast, later } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Closable } from '../core/graceful-close.ts'
+import { logOf } from '../core/monitor.ts'
 import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
 import {
   checkpointKey,
@@ -16,10 +17,10 @@ import {
 import type { Entry } from '../keyspace/entry.ts'
 import type { Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry, ListOptions } from '../keyspace/list-options.ts'
-import { parseCursor } from '../topic/cursor.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { Transactions } from '../transaction/transact.ts'
+import { AwaitedPosition } from './awaited-position.ts'
 import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
 import { StoreTarget, type View } from './store-target.ts'
 import { refuseCheckpoint } from './verify-checkpoint.ts'
@@ -42,6 +43,8 @@ const names: Names<ProjectionOptions<unknown, unknown>> = {
 }
 /** How long a reader caches the live version. The rows of an older version are kept for longer than this. */
 const LIVE_CACHE_MS = 1_000
+/** How often `upTo('end')` checks whether the outbox has been relayed. */
+const RELAY_POLL_MS = 100
 
 /**
  * A read model (materialized view) that is built from events, for queries that the events cannot answer quickly.
@@ -82,7 +85,7 @@ export class Projection<Data, Row> {
     this.name = name
     this.#context = context
     this.#options = { ...options }
-    this.#target = new StoreTarget<Row>(context, transactions, { name, source: sourceOf(options).name })
+    this.#target = new StoreTarget<Row>(context, transactions, name)
   }
 
   /**
@@ -95,6 +98,7 @@ export class Projection<Data, Row> {
 
   /**
    * Reads a row of the live version. Rejects as `Keyspace.get` does, and with `unavailable` until a version is live.
+   * Warns if that is not the version that this object declares.
    */
   async get(key: string, options?: ReadOptions): Promise<Entry<Row>> {
     const read = options && { ...options }
@@ -110,27 +114,31 @@ export class Projection<Data, Row> {
   }
 
   /**
-   * Waits until the live rows, of this version or a newer one, include the event with this cursor. A publisher uses it
-   * to read its own writes.
+   * Waits until the live rows, of this version or a newer one, include the event with this cursor. With `'end'`, they
+   * include every event that was committed before the call. Use it to read your own writes, and to wait for a rebuild.
    *
    * ```ts
-   * const { cursor } = await orders.publish({ type: 'placed', orderId: 'o-1' })
-   * await open.upTo(cursor, { waitMs: 2_000 })
+   * await orders.publish({ type: 'placed', orderId: 'o-1' })
+   * await open.upTo('end', { waitMs: 2_000 })
    * ```
    */
   async upTo(cursor: string, options?: AwaitOptions): Promise<void> {
-    const wanted = parseCursor(sourceOf(this.#options)[internal].log, cursor)
+    const awaited = new AwaitedPosition(sourceOf(this.#options)[internal], cursor)
+    let wanted: LogPosition = []
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
+      pollMs: () => (awaited.isKnown ? undefined : RELAY_POLL_MS),
       poll: async (call) => {
+        const position = await awaited.read(call)
+        if (position === undefined) return undefined
+        wanted = position
         // Wait for whichever version of the projection is live. If a newer version has gone live, the one that this
         // process declares no longer advances.
         const live = await liveVersion(store, this.name, call)
         const isCurrent = live !== undefined && live >= this.#options.version
         return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
       },
-      timeoutMessage: (waitMs) =>
-        `projection ${this.name} did not reach the cursor within ${waitMs} ms: check that a process runs it`,
+      timeoutMessage: (waitMs) => awaited.timeoutMessage(this.name, waitMs),
     })
     this.#awaitedPosition = later(this.#awaitedPosition, wanted)
     this.#live = { version, untilMs: runtime.clock.monotonicMs() + LIVE_CACHE_MS }
@@ -160,6 +168,20 @@ export class Projection<Data, Row> {
       if (version !== cached && !(await this.#hasReached(version, this.#awaitedPosition))) version = cached
       this.#live = { version, untilMs: nowMs + LIVE_CACHE_MS }
     }
+    if (this.#live.version !== this.#options.version) this.#warnOfVersion(this.#live.version)
     return this.#target.keyspace(this.#live.version)
+  }
+
+  #warnOfVersion(live: number): void {
+    const { version } = this.#options
+    const where = `projection ${this.name}`
+    const advice =
+      live < version
+        ? "await upTo('end') before the process takes requests"
+        : `replace this process, or after a rollback raise its version to ${live + 1}`
+    logOf(this.#context).warnOnce(
+      { event: 'projection-version-differs', where, version, live },
+      `${where}: this process declares version ${version}, but reads the rows of version ${live}: ${advice}`,
+    )
   }
 }

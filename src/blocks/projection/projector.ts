@@ -1,5 +1,4 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
-import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
@@ -12,6 +11,7 @@ import {
   positionToText,
   readableEnd,
 } from '../../ports/event-log/position.ts'
+import { countRange } from '../../ports/key-value/count-rows.ts'
 import { isCommitTooLarge, refuseArgument } from '../../ports/key-value/limits.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
@@ -19,13 +19,17 @@ import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
-import { errorText } from '../core/error-text.ts'
-import { PROJECTION_BACKOFF, PROJECTION_STUCK_AFTER_FAILURES, retryDelayMs } from '../core/failure-policy.ts'
-import { logOf, reportTrouble } from '../core/monitor.ts'
+import { PROJECTION_STUCK_AFTER_FAILURES } from '../core/failure-policy.ts'
+import { logOf } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import type { OnTrouble } from '../core/trouble.ts'
+import { RESIGN } from '../election/elect.ts'
+import { electionOf } from '../keyspace/view-keyspace.ts'
+import { queueRange } from '../lock/waiter.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicHandle } from '../topic/topic.ts'
+import { EventFailure } from './event-failure.ts'
+import { FailureReporter } from './failure-reporter.ts'
 import type { ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { SeenEvents } from './seen-events.ts'
 import { verifyCheckpoint } from './verify-checkpoint.ts'
@@ -67,15 +71,7 @@ const checkpointConflict = (): DureError =>
     { retryable: true },
   )
 
-/** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
-class EventFailure extends Error {
-  readonly event: LogEvent
-
-  constructor(event: LogEvent, cause: unknown) {
-    super(`cannot handle event ${event.id} with key ${JSON.stringify(event.key)}`, { cause })
-    this.event = event
-  }
-}
+type Conditions = Pick<ProjectionBatch<never>, 'leadership' | 'ifLive'>
 
 export interface ProjectorOptions<Data, Access> {
   readonly name: string
@@ -97,9 +93,7 @@ export class Projector<Data, Access> {
   #timeouts = 0
   /** While the switch to this version keeps failing, applied events are not a recovery. */
   #isPromoting = false
-  /** Consecutive failures without progress. */
-  #failures = 0
-  #isStuck = false
+  readonly #reporter: FailureReporter
   readonly #seen: SeenEvents
   /** The partitions without a leader. The live version applies the events of the others meanwhile. */
   #leaderless: readonly number[] = []
@@ -108,6 +102,7 @@ export class Projector<Data, Access> {
     this.#context = context
     this.#task = task
     this.#options = options
+    this.#reporter = new FailureReporter(context, task, options)
     this.#seen = new SeenEvents(context, options)
     const { name, onTrouble } = options
     this.#removal = new BackgroundTask(context, {
@@ -133,12 +128,14 @@ export class Projector<Data, Access> {
 
   /**
    * Applies events until the leadership ends or a newer version of the projection is live. A failing event is retried
-   * until it succeeds.
+   * until it succeeds, or until this process resigns so that another can try it.
    */
-  async run(leadership: Claim): Promise<void> {
+  async run(leadership: Claim): Promise<typeof RESIGN | undefined> {
     const { target, version } = this.#options
     let removing: Promise<void> | undefined
+    let handedOver: EventFailure | undefined
     const project = async (): Promise<void> => {
+      if (handedOver !== undefined) return
       while (!leadership.signal.aborted) {
         const live = await target.live()
         if (live !== undefined && live > version) {
@@ -154,7 +151,7 @@ export class Projector<Data, Access> {
             : await this.#catchUp(from, live !== undefined, leadership)
         if (leadership.signal.aborted) return
         this.#isPromoting = true
-        if (live !== version) await target.promote(version)
+        if (live !== version) await target.promote(version).then(() => target.attach?.(version, leadership))
         this.#isPromoting = false
         this.#progressed()
         removing ??= this.#removeOlder(leadership).finally(() => (removing = undefined))
@@ -163,64 +160,32 @@ export class Projector<Data, Access> {
     }
     await retryUntilStopped(this.#context.runtime, project, {
       signal: leadership.signal,
-      onFailure: (error) => this.#failed(error),
+      onFailure: async (error) => {
+        const delayMs = await this.#reporter.failed(error)
+        if (error instanceof EventFailure && (await this.#shouldHandOver(error))) handedOver = error
+        return delayMs
+      },
     })
-    // This process has stopped projecting. The next leader reports any event that still fails.
     this.#seen.forget()
     this.#leaderless = []
-    this.#failures = 0
-    this.#isStuck = false
-    this.#task.restore()
+    this.#reporter.resigned(handedOver)
+    await target.detach?.()
+    return handedOver && RESIGN
   }
 
-  /** Reports a failure, and returns the delay before the next attempt. */
-  async #failed(error: unknown): Promise<number> {
-    const { name, version, target, onTrouble } = this.#options
-    const where = `projection ${name}`
-    const failures = ++this.#failures
-    if (!(error instanceof EventFailure)) {
-      // Report a transient error to `onTrouble` once it has recurred several times. `#task.failed` reports permanent
-      // errors itself.
-      if (failures === PROJECTION_STUCK_AFTER_FAILURES && isTransient(error)) {
-        reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
-      }
-      return this.#task.failed(error)
+  /** During a deploy, another process may have code that accepts the event. If none has, they take turns. */
+  async #shouldHandOver({ isUnreadable }: EventFailure): Promise<boolean> {
+    if (!isUnreadable && this.#reporter.failures < PROJECTION_STUCK_AFTER_FAILURES) return false
+    try {
+      return (await countRange(this.#context.store, queueRange('+election', electionOf(this.#options)))) > 1
+    } catch (error) {
+      this.#task.failed(error)
+      return false
     }
-    const { cause, event, message } = error
-    const fields = { version, id: event.id, key: event.key }
-    this.#task.succeeded()
-    this.#task.degrade(cause)
-    if (failures === 1) {
-      logOf(this.#context).warn(
-        { event: 'retrying', where, err: cause, ...fields },
-        `${where}: ${message}, retrying with backoff: ${errorText(cause)}`,
-      )
-    }
-    if (failures >= PROJECTION_STUCK_AFTER_FAILURES) {
-      const summary = `${message}, and is blocked until it succeeds`
-      if (!this.#isStuck) {
-        reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error: cause, summary, fields })
-      }
-      this.#isStuck = true
-      await target
-        .recordStuck?.(version, {
-          error: `${message}: ${errorText(cause)}`,
-          errorDetails: errorDetails(cause, this.#context.runtime),
-        })
-        .catch((writeError: unknown) => this.#task.failed(writeError))
-    }
-    return retryDelayMs(this.#context.runtime, failures, PROJECTION_BACKOFF)
   }
 
   #progressed(): void {
-    if (this.#isStuck) {
-      const where = `projection ${this.#options.name}`
-      const fields = { event: 'recovered', where, failures: this.#failures }
-      logOf(this.#context).warn(fields, `${where}: is no longer stuck`)
-    }
-    this.#failures = 0
-    this.#isStuck = false
-    this.#task.restore()
+    this.#reporter.progressed()
     if (!this.#isPromoting && this.#leaderless.length === 0) this.#task.succeeded()
   }
 
@@ -237,22 +202,13 @@ export class Projector<Data, Access> {
       'unavailable',
       `version ${live} is live but applies no events, and this process has version ${version}: after a rollback, raise the version to ${live + 1}`,
     )
-    this.#reportStalled(error)
-  }
-
-  #reportStalled(error: DureError): void {
-    const { name, onTrouble } = this.#options
-    const where = `projection ${name}`
-    if (!this.#isStuck)
-      reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'is not updated' })
-    this.#isStuck = true
-    this.#task.degrade(error)
+    this.#reporter.stalled(error)
   }
 
   /** Returns the backlog's range. A new version first stores a checkpoint, which retains its events. */
   async #start(live: number | undefined, leadership: Claim): Promise<Record<'from' | 'end', LogPosition>> {
     const { name, version, source, target, allowTrimmed } = this.#options
-    await target.attach?.(version)
+    await target.attach?.(version, leadership)
     if ((await target.recover?.(version)) === false) throw checkpointConflict()
     const checkpoint = await target.checkpoint(version)
     let extent = await verifyCheckpoint(source, checkpoint)
@@ -268,6 +224,11 @@ export class Projector<Data, Access> {
     const start = later([0], extent.start)
     this.#reportLeaderless(leaderless(end))
     if (position && canContinue()) {
+      if (!isAtLeast(position, extent.start)) {
+        const found = `the events from ${positionToText(position)} to ${positionToText(start)} were removed from ${source.name} before version ${version} applied them`
+        const advice = `to rebuild it from the retained events, raise the version to ${version + 1} and set allowTrimmed: true`
+        throw new DureError('compacted', `${found}: ${advice}`)
+      }
       await this.#seen.recall({ start: later(start, origin ?? []), end }, position, leadership.signal)
       return { from: position, end }
     }
@@ -328,11 +289,11 @@ export class Projector<Data, Access> {
     for await (const events of log.read(name, { from, to: end, signal: leadership.signal })) {
       for (const event of events) {
         if (batch.push(event) < BATCH_EVENTS) continue
-        from = await this.#apply(batch, from, leadership)
+        from = await this.#apply(batch, from, { leadership })
         batch = []
       }
     }
-    return this.#apply(batch, from, leadership)
+    return this.#apply(batch, from, { leadership })
   }
 
   async #removeOlder({ signal }: Claim): Promise<void> {
@@ -351,16 +312,19 @@ export class Projector<Data, Access> {
     let batches = 0
     const onGap = async (last: EventPlace): Promise<void> => {
       if (this.#leaderless.includes(last.partition)) return
-      from = await this.#apply([], from, leadership, after(from, last))
+      from = await this.#apply([], from, { leadership }, after(from, last))
     }
     const signal = this.#leaderless.length === 0 ? leadership.signal : this.#untilNextCheck(leadership)
     for await (const events of source.log.read(source.name, { from, signal, onGap })) {
       // A partition that is back waits for the next check, which verifies it and recalls its earlier events.
       if (events.some(({ partition }) => this.#leaderless.includes(partition))) continue
-      // A replaced version must not get ahead of the live one, because readers may still use it for a second.
-      if ((await target.live()) !== version) return
-      for (let at = 0; at < events.length; at += BATCH_EVENTS) {
-        from = await this.#apply(events.slice(at, at + BATCH_EVENTS), from, leadership)
+      try {
+        // A replaced version must not get ahead of the live one, because readers may still use it for a second.
+        for (let at = 0; at < events.length; at += BATCH_EVENTS)
+          from = await this.#apply(events.slice(at, at + BATCH_EVENTS), from, { leadership, ifLive: true })
+      } catch (error) {
+        if (hasCode(error, 'lease-lost') && (await target.live()) !== version) return
+        throw error
       }
       if (++batches === FOLLOW_BATCHES_MAX) return
     }
@@ -376,13 +340,14 @@ export class Projector<Data, Access> {
   async #apply(
     events: readonly LogEvent[],
     from: LogPosition,
-    leadership: Claim,
+    conditions: Conditions,
     position = events.reduce(after, from),
   ): Promise<LogPosition> {
     const { name, source, target, version, handle } = this.#options
+    const { leadership } = conditions
     if (position === from) return from
-    if (events.length > this.#batchEvents) return this.#applyHalves(events, from, leadership)
-    const checkpoint = await target.checkpoint(version)
+    if (events.length > this.#batchEvents) return this.#applyHalves(events, from, conditions)
+    const checkpoint = target.lastWritten?.() ?? (await target.checkpoint(version))
     if (positionToText(checkpoint.position ?? []) !== positionToText(from)) throw checkpointConflict()
     const newest = events.at(-1) ?? checkpoint.last
     const last = newest && { partition: newest.partition, offset: newest.offset, id: newest.id }
@@ -390,6 +355,7 @@ export class Projector<Data, Access> {
     const quickUntilMs = clock.monotonicMs() + QUICK_MS
     let isQuick = false
     let handling: LogEvent | undefined
+    let isDecoding = false
     const timeoutMs = backoffMs(TIMEOUT, this.#timeouts)
     let progressAtMs = clock.monotonicMs()
     const checkProgress = (): void => {
@@ -401,7 +367,9 @@ export class Projector<Data, Access> {
       const cause = handling
         ? `handle has not returned for event ${handling.id}`
         : 'the database has not responded'
-      this.#reportStalled(new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`))
+      this.#reporter.stalled(
+        new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`),
+      )
     }
     let overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, checkProgress)
     // After a shutdown, the timer must not keep the process alive.
@@ -413,7 +381,7 @@ export class Projector<Data, Access> {
         after: checkpoint,
         next: { topic: source.name, position, origin: checkpoint.origin, last },
         timeoutMs,
-        leadership,
+        ...conditions,
         handle: async (access) => {
           let reached = from
           for (const event of events) {
@@ -421,9 +389,11 @@ export class Projector<Data, Access> {
             reached = after(reached, event)
             if (duplicates.has(event)) continue
             // The event is decoded again on every attempt of the transaction, because the handler may mutate it.
+            isDecoding = true
             const published = await this.#decode(event, reached)
+            isDecoding = false
             const { id, key } = event
-            const call = { kind: 'projection', name, id, key, attempt: this.#failures + 1 } as const
+            const call = { kind: 'projection', name, id, key, attempt: this.#reporter.failures + 1 } as const
             const handler = { run: () => handle(published, access) }
             await this.#inTrace(event, async () => callAround(this.#context, call, handler))
             progressAtMs = clock.monotonicMs()
@@ -454,11 +424,13 @@ export class Projector<Data, Access> {
       // `invalid` means too many changes for one commit, or a row that cannot be stored. The batch is then split in
       // half, until it fits or the offending event is found.
       const isInvalid = hasCode(error, 'invalid')
-      if (!isInvalid || events.length <= 1) {
-        const event = isInvalid ? events[0] : handling
-        throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
-      }
-      return this.#applyHalves(events, from, leadership)
+      if (isInvalid && events.length > 1) return this.#applyHalves(events, from, conditions)
+      const event = isInvalid ? events[0] : handling
+      if (event === undefined || isTransient(error)) throw error
+      // Commit the earlier events, which the next leader may be unable to read.
+      cancel()
+      await this.#apply(events.slice(0, events.indexOf(event)), from, conditions)
+      throw new EventFailure(event, error, isDecoding)
     } finally {
       cancel()
       leadership.signal.removeEventListener('abort', cancel)
@@ -468,11 +440,11 @@ export class Projector<Data, Access> {
   async #applyHalves(
     events: readonly LogEvent[],
     from: LogPosition,
-    leadership: Claim,
+    conditions: Conditions,
   ): Promise<LogPosition> {
     const half = Math.ceil(events.length / 2)
-    const middle = await this.#apply(events.slice(0, half), from, leadership)
-    return this.#apply(events.slice(half), middle, leadership)
+    const middle = await this.#apply(events.slice(0, half), from, conditions)
+    return this.#apply(events.slice(half), middle, conditions)
   }
 
   /**

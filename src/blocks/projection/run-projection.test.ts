@@ -8,6 +8,8 @@ import { runProjection } from './run-projection.ts'
 
 const externalTarget = (isElsewhere: boolean): ProjectionTarget<void> => ({
   live: async () => 1,
+  recordedLive: async () => 1,
+  checkpointKey: () => Uint8Array.of(1),
   checkpoint: async () => ({ token: 0, position: [0] }),
   apply: (_, { handle }) => handle().then(() => true),
   isBuiltElsewhere: async () => isElsewhere,

@@ -13,10 +13,10 @@ import { EventStore } from '../event-store/event-store.ts'
 import { electionOf } from '../keyspace/view-keyspace.ts'
 import { waiterKey } from '../lock/waiter.ts'
 import type { PublishedEvent } from '../topic/event.ts'
-import { LogTask } from '../topic/log-task.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { ProjectionTarget } from './projection-target.ts'
+import { ProjectionTask } from './projection-task.ts'
 import { Projector } from './projector.ts'
 
 /** An event store with any state type. */
@@ -89,7 +89,9 @@ export async function runProjection<Data, Access>(
       }),
   ])
   source.checkRetention()
-  const task = new LogTask(context, {
+  const task = new ProjectionTask(context, {
+    version,
+    target,
     where: `projection ${name}`,
     action: 'process events',
     worker: { kind: 'projection', name },

@@ -12,9 +12,9 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
-import { parseCursor } from '../topic/cursor.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
+import { AwaitedPosition } from './awaited-position.ts'
 import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
 import { type Create, SqlTarget } from './sql-target.ts'
 import { verifyCheckpoint } from './verify-checkpoint.ts'
@@ -103,28 +103,30 @@ export class SqlProjection<Data> {
     this.#isVerified = true
   }
 
-  /** Waits until the live tables, of this version or a newer one, include the event with this cursor. */
+  /**
+   * Waits until the live tables, of this version or a newer one, include the event with this cursor. With `'end'`, they
+   * include every event that was committed before the call.
+   */
   async upTo(
     cursor: string,
     { waitMs = Number.POSITIVE_INFINITY, signal }: AwaitOptions = {},
   ): Promise<void> {
-    const wanted = parseCursor(sourceOf(this.#options)[internal].log, cursor)
+    const awaited = new AwaitedPosition(sourceOf(this.#options)[internal], cursor)
     const { clock } = this.#context.runtime
     const untilMs = clock.monotonicMs() + waitMs
     for (let poll = 0; ; poll++) {
       if (signal?.aborted) throw aborted(signal)
+      const wanted = await awaited.read({ signal })
       // Check the live version's progress too: a newer version of the projection may have gone live, and this one then
       // no longer advances.
       const live = await this.#target.live()
-      if (live !== undefined && live >= this.#options.version) {
+      if (wanted !== undefined && live !== undefined && live >= this.#options.version) {
         if (live === this.#options.version && !this.#isVerified) await this.#verify(live)
         const { position = [] } = await this.#target.checkpoint(live)
-        if (isAtLeast(position, wanted)) return
+        if (isAtLeast(position, wanted)) return this.#target.flushCopy()
       }
-      if (clock.monotonicMs() >= untilMs) {
-        const message = `projection ${this.name} did not reach the cursor within ${waitMs} ms: check that a process runs it`
-        throw new DureError('not-acquired', message, { retryable: true })
-      }
+      if (clock.monotonicMs() >= untilMs)
+        throw new DureError('not-acquired', awaited.timeoutMessage(this.name, waitMs), { retryable: true })
       await sleep(this.#context.runtime, backoffMs(POLL_BACKOFF, poll), signal)
     }
   }

@@ -2,19 +2,21 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { codeOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import type { Claim } from '../core/claim/claim.ts'
 import {
-  encodeCheckpoint,
   type StoredCheckpoint,
   sqlCheckpointKey,
   storeIdKey,
   versionOf,
 } from '../core/rows/projection-checkpoints.ts'
+import { CheckpointCopy, readCopies } from './checkpoint-copy.ts'
 import { withKeepAlive } from './keep-alive.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import {
@@ -33,17 +35,36 @@ import { refuseCheckpoint } from './verify-checkpoint.ts'
 /** The table that holds the checkpoint of each version of each projection. */
 const TABLE = 'dure_projection'
 
+/** PGlite has a single session, which must not be ended. */
+const idleTimeoutSql = (parameter: string): string =>
+  `case when version() !~* 'emscripten' then set_config('idle_in_transaction_session_timeout', ${parameter}, true) end`
+
 /**
- * Puts the version's schema ($1) and `public` before the connection's own search path. The live schema ($2) is removed from
- * that path, so that a version under construction cannot change the tables of the live one.
+ * Locks the checkpoint of a version, and puts its schema ($4, or $3 if it is live) and `public` before the connection's own
+ * search path. The live schema ($3) is removed from that path, so that a version under construction cannot change the
+ * tables of the live one. It is one statement, because each round trip delays every event.
  */
-const ENTER_SCHEMA_SQL = `select set_config('search_path', array_to_string(array[quote_ident($1), 'public'] ||
-  array(select quote_ident(name) from unnest(current_schemas(false)) as name where name <> $2), ', '), true)`
+const ENTER_SQL = `select position, is_live::text, path, ${idleTimeoutSql('$5')},
+    (pg_identify_object('pg_class'::regclass, table_id, 0)).identity as qualified_table,
+    set_config('search_path', array_to_string(array[quote_ident(case when is_live then $3::text else $4::text end), 'public'] ||
+      array(select quote_ident(name) from unnest(current_schemas(false)) as name where name::text <> $3), ', '), true)
+  from (select position, is_live, tableoid as table_id, current_setting('search_path') as path
+    from ${TABLE} where name = $1 and version = $2 for update) as locked`
+
+/** Stores a checkpoint and its metadata, restores the search path ($5), and counts the objects that were created. */
+const leaveSql = (qualifiedTable: string): string =>
+  `insert into ${qualifiedTable} values ($1, $2, $3, false), ($1 || '/metadata', $2, $4, false)
+    on conflict (name, version) do update set position = excluded.position
+    returning set_config('search_path', $5, true),
+      pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
 
 /** How long a transaction may be idle. PostgreSQL then ends it, so that the locks of a lost host do not stop its successor. */
 const IDLE_MS = 20_000
 /** Readers queue behind a statement that waits for a table lock, so it must not wait for a long query. */
 const LOCK_TIMEOUT_SQL = `set local lock_timeout = '1s'`
+
+const setIdleTimeout = async (sql: SqlTransaction, idleMs: number): Promise<unknown> =>
+  sql.query(`select ${idleTimeoutSql('$1')}`, [`${Math.ceil(idleMs)}`])
 
 export type Create = (sql: SqlTransaction) => unknown
 
@@ -71,6 +92,8 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   readonly #create: Create
   readonly #context: BlockContext
   readonly #topic: string
+  readonly #copy: CheckpointCopy
+  #lastWritten: (Checkpoint & Metadata) | undefined
   #storeId: string | undefined
   #hasTable = false
 
@@ -80,11 +103,24 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     this.#database = into
     this.#name = name
     this.#create = create
+    this.#copy = new CheckpointCopy(context, name)
   }
 
   async live(): Promise<number | undefined> {
     const [row] = await this.#query(`select version from ${TABLE} where name = $1 and is_live`, [this.#name])
     return row === undefined ? undefined : Number(row.version)
+  }
+
+  async recordedLive(options: ReadOptions): Promise<number | undefined> {
+    return (await readCopies(this.#context.store, this.#name, options)).live
+  }
+
+  checkpointKey(version: number): Uint8Array {
+    return sqlCheckpointKey(this.#name, version)
+  }
+
+  lastWritten(): Checkpoint | undefined {
+    return this.#lastWritten
   }
 
   async checkpoint(version: number): Promise<Checkpoint & Metadata> {
@@ -107,71 +143,97 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return copy.exists && (await this.checkpoint(version)).position === undefined
   }
 
-  async attach(version: number): Promise<void> {
+  async attach(version: number, leadership: Claim): Promise<void> {
+    this.#lastWritten = undefined
     const { store, runtime } = this.#context
     const key = storeIdKey(this.#name)
     const operations = [{ kind: 'put', key, value: utf8(runtime.random.id().toString(36)) }] as const
     if (this.#storeId === undefined)
       await store.commit({ comparisons: [{ key, version: absent }], operations })
     const { position, topic = this.#topic } = await this.ownCheckpoint(version)
-    if (position)
-      await store.put(sqlCheckpointKey(this.#name, version), encodeCheckpoint({ topic, position }))
+    if (position === undefined) return
+    await this.#copy.update(version, { topic, position, isLive: (await this.live()) === version }, leadership)
+    await this.#copy.flush()
   }
 
-  async apply(
-    version: number,
-    { after, next, handle, timeoutMs, leadership }: ProjectionBatch<SqlTransaction>,
-  ): Promise<boolean> {
+  detach(): Promise<void> {
+    return this.#copy.close()
+  }
+
+  /** If this process is the leader, lets a `trim` see all its progress. */
+  flushCopy(): Promise<void> {
+    return this.#copy.flushOrRetry()
+  }
+
+  async apply(version: number, batch: ProjectionBatch<SqlTransaction>): Promise<boolean> {
     await this.#ensureTable()
-    const isApplied = await this.#locking(IDLE_MS + timeoutMs, async (sql) => {
-      const rowKey = [this.#name, version]
-      if (after.token === undefined) {
-        // The first batch inserts this version's checkpoint row. A concurrent transaction blocks on the insert, and
-        // then finds that the row already exists.
-        const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
-        if ((await sql.query(statement, rowKey)).rows.length === 0) return false
-        await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
-        const versions = await sql.query(`select version, is_live::text from ${TABLE} where name = $1`, [
-          this.#name,
-        ])
-        for (const each of versions.rows)
-          await shareExtensions(sql, this.#schemaOf(Number(each.version), each.is_live === 'true'))
-      }
-      const statement = `select position, is_live::text, current_setting('search_path') as path,
-        exists (select from ${TABLE} where name = $1 and is_live)::text as has_live
-        from ${TABLE} where name = $1 and version = $2 for update`
-      const [row] = (await sql.query(statement, rowKey)).rows
-      if (row === undefined || row.position !== (after.token ?? '')) return false
-      const schema = this.#schemaOf(version, row.is_live === 'true')
-      await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
-      await withKeepAlive(sql, { runtime: this.#context.runtime, signal: leadership.signal }, async () => {
-        if (after.token === undefined) await createSafely(sql, () => this.#create(sql))
-        await handle(sql)
-      })
-      if (row.has_live === 'true' && row.is_live !== 'true')
-        await refuseWritesTo(sql, this.#schemaOf(version, true))
-      const leave = `select set_config('search_path', $1, true),
-        pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
-      const hasCreated = Number((await sql.query(leave, [row.path])).rows[0]!.created) > 0
-      let { objects, grants } = after as Metadata
-      if (after.token === undefined) {
-        objects = (await dependentsOf(sql, schema)).map(({ key }) => key)
-        grants = await grantsOf(sql, { from: schema, to: schema, live: this.#schemaOf(version, true) })
-      } else if (objects !== undefined && hasCreated) {
-        const created = (await dependentsOf(sql, schema)).filter(({ isNew }) => isNew === 'true')
-        objects = [...new Set([...objects, ...created.map(({ key }) => key)])]
-      }
-      const metadata: Metadata = { ...next, storeId: this.#storeId, objects, grants }
-      await sql.query(
-        `insert into ${TABLE} values ($1, $2, $3, false), ($1 || '/metadata', $2, $4, false)
-          on conflict (name, version) do update set position = excluded.position`,
-        [...rowKey, positionToText(next.position), JSON.stringify(metadata)],
-      )
-      return true
+    const idleMs = IDLE_MS + batch.timeoutMs
+    this.#lastWritten = undefined
+    const applied = await this.#transaction(idleMs, (sql) => this.#applyIn(sql, version, batch, idleMs))
+    if (applied === undefined) return false
+    const { topic, position } = batch.next
+    this.#lastWritten = { ...applied.metadata, token: positionToText(position) }
+    await this.#copy.update(version, { topic, position, isLive: applied.isLive }, batch.leadership)
+    if (batch.after.token === undefined) await this.#copy.flush()
+    return true
+  }
+
+  async #applyIn(
+    sql: SqlTransaction,
+    version: number,
+    { after, next, ifLive, handle, leadership }: ProjectionBatch<SqlTransaction>,
+    idleMs: number,
+  ): Promise<{ readonly metadata: Metadata; readonly isLive: boolean } | undefined> {
+    const isFirst = after.token === undefined
+    if (isFirst && !(await this.#createSchema(sql, version, idleMs))) return undefined
+    const [live, own] = [this.#schemaOf(version, true), this.#schemaOf(version, false)]
+    const [row] = (await sql.query(ENTER_SQL, [this.#name, version, live, own, `${Math.ceil(idleMs)}`])).rows
+    const isLive = row?.is_live === 'true'
+    if (row === undefined || row.position !== (after.token ?? '') || (ifLive && !isLive)) return undefined
+    const table = String(row.qualified_table)
+    await withKeepAlive(sql, { runtime: this.#context.runtime, signal: leadership.signal }, async () => {
+      if (isFirst) await createSafely(sql, () => this.#create(sql))
+      await handle(sql)
     })
-    if (isApplied)
-      await this.#context.store.put(sqlCheckpointKey(this.#name, version), encodeCheckpoint(next))
-    return isApplied
+    const finding = `select from ${table} where name = $1 and is_live`
+    if (!isLive && (await sql.query(finding, [this.#name])).rows.length > 0) await refuseWritesTo(sql, live)
+
+    const { objects, grants } = after as Metadata
+    let metadata: Metadata = { ...next, storeId: this.#storeId, objects, grants }
+    const leave = () =>
+      sql.query(leaveSql(table), [
+        this.#name,
+        version,
+        positionToText(next.position),
+        JSON.stringify(metadata),
+        row.path,
+      ])
+    const hasCreated = Number((await leave()).rows[0]!.created) > 0
+    if (isFirst || (objects !== undefined && hasCreated)) {
+      const schema = isLive ? live : own
+      const created = (await dependentsOf(sql, schema)).filter(({ isNew }) => isFirst || isNew === 'true')
+      metadata = {
+        ...metadata,
+        objects: [...new Set([...(objects ?? []), ...created.map(({ key }) => key)])],
+        grants: isFirst ? await grantsOf(sql, { from: schema, to: schema, live }) : grants,
+      }
+      await leave()
+    }
+    return { metadata, isLive }
+  }
+
+  /** Inserts a version's checkpoint row. A concurrent transaction blocks on the insert, and then gets false. */
+  async #createSchema(sql: SqlTransaction, version: number, idleMs: number): Promise<boolean> {
+    await setIdleTimeout(sql, idleMs)
+    const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
+    if ((await sql.query(statement, [this.#name, version])).rows.length === 0) return false
+    await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
+    const versions = await sql.query(`select version, is_live::text from ${TABLE} where name = $1`, [
+      this.#name,
+    ])
+    for (const each of versions.rows)
+      await shareExtensions(sql, this.#schemaOf(Number(each.version), each.is_live === 'true'))
+    return true
   }
 
   async promote(version: number): Promise<void> {
@@ -217,6 +279,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   }
 
   async discard(version: number, { token }: Checkpoint): Promise<boolean> {
+    await this.#copy.flush()
     // A copy without its original would look like a build in another database. `attach` restores it if this fails.
     await this.#context.store.delete(sqlCheckpointKey(this.#name, version))
     return this.#locking(IDLE_MS, async (sql) => {
@@ -284,17 +347,19 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
 
   /** Runs a transaction that takes locks. */
   #locking<Result>(idleMs: number, run: (sql: SqlTransaction) => Promise<Result>): Promise<Result> {
-    return this.#database.transaction(async (sql) => {
-      // PGlite has a single session, which must not be ended.
-      const statement = `select set_config('idle_in_transaction_session_timeout', $1, true) where version() !~* 'emscripten'`
-      await sql.query(statement, [String(Math.ceil(idleMs))])
-      return run(sql).catch((cause: unknown) => {
+    return this.#transaction(idleMs, (sql) => setIdleTimeout(sql, idleMs).then(() => run(sql)))
+  }
+
+  /** Runs a transaction that sets its own idle timeout. */
+  #transaction<Result>(idleMs: number, run: (sql: SqlTransaction) => Promise<Result>): Promise<Result> {
+    return this.#database.transaction((sql) =>
+      run(sql).catch((cause: unknown) => {
         if (codeOf(cause) !== '25P03') throw cause
         // After a transient error, the projector allows more time.
         const message = `PostgreSQL ended a transaction that was idle for ${idleMs} ms: look for a blocked event loop`
         throw new DureError('unavailable', message, { cause, retryable: true })
-      })
-    })
+      }),
+    )
   }
 
   async #query(statement: string, values: unknown[]): Promise<readonly Readonly<Record<string, unknown>>[]> {

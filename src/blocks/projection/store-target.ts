@@ -1,7 +1,6 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { internal } from '../../foundation/internal.ts'
-import { positionToText } from '../../ports/event-log/position.ts'
-import type { Comparison } from '../../ports/key-value/key-value-store.ts'
+import type { Comparison, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
@@ -26,7 +25,6 @@ import type { KeyspacePart, Tx } from '../transaction/tx.ts'
 import { BufferedView } from './buffered-view.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { RedoLog } from './redo-log.ts'
-import { encodeStuck, STUCK_TTL_MS, type Stuck, stuckKey } from './stuck-rows.ts'
 
 /** The rows of a projection, as its handler sees them. Reads include the handler's earlier writes. */
 export interface View<Row> {
@@ -42,17 +40,10 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   readonly #transactions: Transactions
   readonly #name: string
 
-  readonly #source: string
-
-  constructor(
-    context: BlockContext,
-    transactions: Transactions,
-    { name, source }: { readonly name: string; readonly source: string },
-  ) {
+  constructor(context: BlockContext, transactions: Transactions, name: string) {
     this.#context = context
     this.#transactions = transactions
     this.#name = name
-    this.#source = source
   }
 
   keyspace(version: number): Keyspace<Row> {
@@ -63,6 +54,14 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     return liveVersion(this.#context.store, this.#name)
   }
 
+  recordedLive(options: ReadOptions): Promise<number | undefined> {
+    return liveVersion(this.#context.store, this.#name, options)
+  }
+
+  checkpointKey(version: number): Uint8Array {
+    return checkpointKey(this.#name, version)
+  }
+
   async checkpoint(version: number): Promise<Checkpoint> {
     const key = checkpointKey(this.#name, version)
     const { value, version: token } = await this.#context.store.get(key)
@@ -71,8 +70,9 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
 
   async apply(
     version: number,
-    { after, next, timeoutMs, leadership, handle }: ProjectionBatch<View<Row>>,
+    { after, next, ifLive, timeoutMs, leadership, handle }: ProjectionBatch<View<Row>>,
   ): Promise<boolean> {
+    if (ifLive && (await this.live()) !== version) return false
     const { store } = this.#context
     const rows = this.keyspace(version)
     const key = checkpointKey(this.#name, version)
@@ -155,12 +155,6 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       const version = versionOf(key)
       if (version < live) await this.#remove(version)
     }
-  }
-
-  async recordStuck(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void> {
-    const { position } = await this.checkpoint(version)
-    const row = encodeStuck({ topic: this.#source, cursor: position && positionToText(position), ...error })
-    await this.#context.store.put(stuckKey(this.#name, version), row, { ttlMs: STUCK_TTL_MS })
   }
 
   probeKeys(version: number): readonly Uint8Array[] {

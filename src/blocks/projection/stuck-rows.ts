@@ -1,9 +1,10 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
+import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
-import { PROJECTIONS } from '../core/rows/projection-checkpoints.ts'
+import { PROJECTIONS, readCheckpoint } from '../core/rows/projection-checkpoints.ts'
 
 /**
  * The stored reason why a version of a projection cannot continue. It is ignored once the checkpoint has advanced, so
@@ -16,8 +17,6 @@ export interface Stuck {
   readonly error: string
   readonly errorDetails: ErrorDetails
 }
-
-export const STUCK_TTL_MS = 24 * 60 * 60_000
 
 /** The `+` puts the row outside the range that the users of topics may read. */
 export const stuckKey = (projection: string, version: number | ''): Uint8Array =>
@@ -33,7 +32,16 @@ export async function* stuckRows(
   yield* store.range(prefixRange(stuckKey(projection, '')), options)
 }
 
-export const encodeStuck = (stuck: Stuck): Uint8Array => utf8(JSON.stringify(stuck))
+export async function recordStuck(
+  store: KeyValueStore,
+  { name, version, checkpointKey }: { name: string; version: number; checkpointKey: Uint8Array },
+  stuck: Omit<Stuck, 'cursor'>,
+  ttlMs: number,
+): Promise<void> {
+  const { value } = await store.get(checkpointKey)
+  const cursor = value && positionToText(readCheckpoint(checkpointKey, value).position)
+  await store.put(stuckKey(name, version), utf8(JSON.stringify({ ...stuck, cursor })), { ttlMs })
+}
 
 export const readStuck = (key: Uint8Array, value: Uint8Array): Stuck =>
   parseRow<Stuck>(key, value, ({ topic, error }) => typeof topic === 'string' && typeof error === 'string')

@@ -5,6 +5,7 @@ import { consumerRoutes } from './consumer-routes.ts'
 import { jobRoutes } from './job-routes.ts'
 import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
+import { projectionRoutes } from './projection-routes.ts'
 import { queueRoutes } from './queue-routes.ts'
 import type { Route } from './route.ts'
 import { sagaAskRoute } from './saga-ask-route.ts'
@@ -26,6 +27,7 @@ export const apiRoutes: readonly Route[] = [
   ...consumerRoutes,
   ...lockRoutes,
   ...topicRoutes,
+  ...projectionRoutes,
   ...scheduleRoutes,
   ...limiterRoutes,
   ...commitRoutes,

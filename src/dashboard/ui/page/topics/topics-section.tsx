@@ -16,6 +16,7 @@ import {
 } from '../shell/parts.tsx'
 import { PagedTable, Table, usePage } from '../shell/table.tsx'
 import { GroupPage } from './group-page.tsx'
+import { Projections } from './projections.tsx'
 import { topicText } from './topic-text.ts'
 
 /** Routes the URLs of the Topics section: `#/topics`, `#/topics/NAME` and `#/topics/NAME/groups/GROUP`. */
@@ -79,6 +80,7 @@ function TopicList() {
           },
         ]}
       />
+      <Projections />
     </>
   )
 }
