@@ -10,6 +10,7 @@ import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
+import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
 import { sagaEdits } from './saga-edits/application.ts'
@@ -45,6 +46,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { blobs },
   { sagaEdits },
   SAGA_REPLAY,
+  { projectionDeploys },
 ]
 const MILLION = 1_000_000
 
