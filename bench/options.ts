@@ -37,6 +37,7 @@ Benchmarks
   postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, BullMQ, advisory locks and DBOS
   postgres-backlog  CPU time of count() and clear(), and idle statements, against plain SQL and pg-boss
   postgres-clients  1, 8 and 32 client processes on PostgreSQL with a 3 ms flush, against pg-boss and DBOS (needs cc)
+  postgres-events   CPU time and round trips of an event store and an SQL projection, beside Emmett
   postgres-history  CPU time of a drain with and without history, and of listing the newest ended jobs
   postgres-servers  the jobs of 100 tenants on one and on four PostgreSQL servers: the busiest server's share
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)

@@ -22,6 +22,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['postgres', async () => (await import('./postgres.ts')).postgres],
   ['postgres-backlog', async () => (await import('./postgres-backlog.ts')).postgresBacklog],
   ['postgres-clients', async () => (await import('./postgres-clients.ts')).postgresClients],
+  ['postgres-events', async () => (await import('./postgres-events.ts')).postgresEvents],
   ['postgres-history', async () => (await import('./postgres-history.ts')).postgresHistory],
   ['postgres-servers', async () => (await import('./postgres-servers.ts')).postgresServers],
   ['postgres-soak', async () => (await import('./postgres-soak.ts')).postgresSoak],
