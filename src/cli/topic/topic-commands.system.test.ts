@@ -136,7 +136,7 @@ test('projections are listed, with the version that readers see', async () => {
   await sold.upTo((await sales.publish('tea')).cursor)
   await running[Symbol.asyncDispose]()
   await sales.publish('rice')
-  expect((await run('projection', 'list')).stdout).toMatch(/^PROJECTION .*\nsold +3 +live +sales +1\n$/)
+  expect((await run('projection', 'list')).stdout).toMatch(/^PROJECTION .*\nsold +3 +live +sales +1 +0 +store\n$/)
   expect(JSON.parse((await run('projection', 'list', '--json')).stdout)).toEqual({
     name: 'sold',
     version: 3,
