@@ -136,13 +136,19 @@ test('projections are listed, with the version that readers see', async () => {
   await sold.upTo((await sales.publish('tea')).cursor)
   await running[Symbol.asyncDispose]()
   await sales.publish('rice')
-  expect((await run('projection', 'list')).stdout).toMatch(/^PROJECTION .*\nsold +3 +live +sales +1 +0 +store\n$/)
+  expect((await run('projection', 'list')).stdout).toMatch(
+    /^PROJECTION .*\nsold +3 +live +sales +1 +0 +store\n$/,
+  )
   expect(JSON.parse((await run('projection', 'list', '--json')).stdout)).toEqual({
     name: 'sold',
     version: 3,
     isLive: true,
+    state: 'live',
+    isSql: false,
     topic: 'sales',
+    processes: 0,
     behind: 1,
+    oldestAtMs: expect.any(Number),
   })
   await dure.close()
 })
