@@ -77,7 +77,7 @@ class Orders implements Application<Operation> {
   async start({ dure, release, connection }: Process): Promise<void> {
     const version = this.#versionOf(release)
     const projection = dure.projection<Payment, Row>('revenue', {
-      from: ordersOf(dure, release),
+      from: ordersOf(dure, this.#codeOf(release)),
       version,
       handle: async ({ data }, view) => {
         const { value } = await view.get('all')
@@ -135,6 +135,10 @@ class Orders implements Application<Operation> {
     await ordersOf(observer, 'original').trim({ upTo: `${this.#count}` })
   }
 
+  #codeOf(release: Release): Release {
+    return release === 'original' && this.#setup.skipsFirstStep ? 'faulty' : release
+  }
+
   #versionOf(release: Release): number {
     return release === 'changed' && this.#setup.raisesVersion ? 2 : 1
   }
@@ -166,7 +170,9 @@ class Orders implements Application<Operation> {
       if (!hasCode(error, 'not-acquired')) throw error
       const needed = Math.max(this.#versionOf(release), (await this.#read(release))?.version ?? 0)
       const isAble = ({ state, release }: Process): boolean =>
-        state === 'up' && this.#versionOf(release) >= needed && !(release === 'faulty' && this.#hasNewFormat)
+        state === 'up' &&
+        this.#versionOf(release) >= needed &&
+        !(this.#codeOf(release) === 'faulty' && this.#hasNewFormat)
       // A version without rows may be live too, and then stops the older one.
       const isOvertaken =
         needed === 1 &&

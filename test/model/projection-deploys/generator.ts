@@ -6,6 +6,8 @@ export const STREAMS = ['a', 'b'] as const
 export const setup = record({
   /** Whether the second deploy also raises the version of the projection. */
   raisesVersion: fc.boolean(),
+  /** Whether the deploy omits its first step, so that the `original` release rejects the new format too. */
+  skipsFirstStep: fc.boolean(),
   handlerMs: fc.constantFrom(0, 400),
 })
 
