@@ -139,7 +139,7 @@ class Ledger implements Application<Operation> {
     const { log, origins } = this.#history
     const row = await this.#read()
     const healths = await Promise.all(this.#world.workers.map(({ dure }) => dure.health()))
-    if (healths.some(({ workers }) => workers[0]?.error?.includes('allowTrimmed')))
+    if (healths.some(({ workers }) => workers[0]?.error?.includes('if the retained events are enough')))
       return !origins.has(this.#trimmed)
     if (row === undefined) return origins.has(log.length)
     return (
