@@ -34,6 +34,7 @@ export function withTopics<Result>(
       guarantees: elsewhere.guarantees,
       append: (topic, ...rest) => logOf(topic).append(topic, ...rest),
       partitioner: elsewhere.partitioner,
+      history: elsewhere.history,
       read: (topic, ...rest) => logOf(topic).read(topic, ...rest),
       extent: (topic, ...rest) => logOf(topic).extent(topic, ...rest),
       trim: (topic, ...rest) => logOf(topic).trim(topic, ...rest),

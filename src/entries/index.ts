@@ -213,6 +213,7 @@ export type {
   Handling,
 } from '../blocks/topic/choreography.ts'
 export type { DeliveredEvent, Event, PublishedEvent } from '../blocks/topic/event.ts'
+export type { GroupMove, MoveOptions } from '../blocks/topic/group/move/move-group.ts'
 export type { DeadEvent } from '../blocks/topic/group/storage/dead-letters.ts'
 export type { GroupProcess, GroupState } from '../blocks/topic/inspect.ts'
 export type { PublishOptions } from '../blocks/topic/publisher.ts'
@@ -221,8 +222,8 @@ export {
   type ReadTopicOptions,
   type Subscription,
   Topic,
-  type TopicOptions,
 } from '../blocks/topic/topic.ts'
+export type { TopicOptions } from '../blocks/topic/topic-options.ts'
 export type { TrimOptions } from '../blocks/topic/trim.ts'
 export type { JoinOptions } from '../blocks/transaction/join.ts'
 export type { TransactOptions } from '../blocks/transaction/transact.ts'

@@ -3,6 +3,7 @@ import { topicNames } from '../../src/blocks/topic/inspect.ts'
 import type { Dure, Event } from '../../src/entries/index.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { eventually } from '../promises/eventually.ts'
+import { moveSuite } from './move-suite.ts'
 
 export const never = (): Promise<never> => new Promise(() => {})
 
@@ -72,4 +73,6 @@ export function topicSuite(client: () => Dure): void {
     await eventually(() => seen).toEqual(['c'])
     expect(await collect(topic.deadLetters('present'))).toEqual([])
   })
+
+  moveSuite(client)
 }

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { globSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -58,18 +58,36 @@ describe.runIf(found)('Kafka is killed and restarts on another port', { timeout:
     return { child, lines, exited }
   }
 
-  test('publishers, consumer groups and the outbox continue', async ({ expect }) => {
+  test('publishers, consumer groups and the outbox continue, also after a lost tail', async ({ expect }) => {
     await using dure = await client(ports.map((port) => `127.0.0.1:${port}`))
     const orders = await filled(dure, 'orders', 10)
     const handled = new Set<number>()
     await using _group = await orders.subscribe('group', ({ data }) => void handled.add(data))
     await expect.poll(() => handled.size, patiently).toBe(10)
+
+    const cut = dure.topic<number>('cut', { key: () => 'one' })
+    const seen: number[] = []
+    const consume = async (...numbers: number[]): Promise<void> => {
+      for (const number of numbers) await cut.publish(number, call)
+      await using _member = await cut.subscribe('group', ({ data }) => void seen.push(data))
+      await expect.poll(() => seen.at(-1), patiently).toBe(numbers.at(-1))
+    }
+    await consume(0)
+    const synced = globSync(join(directory, '**/cut-*/*.log')).map(
+      (file) => [file, statSync(file).size] as const,
+    )
+    await consume(1, 2)
+
     for (const pid of server.pids) process.kill(pid, 'SIGKILL')
     await expect(orders.publish(10)).rejects.toMatchObject({ name: 'DureError' })
     await dure.transact((tx) => tx.publish(orders, 11))
+    // As in a power failure.
+    for (const [file, size] of synced) truncateSync(file, size)
     server = await KafkaServer.start(found!, directory, ports[1])
     await expect.poll(() => orders.publish(12), patiently).toHaveProperty('cursor')
     await expect.poll(() => sorted(handled).slice(-2), patiently).toEqual([11, 12])
+    await consume(3, 4, 5)
+    expect(seen).toEqual(upTo(6))
   })
 
   test.concurrent('no event is lost when a process is killed inside its handler', async ({ expect }) => {

@@ -37,6 +37,7 @@ export async function kafkaClients(options: KafkaOptions) {
     directory,
     logger,
     admin,
+    producer,
     async create(topic: string, settings: Record<string, string> = {}, partitions = 1): Promise<void> {
       const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
       await admin.createTopics({ topics: [topic], partitions, replicas: options.replicas ?? 1, configs })

@@ -11,6 +11,7 @@ import { utf8 } from '../../src/foundation/bytes.ts'
 import type { EventLog } from '../../src/ports/event-log/event-log.ts'
 import { logCases } from '../../src/ports/event-log/testing/conformance-cases.ts'
 import { around, aroundSuite } from '../blocks/around-suite.ts'
+import { describeBacklogs } from './kafka-backlogs.ts'
 import { describeInteroperability } from './kafka-interoperability.ts'
 import { requireKafka } from './require-kafka.ts'
 
@@ -33,6 +34,8 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
 
   const cases = logCases.map((each, i) => [each.name, each, `topic-${i}`] as const)
   test.each(cases)('%s', { timeout: 60_000 }, (_, { run }, topic) => run(log, topic))
+
+  describeBacklogs(() => server.port)
 
   describe('around', () => {
     let dure: Dure

@@ -113,10 +113,11 @@ interface Refusal {
   readonly error: unknown
 }
 
-const toNewEvent = ({ id, key, timeMs, data, trace }: NewEvent): NewEvent => ({
+const toNewEvent = ({ id, key, timeMs, data, trace, headers }: NewEvent): NewEvent => ({
   id,
   key,
   timeMs,
   data,
   ...(trace !== undefined && { trace }),
+  ...(headers && { headers }),
 })

@@ -1,6 +1,7 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
+import { headerBytes } from '../../ports/event-log/headers.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, comparisonsOf } from '../core/claim/claim.ts'
 import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
@@ -137,7 +138,7 @@ export class Relay {
     for await (const events of this.#outbox.read(outboxTopic(topic), range)) {
       for (const event of events) {
         batch.push(event)
-        sizeBytes += event.data.length
+        sizeBytes += event.data.length + headerBytes(event)
         if (sizeBytes >= BYTES_MAX) return batch
       }
     }

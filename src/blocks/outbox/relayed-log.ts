@@ -15,6 +15,8 @@ export function relayedLog(
     guarantees: external.guarantees,
     append: (topic, events, options) => external.append(topic, events, options),
     enqueue: external.enqueue,
+    history: external.history,
+    wasThrottled: external.wasThrottled,
     read: (topic, options) => external.read(topic, options),
     extent: (topic, options) => external.extent(topic, options),
     trim: (topic, before, options) => external.trim(topic, before, options),

@@ -76,6 +76,7 @@ export async function readEventPage(
         data,
         cursor: positionToText(position),
         publishedAtMs: event.timeMs,
+        ...(event.headers && { headers: event.headers }),
       })
     }
   }
@@ -103,6 +104,12 @@ interface GroupName {
   readonly topic: string
   readonly group: string
 }
+
+export const hasGroup = async (
+  store: KeyValueStore,
+  { topic, group }: GroupName,
+  call: CallOptions,
+): Promise<boolean> => (await store.get(new GroupRows(topic, group).position(0), call)).exists
 
 /** Reads one page of a group's dead letters, after the one at the position `after`. */
 export async function readDeadEventPage(

@@ -14,7 +14,7 @@ export interface PublishedEvent<Data> {
   /** The position after this event. `read({ from: event.cursor })` continues from there. */
   readonly cursor: string
   readonly publishedAtMs: number
-  /** The headers of a Kafka record that another program has published, decoded as UTF-8. Absent otherwise. */
+  /** The headers that the publisher has set, if any. For a Kafka record of another program, all of them, as UTF-8. */
   readonly headers?: Readonly<Record<string, string>>
 }
 

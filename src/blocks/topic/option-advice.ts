@@ -22,7 +22,7 @@ export const foreignTopicOptions = {
 export const foreignPublishOptions = {
   ...each([...KEYS, 'key'], SET_KEY),
   ...each(['jobId', 'id', 'messageId', 'msgID', 'deduplicationId', 'singletonKey'], 'use "idempotencyKey"'),
-  ...each(['headers', 'attributes', 'metadata'], 'put them in the "data" of the event'),
+  ...each(['attributes', 'metadata'], 'use "headers", or put them in the "data" of the event'),
   ...each([...RETRIES, 'attempts'], 'set "attempts" in subscribe'),
   ...each(['retryForMs', 'crashes'], 'pass it to subscribe'),
   ...each(DELAYS, 'events are not delayed; add a job with "delayMs" to a queue'),

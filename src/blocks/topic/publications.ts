@@ -1,5 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, NewEvent } from '../../ports/event-log/event-log.ts'
+import { headerBytes } from '../../ports/event-log/headers.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -112,7 +113,7 @@ function inBatches(events: readonly NewEvent[]): readonly (readonly NewEvent[])[
   const batches: NewEvent[][] = [[]]
   let sizeBytes = 0
   for (const event of events) {
-    const eventBytes = event.data.length + event.key.length
+    const eventBytes = event.data.length + event.key.length + headerBytes(event)
     if (sizeBytes > 0 && sizeBytes + eventBytes > BYTES_MAX) {
       batches.push([])
       sizeBytes = 0

@@ -83,7 +83,7 @@ test('option names of other libraries get a warning that names ours', () =>
   inVirtualTime(async ({ start }) => {
     const logger = recordingLogger()
     const orders = start({ logger }).dure.topic('orders', { retention: 1 } as object)
-    await orders.publish(1, { partition: 1, headers: {}, jobId: 'a', delay: 1 } as object)
+    await orders.publish(1, { partition: 1, attributes: {}, jobId: 'a', delay: 1 } as object)
     await orders.subscribe('mails', () => {}, { groupId: 'a', fromBeginning: true, retries: 1 } as object)
     const ours = ['keepMs', 'key', 'data', 'idempotencyKey', 'delayMs', 'group', 'from', 'attempts']
     expect(logger.entries).toMatchObject(
@@ -124,4 +124,20 @@ test('publishes with idempotency keys share commits, and duplicates return their
     expect(await Promise.all([publish(0, 'k1'), publish(0, 'k200')])).toEqual([1, 200])
     const events = await collect(topic.read({ follow: false }))
     expect(events.map(({ data }) => data)).toEqual([...numbers, 301, 302, 303])
+  }))
+
+test('invalid headers are refused, and a decoder that fails is retried', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    let failures = 1
+    const decode = async (bytes: Uint8Array): Promise<number> => {
+      if (failures-- > 0) throw new Error('no registry')
+      return bytes.fill(0).length
+    }
+    const topic = start({ logger: recordingLogger() }).dure.topic<unknown>('orders', { decode })
+    for (const headers of ['a', new Map(), { a: 1 }, { ce_id: 'a' }, { a: 'x'.repeat(9_000) }])
+      await expect(topic.publish(1, { headers } as object)).rejects.toMatchObject({ code: 'invalid' })
+    for (const data of ['abc', null]) await topic.publish(data)
+    const seen = new Set<unknown>()
+    await topic.subscribe('group', ({ data }) => seen.add(data))
+    await eventually(async () => [...seen], [null, 5])
   }))

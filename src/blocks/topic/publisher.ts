@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
+import { headerBytes } from '../../ports/event-log/headers.ts'
 import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime } from '../core/block-context.ts'
@@ -16,10 +17,14 @@ const BYTES_MAX = 512 << 10
  */
 const KEYS_MAX = 120
 const TIMEOUT_MS = 5_000
+/** How long the default timeout is extended while a quota delays appends. Kafka's Java client waits as long. */
+const THROTTLED_TIMEOUT_MS = 120_000
 
 export interface PublishOptions extends CallOptions {
   /** Deduplicates the event: all calls with the same key within 24 hours publish a single event. */
   readonly idempotencyKey?: string
+  /** Strings that consumers receive in `event.headers`, at most 8 KiB. On Kafka they are headers of the record. */
+  readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
 interface PendingEvent extends KeyedEvent {
@@ -49,11 +54,7 @@ export class Publisher {
    * Queues an event for the next append. It may reject with `timeout` or `aborted`; the error's `outcome` is `unknown`
    * if the event had already been sent.
    */
-  publish(
-    event: NewEvent,
-    { timeoutMs = TIMEOUT_MS, signal }: CallOptions,
-    idempotencyKey?: string,
-  ): Promise<EventPlace> {
+  publish(event: NewEvent, { timeoutMs, signal }: CallOptions, idempotencyKey?: string): Promise<EventPlace> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = withResolvers<EventPlace>()
     const pending: PendingEvent = { event, idempotencyKey, resolve, reject, isSent: false }
@@ -64,9 +65,18 @@ export class Publisher {
       const outcome = pending.isSent ? 'unknown' : 'failed'
       reject(new DureError(code, message, { outcome, retryable: code === 'timeout' }))
     }
-    const timer = this.#runtime.timer(timeoutMs, () =>
-      cancel('timeout', `the event was not published within ${timeoutMs} ms`),
-    )
+    let waitedMs = timeoutMs ?? TIMEOUT_MS
+    const expire = (): void => {
+      const isThrottled = this.#log.wasThrottled?.(TIMEOUT_MS) === true
+      if (isThrottled && timeoutMs === undefined && waitedMs < THROTTLED_TIMEOUT_MS) {
+        waitedMs += TIMEOUT_MS
+        timer = this.#runtime.timer(TIMEOUT_MS, expire)
+        return
+      }
+      const reason = isThrottled ? ', because a quota of the broker delays this client' : ''
+      cancel('timeout', `the event was not published within ${waitedMs} ms${reason}`)
+    }
+    let timer = this.#runtime.timer(waitedMs, expire)
     const abort = (): void => cancel('aborted', 'the signal of this call was aborted')
     signal?.addEventListener('abort', abort, { once: true })
     return promise.finally(() => {
@@ -126,7 +136,7 @@ export class Publisher {
     let count = 0
     let keys = 0
     for (const { event, idempotencyKey } of this.#pending) {
-      bytes += event.data.length
+      bytes += event.data.length + headerBytes(event)
       if (idempotencyKey !== undefined) keys++
       const isAlone = idempotencyKey !== undefined && !(this.#log instanceof StoredEventLog)
       if (count > 0 && (isAlone || count >= EVENTS_MAX || bytes > BYTES_MAX || keys > KEYS_MAX)) break

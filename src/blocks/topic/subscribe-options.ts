@@ -39,6 +39,11 @@ export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
    */
   readonly from?: 'start' | 'now'
   /**
+   * What to do if Kafka has deleted events that the group has not handled. `stop` (the default) ends the subscription
+   * with `compacted`. `continue` logs the loss, and handles the events that are left, or those of a recreated topic.
+   */
+  readonly ifExpired?: 'stop' | 'continue' | undefined
+  /**
    * Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after
    * the last attempt. `{ retryInMs }` chooses the delay of the retry, and `{ snoozeMs }` does so without using an attempt.
    * Later events with the same key wait in both cases.
@@ -63,6 +68,7 @@ export const subscribeNames: Names<SubscribeOptions<unknown>> = {
   backoffMs: true,
   outageMs: true,
   from: true,
+  ifExpired: true,
   onError: true,
   onTrouble: true,
 }

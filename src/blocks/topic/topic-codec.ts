@@ -1,15 +1,33 @@
+import { equalBytes, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { described } from '../../foundation/text/described.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import { checkEventKey, checkEventSize } from '../../ports/event-log/limits.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { errorText } from '../core/error-text.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+
+type Decode = (bytes: Uint8Array) => unknown
+
+/** The data of a Kafka tombstone. */
+const NULL = utf8('null')
 
 /** Encodes and decodes the data of a topic's events, and computes their ordering keys. */
 export class TopicCodec<Data> {
   readonly #codec: ValueCodec<Data>
   readonly #keyOf: ((data: Data) => string) | undefined
+  readonly #decode: Decode | undefined
 
-  constructor(schema: StandardSchema<Data> | undefined, keyOf: ((data: Data) => string) | undefined) {
+  constructor(
+    schema: StandardSchema<Data> | undefined,
+    keyOf: ((data: Data) => string) | undefined,
+    decode?: Decode,
+  ) {
+    if (decode !== undefined && typeof decode !== 'function')
+      refuseArgument(`decode is ${described(decode)}`, 'pass a function that takes the bytes of an event')
+    this.#decode = decode
     this.#codec = jsonCodec(schema)
     this.#keyOf = keyOf
   }
@@ -19,8 +37,24 @@ export class TopicCodec<Data> {
   }
 
   // `read` and `write` are bound, because callers pass them on as functions.
-  readonly read = (bytes: Uint8Array): Data | Promise<Data> => {
-    const stored = this.#codec.decode(bytes)
+  readonly read = (bytes: Uint8Array): Data | Promise<Data> =>
+    this.#decode === undefined || equalBytes(bytes, NULL)
+      ? this.#validated(this.#codec.decode(bytes))
+      : this.#decoded(this.#decode, bytes)
+
+  /** An error is `corrupt`, so that a group retries the event: a decoder may depend on a schema registry. */
+  async #decoded(decode: Decode, bytes: Uint8Array): Promise<Data> {
+    let data: unknown
+    try {
+      // The decoder gets a copy, because a retry needs the bytes unchanged.
+      data = await decode(new Uint8Array(bytes))
+    } catch (cause) {
+      throw new DureError('corrupt', `the topic's decode failed: ${errorText(cause)}`, { cause })
+    }
+    return this.#validated(data as Data)
+  }
+
+  #validated(stored: Data): Data | Promise<Data> {
     const { schema } = this.#codec
     return schema === undefined ? stored : readBySchema(schema, stored)
   }

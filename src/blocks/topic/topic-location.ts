@@ -3,6 +3,7 @@ import type { EventLog } from '../../ports/event-log/event-log.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { logOf } from '../core/monitor.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { moveCommand } from './group/move/reports.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
@@ -79,16 +80,23 @@ export async function checkGroupLocation({ store, log }: TopicContext, rows: Gro
   }
 }
 
-/** Records the id of the external topic that a group reads, and logs an error if it has changed. */
-export async function recordLogId(context: TopicContext, rows: GroupRows, id: string): Promise<void> {
+/** Records the id of the external topic that a group reads. If it has changed, calls `restart` instead, or logs an error. */
+export async function recordLogId(
+  context: TopicContext,
+  rows: GroupRows,
+  id: string,
+  restart?: () => Promise<void>,
+): Promise<void> {
   const { value } = await context.store.get(rows.logId)
   const recorded = value === undefined ? '' : text(value)
   if (recorded === id) return
+  if (recorded !== '' && restart !== undefined) return restart()
   // The group continues, because a mirror of a topic may have the same offsets under another id.
   if (recorded !== '') {
     const { where } = rows
-    const message = `${where}: the Kafka topic was recreated or is on another cluster, and the group skips the events before its old offsets: to handle them, forget the group and subscribe again`
+    const message = `${where}: the Kafka topic was recreated or is on another cluster, and the group skips the events before its old offsets: to handle them, run ${moveCommand(rows, 'start')}`
     logOf(context).error({ event: 'topic-replaced', where }, message)
+    await context.store.put(rows.replaced, utf8(''))
   }
   await context.store.put(rows.logId, utf8(id))
 }

@@ -7,6 +7,7 @@ import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
+import { copyHeaders } from '../../ports/event-log/headers.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, later, leaderless, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
@@ -32,7 +33,6 @@ import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
-import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
@@ -46,6 +46,7 @@ import {
 } from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
+import { type GroupMove, type MoveOptions, moveGroup } from './group/move/move-group.ts'
 import { createGroup } from './group/storage/create-group.ts'
 import { type DeadEvent, deadLetters } from './group/storage/dead-letters.ts'
 import { forgetGroup } from './group/storage/forget-group.ts'
@@ -69,30 +70,16 @@ import { type SubscribeOptions, subscribeNames } from './subscribe-options.ts'
 import { TopicCodec } from './topic-codec.ts'
 import type { TopicContext } from './topic-context.ts'
 import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
+import { type TopicOptions, topicNames } from './topic-options.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
-export interface TopicOptions<Data, SchemaInput = never> {
-  /** Validates the data of events. Any Standard Schema library works, such as Zod or Valibot. */
-  readonly schema?: SchemaOption<Data, SchemaInput>
-  /**
-   * Returns the ordering key of an event. Events with the same key are handled in publication order. By default every
-   * event has a unique key. With a schema, the function receives the data as consumers do, including defaults.
-   */
-  readonly key?: (data: Data) => string
-  /**
-   * Retention period in milliseconds. Older events are removed once every group and projection has handled them. By default
-   * events are kept until `trim`. The processes that publish or subscribe with this option apply it at intervals of a
-   * tenth of the period (at least a second, at most an hour).
-   */
-  readonly keepMs?: number | undefined
-}
-
+const publishRules = { foreign: foreignPublishOptions, recent: ['headers'] }
 const publishNames: Names<PublishOptions & Partial<JoinOptions>> = {
   ...callNames,
   idempotencyKey: true,
+  headers: true,
   tx: true,
 }
-const topicNames: Names<TopicOptions<unknown>> = { schema: true, key: true, keepMs: true }
 
 /**
  * A member of a consumer group. Closing it waits for the handlers in flight, and hands its keys over to the other
@@ -101,7 +88,7 @@ const topicNames: Names<TopicOptions<unknown>> = { schema: true, key: true, keep
 export interface Subscription extends Closable {
   /**
    * Resolves when the subscription is disposed or the store is closed. Rejects with `compacted` if events were removed
-   * before the group handled them; if that rejection is not handled, Node.js ends the process. Rejects with `closed` if
+   * before the group handled them, unless `ifExpired` is `continue`; if that rejection is not handled, Node.js ends the process. Rejects with `closed` if
    * the group was removed, which does not end the process.
    */
   readonly ended: Promise<void>
@@ -119,6 +106,7 @@ const readNames: Names<ReadTopicOptions> = { from: true, follow: true, signal: t
 
 interface TxPublishOptions {
   readonly idempotencyKey?: string | undefined
+  readonly headers?: PublishOptions['headers']
 }
 
 /** The internal interface of a topic. Transactions publish through it, and projections read its log. */
@@ -139,7 +127,7 @@ declare module '../transaction/tx.ts' {
     publish<Data, SchemaInput = never>(
       topic: Topic<Data, SchemaInput>,
       data: NotInferred<Data | SchemaInput>,
-      options?: { readonly idempotencyKey?: string | undefined },
+      options?: TxPublishOptions,
     ): void
   }
 }
@@ -172,10 +160,11 @@ export class Topic<Data, SchemaInput = never> {
       call: 'dure.topic',
       names: topicNames as Names<TopicOptions<Data>>,
       foreign: foreignTopicOptions,
+      recent: ['decode'],
     })
     this.name = name
     this.#context = context
-    this.#codec = new TopicCodec(options.schema, options.key)
+    this.#codec = new TopicCodec(options.schema, options.key, options.decode)
     this.#publisher = new Publisher(context.runtime, context.log, name)
     const { keepMs } = options
     this.#keepMs = keepMs
@@ -201,17 +190,17 @@ export class Topic<Data, SchemaInput = never> {
     data: Data | SchemaInput,
     options: PublishOptions & Partial<JoinOptions> = {},
   ): Promise<unknown> {
-    const rules = { call: 'topic.publish', names: publishNames, foreign: foreignPublishOptions }
+    const rules = { call: 'topic.publish', names: publishNames, ...publishRules }
     checkOptionNames(this.#context, options, rules)
-    const { tx, signal, timeoutMs } = options
+    const { tx, signal, timeoutMs, headers } = options
     const idempotencyKey = scopedKey('topic', options.idempotencyKey)
     const call = { signal, timeoutMs }
     validateCallOptions(call)
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
-    if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey })
+    if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey, headers })
     if (tx === undefined && idempotencyKey !== undefined) this.#checkSupportsIdempotencyKeys()
     const publishing = inSpan(this.#context, messageSpan('publish', this.name), async () => {
-      const event = await this.#createEvent(data as Data)
+      const event = await this.#createEvent(data as Data, headers)
       if (tx !== undefined)
         return publishInSql(this.#context, this.name, event, { ...call, tx, idempotencyKey })
       const appended = await this.#publisher.publish(event, call, idempotencyKey)
@@ -249,9 +238,15 @@ export class Topic<Data, SchemaInput = never> {
       call: 'topic.subscribe',
       names: subscribeNames as Names<SubscribeOptions<Data>>,
       foreign: foreignSubscribeOptions,
-      recent: RETRY_LIMITS,
+      recent: [...RETRY_LIMITS, 'ifExpired'],
     })
-    const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, from = 'start', onError } = options
+    const {
+      concurrency = 1,
+      attempts = DEFAULT_ATTEMPTS,
+      from = 'start',
+      ifExpired = 'stop',
+      onError,
+    } = options
     const { retryForMs, crashes, outageMs, onTrouble, timeoutMs, graceMs, backoffMs } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
@@ -263,6 +258,8 @@ export class Topic<Data, SchemaInput = never> {
     if (graceMs !== undefined) checkDelay('graceMs', graceMs)
     if (from !== 'start' && from !== 'now')
       refuseArgument(`from is ${described(from)}`, "use 'start' or 'now'")
+    if (ifExpired !== 'stop' && ifExpired !== 'continue')
+      refuseArgument(`ifExpired is ${described(ifExpired)}`, "use 'stop' or 'continue'")
     const context = this.#context
     const rows = new GroupRows(this.name, group)
     const limits = { attempts: options.attempts, retryForMs, crashes, outageMs, backoffMs, onError }
@@ -293,6 +290,7 @@ export class Topic<Data, SchemaInput = never> {
           handler,
           policy,
           onTrouble,
+          ifExpired,
           retryForMs,
           concurrency,
           timeoutMs,
@@ -377,6 +375,20 @@ export class Topic<Data, SchemaInput = never> {
   }
 
   /**
+   * Moves a consumer group to the `start` or the `end` of the topic, to a time, or past the events that are no longer
+   * `retained`. Running members continue from there, and dead letters are kept. Rejects with `invalid` if the group does
+   * not exist.
+   *
+   * ```ts
+   * const { lagBefore, lagAfter } = await orders.move('search', { to: 'start', dryRun: true })
+   * ```
+   */
+  async move(group: string, options: MoveOptions): Promise<GroupMove> {
+    checkResourceName('group', group)
+    return moveGroup(this.#context, new GroupRows(this.name, group), options)
+  }
+
+  /**
    * Removes events by age or up to a cursor, and returns how many were removed. Only events that every consumer group
    * has handled are removed. A reader that requests a removed event gets a `compacted` error. Rejects with `invalid` for
    * the topic of an event store that has a projection: use the event store's own `trim` there.
@@ -413,15 +425,15 @@ export class Topic<Data, SchemaInput = never> {
 
   #stage(attempt: Staging, data: Data, options: TxPublishOptions | undefined): void {
     if (options) {
-      const names = { idempotencyKey: true } as const
-      checkOptionNames(this.#context, options, { call: 'tx.publish', names, foreign: foreignPublishOptions })
+      const names = { idempotencyKey: true, headers: true } as const
+      checkOptionNames(this.#context, options, { call: 'tx.publish', names, ...publishRules })
       if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
     }
     const publications = attempt.writeSet(Publications)
     publications.add(
       this.#context.log,
       this.name,
-      () => this.#createEvent(data),
+      () => this.#createEvent(data, options?.headers),
       scopedKey('topic', options?.idempotencyKey),
     )
   }
@@ -444,7 +456,7 @@ export class Topic<Data, SchemaInput = never> {
     this.#retention?.trimIfDue()
   }
 
-  async #createEvent(data: Data): Promise<NewEvent> {
+  async #createEvent(data: Data, headers: PublishOptions['headers']): Promise<NewEvent> {
     warnIfReserved(this.#context, this.name)
     compareLocation(this.#context, this.name)
     this.#checkRetention()
@@ -452,7 +464,7 @@ export class Topic<Data, SchemaInput = never> {
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
-    const metadata = { id, timeMs: clock.wallMs() }
+    const metadata = { id, timeMs: clock.wallMs(), ...copyHeaders(headers) }
     this.#retention?.published()
     const trace = currentTraceParent()
     return { ...metadata, ...(await this.#codec.writeWithKey(data, id)), ...(trace && { trace }) }

@@ -1,7 +1,7 @@
 import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
-import type { LogPosition } from '../../ports/event-log/event-log.ts'
+import type { EventLog, LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -80,34 +80,40 @@ export async function trimTopic(
   const { start, end } = await log.extent(topic)
   let before = await handledBefore(limit === undefined ? end : earlier(end, limit), start)
   if (countBetween(start, before) === 0) return 0
-  if (olderThanMs !== undefined) before = await firstSince(runtime.clock.wallMs() - olderThanMs)
+  if (olderThanMs !== undefined)
+    before = await firstSince(log, topic, { start, end: before }, runtime.clock.wallMs() - olderThanMs)
   await log.trim(topic, before)
   const remaining = await log.extent(topic)
   return remaining.start.reduce((sum, offset, partition) => sum + offset - (start[partition] ?? 0), 0)
+}
 
-  /** Returns, for each partition, the offset of its first event published at or after `timeMs`, capped at `before`. */
-  async function firstSince(timeMs: number): Promise<LogPosition> {
-    let [next, to] = [start, before]
-    scan: while (countBetween(next, to) > 0) {
-      try {
-        for await (const events of log.read(topic, { from: next, to })) {
-          for (const event of events) {
-            next = after(next, event)
-            if (event.timeMs < timeMs) continue
-            // Stop reading this partition, which has reached the cutoff time. The others may still have older events.
-            to = to.with(event.partition, event.offset)
-            continue scan
-          }
+/** Returns, for each partition, the offset of its first event published at or after `timeMs`, capped at `end`. */
+export async function firstSince(
+  log: EventLog,
+  topic: string,
+  { start, end }: LogExtent,
+  timeMs: number,
+): Promise<LogPosition> {
+  let [next, to] = [start, end]
+  scan: while (countBetween(next, to) > 0) {
+    try {
+      for await (const events of log.read(topic, { from: next, to })) {
+        for (const event of events) {
+          next = after(next, event)
+          if (event.timeMs < timeMs) continue
+          // Stop reading this partition, which has reached the cutoff time. The others may still have older events.
+          to = to.with(event.partition, event.offset)
+          continue scan
         }
-        break
-      } catch (error) {
-        if (!hasCode(error, 'compacted')) throw error
-        // Another process has trimmed the topic meanwhile.
-        const retained = (await log.extent(topic)).start
-        if (countBetween(next, retained) === 0) throw error
-        next = later(next, retained)
       }
+      break
+    } catch (error) {
+      if (!hasCode(error, 'compacted')) throw error
+      // Another process has trimmed the topic meanwhile.
+      const retained = (await log.extent(topic)).start
+      if (countBetween(next, retained) === 0) throw error
+      next = later(next, retained)
     }
-    return earlier(next, to)
   }
+  return earlier(next, to)
 }

@@ -48,9 +48,9 @@ export async function readTopic(
 }
 
 function lineOf(event: LogEvent, cursor: string, { json }: ReadTopicOptions): string {
-  const { id, key, timeMs, data } = event
+  const { id, key, timeMs, data, headers } = event
   const publishedAt = new Date(timeMs).toISOString()
-  if (json) return jsonLine({ id, key, publishedAt, cursor }, data)
+  if (json) return jsonLine({ id, key, publishedAt, cursor, ...(headers && { headers }) }, data)
   const own = key === id ? '' : `  ${printable(key)}`
   return `${publishedAt}  ${cursor}${own}  ${printable(showValue(data).text)}\n`
 }

@@ -164,3 +164,19 @@ test('a topic in Kafka is not shown as empty if --kafka is missing', async () =>
   expect(stderr).toContain('pass --kafka')
   expect((await topic('read', 'orders')).stderr).toContain('pass --kafka')
 })
+
+test('a group is moved, but not in a dry run', async () => {
+  const topic = new Dure(new ReferenceStore(model)).topic('moved')
+  await topic.publish(1)
+  await (await topic.subscribe('g', () => {}, { from: 'now' })).close()
+  const move = (...args: string[]) => run('topic', 'move', 'moved', 'g', '--to', ...args)
+  expect((await move('start', '--dry-run')).stderr).toContain(
+    'g would continue at 0, with 1 event to handle instead of 0',
+  )
+  expect((await move('2020-01-01T00:00')).stderr).toContain('or a time such as')
+  expect(JSON.parse((await move('2020-01-01T00:00Z', '--json')).stdout)).toMatchObject({
+    lagBefore: 0,
+    lagAfter: 1,
+  })
+  expect(await topic.groups()).toMatchObject([{ events: 1 }])
+})

@@ -7,6 +7,7 @@ import { duration } from '../parse/time-to-live.ts'
 import { runGroupMembers } from '../worker/run-workers.ts'
 import { forgetGroup } from './forget-group.ts'
 import { listTopics } from './list-topics.ts'
+import { moveGroup, moveTarget } from './move-group.ts'
 import { printAsyncApi } from './print-async-api.ts'
 import { readTopic } from './read-topic.ts'
 import { removeTopic } from './remove-topic.ts'
@@ -20,6 +21,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     ['dure topic read orders --json --limit 10', 'one JSON object per line, each with its cursor'],
     ['dure topic asyncapi --title Shop > asyncapi.json', 'export an AsyncAPI document'],
     ['dure topic trim orders --older-than 30d', 'delete old events that all groups have processed'],
+    ['dure topic move orders search --to start --dry-run', 'how many events a group would handle again'],
     ['dure topic forget orders payment', 'delete the consumer group "payment"'],
     ['dure topic remove orders --yes', 'delete the topic with its events and consumer groups'],
     ['dure topic run orders payment --processes 1-8 -- node payment.js', 'scale consumers with the lag'],
@@ -48,6 +50,16 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .option('--up-to <cursor>', 'delete events up to and including this cursor')
     .option('--yes', 'do not ask for confirmation if the topic belongs to an event store with projections')
     .action((name, _own, command) => trimTopic(context, name, command.optsWithGlobals()))
+  topic
+    .command('move <topic> <group>')
+    .description('move a consumer group, so that it repeats or skips events; its dead letters are kept')
+    .requiredOption(
+      '--to <place>',
+      'start, end, retained (just past expired events), or a time such as 2026-03-01T09:00Z',
+      moveTarget,
+    )
+    .option('--dry-run', 'show the effect, and change nothing')
+    .action((name, group, _own, command) => moveGroup(context, name, group, command.optsWithGlobals()))
   topic
     .command('forget <topic> <group>')
     .description('delete a consumer group, so that events are no longer retained for it')

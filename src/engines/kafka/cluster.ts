@@ -27,6 +27,8 @@ export interface TopicMetadata {
   readonly id: string
   /** The leader of each partition, or undefined while it has none. */
   readonly leaders: readonly (Broker | undefined)[]
+  /** The leader epoch of each partition, which grows with every election. */
+  readonly epochs: readonly number[]
 }
 
 /** Finds the brokers and the leaders of partitions, and retries requests while they change. */
@@ -54,7 +56,9 @@ export class Cluster {
 
   /** Creates a separate set of connections, which `release` or `close` closes. */
   connections(requestTimeoutMs: number): Connections {
-    const connections = new Connections(this.driver, this.#options, requestTimeoutMs)
+    const connections = new Connections(this.driver, this.#options, requestTimeoutMs, (delayMs) =>
+      this.sleep(delayMs),
+    )
     this.#open.add(connections)
     return connections
   }
@@ -95,10 +99,9 @@ export class Cluster {
       this.#sources = distinct([this.#sources[0]!, ...byId.values(), ...this.#seeds])
       const { errorCode, topicId, partitions } = topics[0]!
       this.check(errorCode)
-      const leaders = partitions
-        .toSorted((left, right) => left.partitionIndex - right.partitionIndex)
-        .map(({ leaderId }) => byId.get(leaderId))
-      const metadata = { id: topicId, leaders }
+      const sorted = partitions.toSorted((left, right) => left.partitionIndex - right.partitionIndex)
+      const leaders = sorted.map(({ leaderId }) => byId.get(leaderId))
+      const metadata = { id: topicId, leaders, epochs: sorted.map(({ leaderEpoch }) => leaderEpoch) }
       this.#topics.set(topic, { metadata, atMs: performance.now() })
       return metadata
     } catch (error) {

@@ -1,5 +1,6 @@
 import type * as Driver from '@platformatic/kafka'
 import { DureError } from '../../foundation/errors.ts'
+import { type FetchResponse, parseFetchResponse } from './fetch-response.ts'
 import type { KafkaOptions } from './options.ts'
 
 export type KafkaPackage = typeof Driver
@@ -7,6 +8,8 @@ export type Broker = Driver.Broker
 
 /** Includes TLS and SASL, which are slow on a broker that has just started. The Java client waits as long. */
 const CONNECT_TIMEOUT_MS = 10_000
+/** Proxies and NAT gateways drop idle connections without notice, some after a minute. This closes them first. */
+const IDLE_MS = 30_000
 
 /** The requests that Dure sends, each in the newest version that it knows. Older versions take the same arguments. */
 const NEWEST = {
@@ -15,6 +18,7 @@ const NEWEST = {
   produce: 11,
   fetch: 17,
   listOffsets: 9,
+  offsetForLeaderEpoch: 4,
   createTopics: 7,
   deleteRecords: 2,
   describeConfigs: 4,
@@ -24,7 +28,10 @@ type Name = keyof typeof NEWEST
 type Api<Of extends Name> = KafkaPackage[`${Of}V${(typeof NEWEST)[Of]}` & keyof KafkaPackage] extends {
   readonly api: Driver.API<infer Args, infer Response>
 }
-  ? { readonly args: Args; readonly response: Exclude<Response, boolean> }
+  ? {
+      readonly args: Args
+      readonly response: Of extends 'fetch' ? FetchResponse : Exclude<Response, boolean>
+    }
   : never
 
 /** An open connection to one broker. */
@@ -46,12 +53,22 @@ export class Connections {
   readonly #pool: Driver.ConnectionPool
   /** Versions are negotiated for each connection, because a restarted broker may run another release. */
   readonly #links = new WeakMap<Driver.Connection, Promise<Link>>()
+  /** When each broker's quota allows the next request, by address. */
+  readonly #throttledUntilMs = new Map<string, number>()
+  readonly #sleep: (delayMs: number) => Promise<void>
 
-  constructor(driver: KafkaPackage, { tls, sasl }: KafkaOptions, requestTimeout: number) {
+  constructor(
+    driver: KafkaPackage,
+    { tls, sasl }: KafkaOptions,
+    requestTimeout: number,
+    sleep: (delayMs: number) => Promise<void>,
+  ) {
+    this.#sleep = sleep
     this.#driver = driver
     this.#pool = new driver.ConnectionPool('dure', {
       requestTimeout,
       connectTimeout: CONNECT_TIMEOUT_MS,
+      connectionsMaxIdle: IDLE_MS,
       ...(tls && { tls }),
       ...(sasl && { sasl }),
     })
@@ -59,10 +76,18 @@ export class Connections {
 
   /** A rejection proves that the caller's request was not sent. */
   async to(broker: Broker): Promise<Link> {
+    // A broker does not read from a connection that it throttles (KIP-219), so an earlier request could time out.
+    const throttledMs = (this.#throttledUntilMs.get(addressOf(broker)) ?? 0) - performance.now()
+    if (throttledMs > 0) await this.#sleep(throttledMs)
     const connection = await this.#pool.get(broker)
-    const link = this.#links.get(connection) ?? this.#negotiate(connection)
+    const link = this.#links.get(connection) ?? this.#negotiate(connection, addressOf(broker))
     this.#links.set(connection, link)
     return link
+  }
+
+  /** See `EventLog.wasThrottled`. */
+  wasThrottled(withinMs: number): boolean {
+    return Math.max(...this.#throttledUntilMs.values()) > performance.now() - withinMs
   }
 
   /** Fails the requests in flight, and does not wait for a broker that is unreachable. */
@@ -73,7 +98,7 @@ export class Connections {
     await closed
   }
 
-  async #negotiate(connection: Driver.Connection): Promise<Link> {
+  async #negotiate(connection: Driver.Connection, address: string): Promise<Link> {
     const { apiKeys } = await this.#driver.apiVersionsV1.api
       .async(connection, '', '')
       .catch((error: unknown) => {
@@ -92,12 +117,29 @@ export class Connections {
       const message = `the Kafka broker at ${connection.host}:${connection.port} supports no version of the request ${name} that Dure knows`
       throw new DureError('unsupported', `${message}: use Kafka 3.5 to 4.x`)
     }
+    const fetching = withParser(connection, (_id, _key, version, reader) =>
+      parseFetchResponse(this.#driver, version, reader),
+    )
     return {
       version: (name) => apiOf(name).version,
-      request: async (name, ...args) =>
-        apiOf(name)
-          .async(connection, ...(args as unknown[]))
-          .catch((error: { readonly response?: never }) => error.response ?? Promise.reject(error)),
+      request: async (name, ...args) => {
+        const response = await apiOf(name)
+          .async(name === 'fetch' ? fetching : connection, ...(args as unknown[]))
+          .catch((error: { readonly response?: never }) => error.response ?? Promise.reject(error))
+        const { throttleTimeMs = 0 } = response as { readonly throttleTimeMs?: number }
+        if (throttleTimeMs > 0) this.#throttledUntilMs.set(address, performance.now() + throttleTimeMs)
+        return response
+      },
     }
   }
+}
+
+/** Returns a connection for the driver's protocol functions, which replaces their parser of responses. */
+function withParser(
+  connection: Driver.Connection,
+  parse: Driver.ResponseParser<FetchResponse>,
+): Driver.Connection {
+  const send: Driver.Connection['send'] = (key, version, payload, _parse, ...rest) =>
+    connection.send(key, version, payload, parse as Driver.ResponseParser<never>, ...rest)
+  return { host: connection.host, port: connection.port, send } as Driver.Connection
 }

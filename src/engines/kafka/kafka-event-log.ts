@@ -6,6 +6,7 @@ import type {
   LogEvent,
   LogExtent,
   LogGuarantees,
+  LogHistory,
   LogPosition,
   LogRetention,
   NewEvent,
@@ -19,6 +20,7 @@ import type { KafkaPackage } from './connections.ts'
 import { quoteLargeIntegers } from './large-integers.ts'
 import type { KafkaOptions } from './options.ts'
 import { Producer } from './producer.ts'
+import type { KafkaEvent } from './records.ts'
 import { TopicAdmin } from './topic-admin.ts'
 import { TopicReader } from './topic-reader.ts'
 
@@ -67,6 +69,14 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     partitionOf: (key, count) => this.#producer.partitionOf(Buffer.from(key), count),
   }
 
+  readonly wasThrottled = (withinMs: number): boolean => this.#producer.wasThrottled(withinMs)
+
+  readonly history: LogHistory = {
+    idOf: async (topic) => (await this.#cluster.refresh(topic))?.id,
+    truncations: (topic, marks) => this.#admin.truncations(topic, marks),
+    positionAt: (topic, timeMs) => this.#admin.positionAt(topic, timeMs),
+  }
+
   async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
     for await (const events of new TopicReader(this.#cluster, this.#admin, topic, options).read())
       yield events.map((event) => this.#withLargeIntegers(event, options))
@@ -86,9 +96,9 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     return this.#cluster.close()
   }
 
-  #withLargeIntegers(event: LogEvent, { onRounded }: ReadLogOptions): LogEvent {
-    // Only events of other producers have headers. Dure's own numbers were JavaScript numbers to begin with.
-    if (event.headers === undefined || this.#largeIntegers === 'number') return event
+  #withLargeIntegers(event: KafkaEvent, { onRounded }: ReadLogOptions): LogEvent {
+    // Dure's own numbers were JavaScript numbers to begin with.
+    if (event.headers === undefined || event.isOwn || this.#largeIntegers === 'number') return event
     const data = quoteLargeIntegers(event.data)
     if (data === undefined) return event
     if (this.#largeIntegers === 'string') return { ...event, data }

@@ -34,6 +34,7 @@ const names: Names<KafkaOptions> = {
 
 export function checkKafkaOptions(options: KafkaOptions): void {
   checkNames('the options of kafka', options, names)
+  warnOfUnknownOptions(options)
   const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
   if (
     !Array.isArray(brokers) ||
@@ -50,5 +51,20 @@ export function checkKafkaOptions(options: KafkaOptions): void {
   for (const [name, value] of Object.entries({ partitions, replicas })) {
     if (Number.isSafeInteger(value) && value > 0) continue
     refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
+  }
+}
+
+/** An unknown option is not refused, and `ssl` is not applied, because a program may work with a plaintext listener. */
+function warnOfUnknownOptions(options: KafkaOptions): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (Object.hasOwn(names, name) || value === undefined || (name === 'ssl' && !value)) continue
+    const advice =
+      name === 'ssl' && !options.tls
+        ? 'the connections are not encrypted, and neither is a password. Use "tls": {}, or the options of tls.connect'
+        : `its options are ${Object.keys(names).join(', ')}`
+    process.emitWarning(`kafka() ignores the option ${JSON.stringify(name)}: ${advice}`, {
+      type: 'DureWarning',
+      code: 'DURE_KAFKA_OPTION',
+    })
   }
 }

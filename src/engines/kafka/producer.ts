@@ -94,6 +94,10 @@ export class Producer {
     })
   }
 
+  wasThrottled(withinMs: number): boolean {
+    return this.#connections.wasThrottled(withinMs)
+  }
+
   /** Partitions like the Java client, so that a key has the same partition whichever client publishes it. */
   partitionOf(key: Buffer, count: number): number {
     return this.#cluster.driver.compatibilityPartitioner({ topic: '' }, key) % count

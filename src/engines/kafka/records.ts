@@ -1,14 +1,22 @@
 import type { KafkaRecord, MessageRecord, RecordsBatch } from '@platformatic/kafka'
 import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
+import { RESERVED_HEADERS } from '../../ports/event-log/headers.ts'
 
 /** The maximum size of a batch. By default, a broker refuses one above 1,048,588 bytes. */
 const BATCH_BYTES_MAX = 1_000_000
-/** An upper bound for the bytes that a record needs besides its key and value: its headers and length fields. */
-const RECORD_BYTES = 400
+/** An upper bound for the bytes that a record needs besides its key, value and headers. */
+const RECORD_BYTES = 100
+/** The same for the two length fields of a header. */
+const HEADER_BYTES = 6
+/** How many decompressed bytes a reader takes from a partition at a time. A batch is never divided. */
+const CHUNK_BYTES = 1 << 20
 
-export const sizeOf = ({ key, value }: MessageRecord): number =>
-  RECORD_BYTES + (key?.length ?? 0) + value.length
+export function sizeOf({ key, value, headers }: MessageRecord): number {
+  let sizeBytes = RECORD_BYTES + (key?.length ?? 0) + value.length
+  for (const [name, content] of headers ?? []) sizeBytes += HEADER_BYTES + name.length + content.length
+  return sizeBytes
+}
 
 /** How many of the first items fit into one batch or request. The first always does. */
 export function countThatFits<Item>(items: readonly Item[], bytesOf: (item: Item) => number): number {
@@ -51,6 +59,8 @@ export function recordsOf(
     const key = Buffer.from(event.key)
     const headers = new Map<Buffer, Buffer>(common).set(ID, Buffer.from(event.id)).set(TIME, time.header)
     if (event.trace !== undefined) headers.set(TRACE, Buffer.from(event.trace))
+    for (const [name, value] of Object.entries(event.headers ?? {}))
+      if (!RESERVED_HEADERS.has(name)) headers.set(Buffer.from(name), Buffer.from(value))
     return { topic, partition: partitionOf(key), key, value: Buffer.from(event.data), headers }
   })
 }
@@ -63,55 +73,84 @@ interface Aborted {
   readonly firstOffset: bigint
 }
 
-export interface FetchedPartition {
-  readonly partition: number
+export interface KafkaEvent extends LogEvent {
+  /** Set if Dure has published the event with headers. Its other events have no `headers`. */
+  readonly isOwn?: true
+}
+
+interface Chunk {
+  /** The leader epoch of the last batch. */
+  readonly epoch: number
   /**
    * The offset at which to continue reading. It is also past transaction markers and aborted records, which yield no
    * events.
    */
   readonly next: number
-  readonly events: readonly LogEvent[]
+  readonly events: readonly KafkaEvent[]
 }
 
 /**
- * Extracts the events from offset `from` on. Batches may start earlier, and may hold transaction markers and
- * events of aborted transactions.
+ * The batches that one fetch has returned for a partition. They may start before the requested offset, and may hold
+ * transaction markers and events of aborted transactions.
  */
-export function eventsOf(
-  topic: string,
-  partition: number,
-  from: number,
-  batches: readonly RecordsBatch[],
-  aborted: readonly Aborted[],
-): FetchedPartition {
-  const events: LogEvent[] = []
-  const aborting = new Set<bigint>()
-  const waiting = aborted.toSorted((left, right) => Number(left.firstOffset - right.firstOffset))
-  let next = from
-  for (const batch of batches) {
-    const { firstOffset, lastOffsetDelta, attributes, producerId, firstTimestamp, maxTimestamp, records } =
-      batch
-    const last = Number(firstOffset) + lastOffsetDelta
-    while (waiting[0] !== undefined && waiting[0].firstOffset <= last)
-      aborting.add(waiting.shift()!.producerId)
-    if (attributes & IS_CONTROL) {
-      // A commit or abort marker ends the producer's transaction, so stop treating the producer's records as aborted.
-      aborting.delete(producerId)
-    } else if (!(attributes & IS_TRANSACTIONAL && aborting.has(producerId))) {
+export class FetchedPartition {
+  readonly partition: number
+  readonly #topic: string
+  readonly #batches: Iterator<RecordsBatch>
+  readonly #aborting = new Set<bigint>()
+  readonly #waiting: Aborted[]
+
+  constructor(
+    topic: string,
+    partition: number,
+    batches: Iterable<RecordsBatch>,
+    aborted: readonly Aborted[],
+  ) {
+    this.#topic = topic
+    this.partition = partition
+    this.#batches = batches[Symbol.iterator]()
+    this.#waiting = aborted.toSorted((left, right) => Number(left.firstOffset - right.firstOffset))
+  }
+
+  /** Decompresses the next batches, and returns their events from offset `from` on. Undefined if none is left. */
+  take(from: number): Chunk | undefined {
+    const { partition } = this
+    const events: KafkaEvent[] = []
+    let [next, sizeBytes] = [from, 0]
+    let epoch: number | undefined
+    while (sizeBytes < CHUNK_BYTES) {
+      const { done, value: batch } = this.#batches.next()
+      if (done) break
+      const { firstOffset, attributes, firstTimestamp, maxTimestamp, records } = batch as RecordsBatch
+      const last = Number(firstOffset) + batch.lastOffsetDelta
+      const hasEvents = this.#hasEvents(batch, last)
       for (const record of records) {
+        sizeBytes += RECORD_BYTES + record.length
         const offset = Number(firstOffset) + record.offsetDelta
         // With `LogAppendTime` the broker stamps only the batch, and the records keep the producer's times.
         const timeMs = attributes & IS_LOG_APPEND_TIME ? maxTimestamp : firstTimestamp + record.timestampDelta
-        if (offset >= from) events.push(eventOf(record, topic, { partition, offset }, Number(timeMs)))
+        if (hasEvents && offset >= from)
+          events.push(eventOf(record, this.#topic, { partition, offset }, Number(timeMs)))
       }
+      next = Math.max(next, last + 1)
+      epoch = batch.partitionLeaderEpoch
     }
-    next = Math.max(next, last + 1)
+    for (const [i, event] of events.entries()) {
+      const nextOffset = events[i + 1]?.offset ?? next
+      if (nextOffset > event.offset + 1) events[i] = { ...event, nextOffset }
+    }
+    return epoch === undefined ? undefined : { epoch, next, events }
   }
-  for (const [i, event] of events.entries()) {
-    const nextOffset = events[i + 1]?.offset ?? next
-    if (nextOffset > event.offset + 1) events[i] = { ...event, nextOffset }
+
+  /** Follows the transactions up to a batch, and returns false if it is a marker or was aborted. */
+  #hasEvents({ attributes, producerId }: RecordsBatch, last: number): boolean {
+    while (this.#waiting[0] !== undefined && this.#waiting[0].firstOffset <= last)
+      this.#aborting.add(this.#waiting.shift()!.producerId)
+    if (!(attributes & IS_CONTROL)) return !(attributes & IS_TRANSACTIONAL && this.#aborting.has(producerId))
+    // A commit or abort marker ends the producer's transaction, so stop treating the producer's records as aborted.
+    this.#aborting.delete(producerId)
+    return false
   }
-  return { partition, next, events }
 }
 
 /**
@@ -123,7 +162,7 @@ function eventOf(
   topic: string,
   { partition, offset }: EventPlace,
   timeMs: number,
-): LogEvent {
+): KafkaEvent {
   const trace = headerOf(record, TRACE)
   const isOwn = headerOf(record, SOURCE) === `dure/${topic}`
   // Prefer the event time in the header. The record's own timestamp cannot always hold the event time, because Kafka
@@ -139,12 +178,17 @@ function eventOf(
     data: record.value ?? TOMBSTONE,
     ...(record.key === null && { isKeyless: true }),
     ...(trace !== undefined && { trace }),
-    ...(!isOwn && { headers: headersOf(record) }),
+    ...(isOwn ? ownHeadersOf(record) : { headers: headersOf(record) }),
   }
 }
 
 const headersOf = ({ headers }: KafkaRecord): Record<string, string> =>
   Object.fromEntries(headers.map(([name, value]) => [name?.toString() ?? '', value?.toString() ?? '']))
+
+function ownHeadersOf(record: KafkaRecord): Pick<KafkaEvent, 'headers' | 'isOwn'> {
+  const headers = record.headers.filter(([name]) => !RESERVED_HEADERS.has(name?.toString() ?? ''))
+  return headers.length === 0 ? {} : { headers: headersOf({ ...record, headers }), isOwn: true }
+}
 
 const headerOf = ({ headers }: KafkaRecord, wanted: Buffer): string | undefined =>
   headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]?.toString()

@@ -1,6 +1,14 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { ExtentOptions, LogExtent, LogPosition, LogRetention } from '../../ports/event-log/event-log.ts'
+import { distinctMarks } from '../../ports/event-log/epoch-marks.ts'
+import type {
+  EpochMark,
+  EventPlace,
+  ExtentOptions,
+  LogExtent,
+  LogPosition,
+  LogRetention,
+} from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
 import type { Link } from './connections.ts'
@@ -88,9 +96,79 @@ export class TopicAdmin {
       const { errorCode = 0, offset = -1n } =
         topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition) ?? {}
       if (errorCode !== 0) return { partition, error: new this.#cluster.driver.ProtocolError(errorCode) }
+      // No event is as recent as the requested time.
+      if (offset < 0n && timestamp >= 0n) return { partition, offset: Number.POSITIVE_INFINITY }
       if (offset < 0n) return { partition, error: new Error(`partition ${partition} has no offsets yet`) }
       return { partition, offset: Number(offset) }
     })
+  }
+
+  /** See `LogHistory`. */
+  async positionAt(topic: string, timeMs: number): Promise<LogPosition> {
+    const offsets = [...(await this.extent(topic)).end]
+    const list = async (link: Link, led: readonly number[]): Promise<void> => {
+      for (const found of await this.offsets(link, topic, led, BigInt(timeMs))) {
+        if ('error' in found) throw found.error
+        offsets[found.partition] = Math.min(offsets[found.partition]!, found.offset)
+      }
+    }
+    const used = [...offsets.keys()].filter((partition) => offsets[partition]! > 0)
+    await this.#atLeaders(topic, used, list).catch((error: unknown) => {
+      throw toDureError(error, `list the offsets of ${topic}`)
+    })
+    return offsets
+  }
+
+  /** See `LogHistory`. */
+  async truncations(topic: string, marks: readonly EpochMark[]): Promise<readonly EventPlace[]> {
+    const id = (await this.#cluster.refresh(topic))?.id
+    const own = marks.filter(({ logId }) => logId === id)
+    const lost: EventPlace[] = []
+    const check = async (link: Link, led: readonly number[]): Promise<void> => {
+      const asked = own.filter(({ partition }) => led.includes(partition))
+      for (const found of await this.checkMarks(link, topic, asked, [])) {
+        if ('error' in found) throw found.error
+        lost.push(found)
+      }
+    }
+    await this.#atLeaders(
+      topic,
+      own.map(({ partition }) => partition),
+      check,
+    ).catch((error: unknown) => {
+      throw toDureError(error, `list the leader epochs of ${topic}`)
+    })
+    return lost
+  }
+
+  /**
+   * Asks a leader where the epoch of each mark ends (KIP-320). Returns the ends that are before their marks, and the
+   * errors. A leader refuses to answer if it is in another epoch than `current` has for its partition.
+   */
+  async checkMarks(
+    link: Link,
+    name: string,
+    marks: readonly EpochMark[],
+    current: readonly number[],
+  ): Promise<readonly ListedOffset[]> {
+    const found: ListedOffset[] = []
+    // A request can name each partition only once.
+    for (const [leaderEpoch, asked] of groupBy(distinctMarks(marks), ({ epoch }) => epoch)) {
+      const partitions = asked.map(({ partition }) => ({
+        partitionIndex: partition,
+        currentLeaderEpoch: current[partition] ?? -1,
+        leaderEpoch,
+      }))
+      const { topics } = await link.request('offsetForLeaderEpoch', -1, [{ name, partitions }])
+      for (const { partition, errorCode, endOffset } of topics.flatMap((topic) => topic.partitions)) {
+        const { offset } = asked.find((mark) => mark.partition === partition)!
+        if (errorCode !== 0)
+          found.push({ partition, error: new this.#cluster.driver.ProtocolError(errorCode) })
+        // The end is -1 if the leader does not know the epoch, which proves nothing.
+        else if (endOffset >= 0n && endOffset < offset) found.push({ partition, offset: Number(endOffset) })
+      }
+    }
+    return found
   }
 
   async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {

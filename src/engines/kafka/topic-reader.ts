@@ -1,10 +1,12 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { compactedBefore } from '../../ports/event-log/compacted.ts'
-import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
+import { compactedBefore, LogRolledBack } from '../../ports/event-log/compacted.ts'
+import type { ReadLogOptions } from '../../ports/event-log/event-log.ts'
 import { type Cluster, FRESH_MS, leaderOf, METADATA_MS, OUTAGE_MS, type TopicMetadata } from './cluster.ts'
 import { addressOf, type Connections, type Link } from './connections.ts'
-import { eventsOf, type FetchedPartition } from './records.ts'
+import { EpochTracker } from './epoch-tracker.ts'
+import { FETCH_BY_ID } from './fetch-response.ts'
+import { FetchedPartition, type KafkaEvent } from './records.ts'
 import { isRetriable, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { LATEST, READ_COMMITTED, type TopicAdmin } from './topic-admin.ts'
 
@@ -14,11 +16,10 @@ const FETCH_BYTES = 8 << 20
 const PARTITION_BYTES = 1 << 20
 /** Long enough to receive `FETCH_BYTES` over a slow network. */
 const FETCH_TIMEOUT_MS = 30_000
-/** From this version on, a fetch request names a topic by its id. */
-const FETCH_BY_ID = 13
 
 interface Fetched {
   readonly address: string
+  readonly logId: string
   readonly results: readonly (FetchedPartition | { readonly partition: number; readonly error: unknown })[]
 }
 
@@ -45,6 +46,10 @@ export class TopicReader {
     { readonly partitions: readonly number[]; readonly done: Promise<Fetched> }
   >()
   readonly #outages = new Map<number, Outage>()
+  readonly #epochs: EpochTracker
+  /** When each partition last returned events, counted in chunks. */
+  readonly #servedAt = new Map<number, number>()
+  #chunks = 0
   #isOutageReported = false
 
   constructor(cluster: Cluster, admin: TopicAdmin, topic: string, options: ReadLogOptions) {
@@ -54,10 +59,11 @@ export class TopicReader {
     this.#options = options
     this.#connections = cluster.connections(FETCH_TIMEOUT_MS)
     this.#next = [...options.from]
+    this.#epochs = new EpochTracker(options.marks ?? [])
   }
 
-  async *read(): AsyncIterable<readonly LogEvent[]> {
-    const { to, signal, onGap, onLogId } = this.#options
+  async *read(): AsyncIterable<readonly KafkaEvent[]> {
+    const { to, signal, onLogId } = this.#options
     let knownId: string | undefined
     try {
       while (!signal?.aborted) {
@@ -75,29 +81,52 @@ export class TopicReader {
         }
         if (metadata.id !== knownId && !signal?.aborted) await onLogId?.(metadata.id)
         // A recreated topic may have fewer partitions.
-        if (metadata.id !== knownId) this.#outages.clear()
+        if (metadata.id !== knownId) {
+          this.#outages.clear()
+          this.#epochs.useLog(metadata.id)
+        }
         knownId = metadata.id
         this.#startFetches(metadata)
         this.#reportOutage()
         if (this.#fetches.size === 0 && this.#outages.size === 0) return
-        for (const result of await this.#nextResults()) {
-          const { partition } = result
-          if ('error' in result) {
-            await this.#fail(partition, result.error)
-            continue
-          }
-          this.#outages.delete(partition)
-          const hasAdvanced = result.next > this.#next[partition]!
-          this.#next[partition] = result.next
-          const end = this.#endOf(partition)
-          const wanted = result.events.filter(({ offset }) => offset < end)
-          if (wanted.length > 0) yield wanted
-          else if (hasAdvanced && !signal?.aborted)
-            await onGap?.({ partition, offset: Math.min(result.next, end) - 1 })
-        }
+        const fetched = await this.#nextResponse()
+        if (fetched?.logId === knownId) yield* this.#unpack(fetched)
       }
     } finally {
       await this.#cluster.release(this.#connections)
+    }
+  }
+
+  /** Yields the events of a response. Its partitions take turns, with one decompressed chunk each. */
+  async *#unpack({ logId, results }: Fetched): AsyncIterable<readonly KafkaEvent[]> {
+    const { signal, onGap, onMark } = this.#options
+    const turns = [...results]
+    for (const [turn, result] of turns.entries()) {
+      if (signal?.aborted) return
+      const { partition } = result
+      const from = this.#next[partition]!
+      let chunk: ReturnType<FetchedPartition['take']>
+      try {
+        if ('error' in result) throw result.error
+        chunk = result.take(from)
+      } catch (error) {
+        await this.#fail(partition, error)
+        continue
+      }
+      this.#outages.delete(partition)
+      if (chunk === undefined || chunk.next === from) continue
+      const { epoch, next, events } = chunk
+      this.#next[partition] = next
+      this.#servedAt.set(partition, ++this.#chunks)
+      const mark = this.#epochs.advance({ logId, partition, epoch, offset: next })
+      onMark?.(mark)
+      const end = this.#endOf(partition)
+      const wanted = events.filter(({ offset }) => offset < end)
+      if (wanted.length > 0) yield wanted
+      else await onGap?.({ partition, offset: Math.min(next, end) - 1 })
+      if (next < end) turns.push(result)
+      // A member that skips the events of others would otherwise block the process for the whole response.
+      if (turn >= results.length) await this.#cluster.sleep(0)
     }
   }
 
@@ -115,6 +144,8 @@ export class TopicReader {
       if (this.#next[partition] >= this.#endOf(partition)) return false
       return !inFlight.has(partition) && (this.#outages.get(partition)?.retryAtMs ?? 0) <= performance.now()
     })
+    // A broker fills a response in the order of the request, so the partitions that have waited longest go first (KIP-74).
+    due.sort((left, right) => (this.#servedAt.get(left) ?? 0) - (this.#servedAt.get(right) ?? 0))
     for (const [leader, partitions] of groupBy(due, (partition) => metadata.leaders[partition])) {
       const address = leader === undefined ? '' : addressOf(leader)
       if (!this.#fetches.has(address))
@@ -123,12 +154,12 @@ export class TopicReader {
   }
 
   /** Waits for a response, for the next retry, or for the signal. */
-  async #nextResults(): Promise<Fetched['results']> {
+  async #nextResponse(): Promise<Fetched | undefined> {
     const { signal } = this.#options
     // A pending promise retains the result of every race that it has entered, so each race gets a new one.
     const woken = withResolvers<undefined>()
     const wake = (): void => woken.resolve(undefined)
-    if (signal?.aborted) return []
+    if (signal?.aborted) return undefined
     signal?.addEventListener('abort', wake)
     const delaysMs = [...this.#outages.values()].map(({ retryAtMs }) => retryAtMs - performance.now())
     // A partition that is due already is in flight, or waits for its leader's request in flight.
@@ -140,9 +171,8 @@ export class TopicReader {
     ])
     clearTimeout(timer)
     signal?.removeEventListener('abort', wake)
-    if (fetched === undefined) return []
-    this.#fetches.delete(fetched.address)
-    return fetched.results
+    if (fetched !== undefined) this.#fetches.delete(fetched.address)
+    return fetched
   }
 
   async #fail(partition: number, error: unknown): Promise<void> {
@@ -170,27 +200,29 @@ export class TopicReader {
 
   /** Never rejects: an error becomes the result of each partition. */
   async #fetch(metadata: TopicMetadata, address: string, partitions: readonly number[]): Promise<Fetched> {
-    try {
-      const link = await this.#connections.to(leaderOf(metadata, partitions[0]!))
-      if (this.#options.to !== undefined && partitions.some((partition) => !this.#ends.has(partition)))
-        return { address, results: await this.#findEnds(link, partitions) }
-      const responses = await this.#request(link, metadata.id, partitions)
-      const results = responses.map(
-        ({ partitionIndex: partition, errorCode, records, abortedTransactions }) =>
-          errorCode === 0
-            ? eventsOf(
-                this.#topic,
-                partition,
-                this.#next[partition]!,
-                records ?? [],
-                abortedTransactions ?? [],
-              )
-            : { partition, error: new this.#cluster.driver.ProtocolError(errorCode) },
-      )
-      return { address, results }
-    } catch (error) {
-      return { address, results: partitions.map((partition) => ({ partition, error })) }
-    }
+    const results = await this.#ask(metadata, partitions).catch((error: unknown) =>
+      partitions.map((partition) => ({ partition, error })),
+    )
+    return { address, logId: metadata.id, results }
+  }
+
+  async #ask(metadata: TopicMetadata, partitions: readonly number[]): Promise<Fetched['results']> {
+    const link = await this.#connections.to(leaderOf(metadata, partitions[0]!))
+    if (this.#options.to !== undefined && partitions.some((partition) => !this.#ends.has(partition)))
+      return this.#findEnds(link, partitions)
+    const marks = this.#epochs.unchecked(metadata, partitions)
+    const failed = (await this.#admin.checkMarks(link, this.#topic, marks, metadata.epochs)).map((found) =>
+      'error' in found ? found : { partition: found.partition, error: new LogRolledBack(this.#topic) },
+    )
+    const intact = partitions.filter((partition) => !failed.some((each) => each.partition === partition))
+    this.#epochs.checked(metadata, intact)
+    const responses = intact.length === 0 ? [] : await this.#request(link, metadata, intact)
+    const fetched = responses.map(({ partitionIndex: partition, errorCode, records, abortedTransactions }) =>
+      errorCode === 0
+        ? new FetchedPartition(this.#topic, partition, records, abortedTransactions ?? [])
+        : { partition, error: new this.#cluster.driver.ProtocolError(errorCode) },
+    )
+    return [...failed, ...fetched]
   }
 
   /** A read with `to` must not wait for events beyond the end of the log, so it asks each leader for that end first. */
@@ -200,16 +232,17 @@ export class TopicReader {
       if ('error' in found) return found
       const { partition, offset } = found
       this.#ends.set(partition, offset)
-      return { partition, events: [], next: this.#next[partition]! }
+      return new FetchedPartition(this.#topic, partition, [], [])
     })
   }
 
-  async #request(link: Link, id: string, partitions: readonly number[]) {
+  async #request(link: Link, { id, epochs }: TopicMetadata, partitions: readonly number[]) {
     const asked = partitions.map((partition) => ({
       partition,
       fetchOffset: BigInt(this.#next[partition]!),
       partitionMaxBytes: PARTITION_BYTES,
-      currentLeaderEpoch: -1,
+      // A leader in another epoch refuses the fetch, so that its log is checked first.
+      currentLeaderEpoch: epochs[partition]!,
       lastFetchedEpoch: -1,
     }))
     const topics = [{ topicId: link.version('fetch') >= FETCH_BY_ID ? id : this.#topic, partitions: asked }]

@@ -60,6 +60,12 @@ export interface EventLog {
    */
   readonly retention?: ((topic: string) => Promise<LogRetention | undefined>) | undefined
 
+  /** Undefined unless the log is external, and can give the offsets of events that it has lost to new events. */
+  readonly history?: LogHistory | undefined
+
+  /** Whether a quota of the log has delayed appends within the last `withinMs`, or delays them now. */
+  readonly wasThrottled?: ((withinMs: number) => boolean) | undefined
+
   /**
    * Returns an operation that appends the events in a commit of the underlying key-value store, atomically with other
    * writes. Undefined if the log is not kept in a key-value store.
@@ -73,6 +79,21 @@ export interface EventLog {
   readonly appendOnce?:
     | ((topic: string, event: NewEvent, idempotencyKey: string, options?: CallOptions) => Promise<EventPlace>)
     | undefined
+}
+
+export interface LogHistory {
+  /** Returns the topic's id, which changes if it is recreated, or undefined if it does not exist. */
+  idOf(topic: string): Promise<string | undefined>
+  /** Returns the first lost event of each mark whose events the log no longer has in full. */
+  truncations(topic: string, marks: readonly EpochMark[]): Promise<readonly EventPlace[]>
+  /** Returns the position of each partition's first event at or after a time, or of its end. */
+  positionAt(topic: string, timeMs: number): Promise<LogPosition>
+}
+
+/** The fact that a partition had the events before `offset`, the last of them written in this leader epoch. */
+export interface EpochMark extends EventPlace {
+  readonly logId: string
+  readonly epoch: number
 }
 
 export interface Partitioner {
@@ -137,6 +158,10 @@ export interface ReadLogOptions {
    * topic can be recreated with new offsets has such ids.
    */
   readonly onLogId?: ((id: string) => unknown) | undefined
+  /** What earlier reads have seen. If the log has lost any of it, or of this read's events, `read` throws `LogRolledBack`. */
+  readonly marks?: readonly EpochMark[] | undefined
+  /** Called before events are returned. The mark replaces all earlier marks of its partition. */
+  readonly onMark?: ((mark: EpochMark) => void) | undefined
   /**
    * Called with the error when a partition stays unavailable, and with undefined when all are available again. The
    * other partitions are read meanwhile. Without this callback, `read` throws that error.
@@ -156,6 +181,8 @@ export interface NewEvent {
   readonly data: Uint8Array
   /** The W3C `traceparent` of the span that published the event. A log that cannot store it may drop it. */
   readonly trace?: string
+  /** The headers that the publisher has set. For a record of another program, all of its headers. */
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 /** The location of one event in a topic. */
@@ -172,6 +199,4 @@ export interface LogEvent extends NewEvent, EventPlace {
   readonly nextOffset?: number
   /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
   readonly isKeyless?: true
-  /** The headers of a record that another program has published. */
-  readonly headers?: Readonly<Record<string, string>>
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
 import type { SubscribeOptions } from '../../../src/blocks/topic/subscribe-options.ts'
-import type { TopicOptions } from '../../../src/blocks/topic/topic.ts'
+import type { TopicOptions } from '../../../src/blocks/topic/topic-options.ts'
 import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
 import {
   anySchema,
@@ -22,9 +22,11 @@ import { type Behaviour, behaviours } from '../harness/handler.ts'
 import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
 import { oneKey, type RetryLimits, retryLimits, threeKeys } from '../jobs/generator.ts'
 
+const decodeJson = async (bytes: Uint8Array): Promise<unknown> => JSON.parse(new TextDecoder().decode(bytes))
+
 const group = record({
   confirms: fc.boolean(),
-  options: options<Omit<SubscribeOptions<number>, keyof RetryLimits>>({
+  options: options<Omit<SubscribeOptions<number>, keyof RetryLimits | 'ifExpired'>>({
     concurrency: [2, 5],
     attempts: [1, 2],
     graceMs: [0, 5_000],
@@ -38,7 +40,7 @@ const group = record({
 })
 
 export const setup = record({
-  topic: options<TopicOptions<number>>({
+  topic: options<Omit<TopicOptions<number>, 'decode'>>({
     schema: [anySchema()],
     key: [oneKey, threeKeys],
     keepMs: [600_000, 3 * DAY_MS],
@@ -51,13 +53,19 @@ export const operation = fc.oneof(
     producer,
     count: fc.constantFrom<number>(1, 1, 4),
     isInTransaction: fc.boolean(),
-    options: options<Omit<PublishOptions, keyof CallOptions>>({ idempotencyKey: ['x', 'y'] }, 4),
+    options: options<Omit<PublishOptions, keyof CallOptions | 'headers'>>({ idempotencyKey: ['x', 'y'] }, 4),
     behaviour: options<Behaviour>(behaviours, 3),
   }),
   variant(1, 'replay', {}),
 )
 
-export const recent = { 'topics.groups.options': retryLimits }
+export const recent = {
+  'topics.groups.options': fc
+    .tuple(retryLimits, options<Pick<SubscribeOptions<number>, 'ifExpired'>>({ ifExpired: ['continue'] }))
+    .map(([limits, expiry]) => ({ ...limits, ...expiry })),
+  'topics.topic': options<Pick<TopicOptions<number>, 'decode'>>({ decode: [decodeJson] }),
+  'topics.publish.options': options<Pick<PublishOptions, 'headers'>>({ headers: [{ tenant: 'a' }] }),
+}
 
 export type Setup = Drawn<typeof setup> & SetupWithSchema
 export type Operation = Drawn<typeof operation> & OperationWithData

@@ -37,6 +37,7 @@ import { encodeDeadLetter } from './storage/stored-dead-letter.ts'
 export interface HandlerOptions<Data> {
   readonly decode: (bytes: Uint8Array) => Data | Promise<Data>
   readonly handler: (event: Event<Data>) => unknown
+  readonly ifExpired: 'stop' | 'continue'
   readonly retryForMs: number | undefined
   readonly timeoutMs: number | undefined
   readonly graceMs: number | undefined
@@ -336,7 +337,7 @@ export class Delivery<Data> {
     // A replayed event that is no longer in the log becomes a dead letter again, so that an operator can replay it with
     // other data or discard it.
     if (this.#isReplayed) return this.#deadLetter(error)
-    if (canSkip) {
+    if (canSkip || this.#options.ifExpired === 'continue') {
       this.#logFailure(error, 'and the event is skipped')
       return this.#finish()
     }

@@ -1,4 +1,5 @@
 import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { headerBytes } from '../../../ports/event-log/headers.ts'
 import { after, earlier, isAtLeast, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import { EVENT_OVERHEAD_BYTES, type GroupLimits } from './group-limits.ts'
@@ -260,7 +261,8 @@ function cut(lane: Lane, tailBytes: number): void {
   lane.backlog = backlog
 }
 
-const sizeOf = ({ key, data }: LogEvent): number => EVENT_OVERHEAD_BYTES + key.length + data.length
+const sizeOf = (event: LogEvent): number =>
+  EVENT_OVERHEAD_BYTES + event.key.length + event.data.length + headerBytes(event)
 
 /**
  * Returns the event with its own copy of the payload. The original is a view into a whole batch that was read from the

@@ -27,6 +27,8 @@ import { LaneScheduler } from './lane-scheduler.ts'
 import { loadSlots } from './load-slots.ts'
 import { GroupSessions } from './membership/group-sessions.ts'
 import { Membership, type OwnedSlot } from './membership/membership.ts'
+import { repairGroup } from './move/repair-group.ts'
+import { stoppedByExpiry } from './move/reports.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import type { Lane } from './slot.ts'
 import { Slot, type SlotStart } from './slot.ts'
@@ -98,7 +100,11 @@ export class GroupMember<Data> implements Closable {
     const health = (this.#health = new GroupHealth(context, rows, options.onTrouble, this.#slots))
     const breaker = (this.#breaker =
       context.remote?.breaker ?? new CircuitBreaker(context.runtime.clock, options.policy))
-    const compacted = (error: unknown): void => this.#fail(error)
+    const compacted = (error: unknown): void => this.#fail(stoppedByExpiry(rows, error))
+    const repair = (to: 'retained' | 'intact'): Promise<void> =>
+      repairGroup(context, rows, [...this.#slots.values()], to)
+    const restart =
+      options.ifExpired === 'continue' && context.log.history ? () => repair('retained') : undefined
     const kept = (this.#kept = new KeptOutcomes(context.store, rows, (slot) =>
       this.#scheduler.isRunning(slot),
     ))
@@ -130,11 +136,13 @@ export class GroupMember<Data> implements Closable {
       where: rows.where,
       health,
       compacted,
+      repair,
+      ifExpired: options.ifExpired,
       slots: this.#slots,
       buffer: this.#buffer,
       readyKeysMax: this.#limits.readyKeys,
       readyKeys: () => this.#scheduler.readyCount,
-      onLogId: (id) => recordLogId(context, rows, id),
+      onLogId: (id) => recordLogId(context, rows, id, restart),
       advanced: () => this.#committer.advanced(),
     })
     this.#session = this.#sessions.acquire()
@@ -232,7 +240,8 @@ export class GroupMember<Data> implements Closable {
   async #assigned(all: readonly OwnedSlot[]): Promise<void> {
     const numbers = all.map(({ slot }) => slot)
     const hasRetryRows = this.#options.retryForMs !== undefined
-    const options = { health: this.#health, doneRowsMax: this.#limits.doneRows, hasRetryRows }
+    const hasMarks = this.#context.log.history !== undefined
+    const options = { health: this.#health, doneRowsMax: this.#limits.doneRows, hasRetryRows, hasMarks }
     const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
     if (loaded === undefined) {
       const error = new DureError('closed', `the ${this.#rows.where} was removed: subscribe again`)

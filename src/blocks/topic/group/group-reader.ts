@@ -1,5 +1,6 @@
 import { LogRolledBack } from '../../../ports/event-log/compacted.ts'
-import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { distinctMarks } from '../../../ports/event-log/epoch-marks.ts'
+import type { EpochMark, EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, leaderless, readableEnd } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { pause } from '../../core/block-context.ts'
@@ -33,6 +34,9 @@ interface ReaderDependencies {
    * skipping the events of other members.
    */
   readonly advanced: () => void
+  readonly ifExpired: 'stop' | 'continue'
+  /** Moves the group back, because an external log has reused offsets. */
+  readonly repair: (to: 'retained' | 'intact') => Promise<void>
   readonly onLogId: (id: string) => Promise<void>
   /** Called when events were removed before the group handled them. */
   readonly compacted: (error: unknown) => void
@@ -117,7 +121,7 @@ export class GroupReader {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { health, slots } = this.#dependencies
+    const { health, slots, repair, ifExpired } = this.#dependencies
     const task = health.acquire(READ)
     // A separate task, because the events of other partitions do not end this failure.
     const outage = health.acquire(READ_PARTITION)
@@ -130,10 +134,16 @@ export class GroupReader {
       } catch (error) {
         outage.reset()
         hasFailed = true
+        const canRepair = this.#context.log.history !== undefined && !signal.aborted
+        if (error instanceof LogRolledBack && canRepair) await repair('intact')
         // The slots are acquired again, with their stored offsets.
-        if (error instanceof LogRolledBack && !signal.aborted)
+        else if (error instanceof LogRolledBack && !signal.aborted)
           for (const slot of [...slots.values()]) slot.lose()
-        else if (!(await this.#skipTrimmed(error, signal))) this.#rethrowUnlessCompacted(error, signal)
+        else if (await this.#skipTrimmed(error, signal)) return
+        // Nothing has expired, so the group is beyond the end of the log.
+        else if (canRepair && ifExpired === 'continue' && hasCode(error, 'compacted') && !signal.aborted)
+          await repair('retained')
+        else this.#rethrowUnlessCompacted(error, signal)
       }
     })
     health.release(READ)
@@ -181,7 +191,17 @@ export class GroupReader {
     }
     const onOutage = (error: unknown): void =>
       void (error === undefined ? outage.succeeded() : outage.failed(error))
-    for await (const events of this.#context.log.read(topic, { from, signal, onGap, onLogId, onOutage })) {
+    let marks = distinctMarks([...slots.values()].flatMap((slot) => slot.marks))
+    const onMark = (mark: EpochMark): void => {
+      if (signal.aborted) return
+      marks = [
+        ...marks.filter(({ partition, logId }) => partition !== mark.partition && logId === mark.logId),
+        mark,
+      ]
+      for (const slot of slots.values()) slot.marks = marks
+    }
+    const options = { from, signal, marks, onMark, onGap, onLogId, onOutage }
+    for await (const events of this.#context.log.read(topic, options)) {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))
@@ -243,6 +263,8 @@ export class GroupReader {
 
   #rethrowUnlessCompacted(error: unknown, signal: AbortSignal): void {
     if (signal.aborted || !hasCode(error, 'compacted')) throw error
+    // The main reader repairs these, so a scan only has to be retried.
+    if (this.#dependencies.ifExpired === 'continue' || error instanceof LogRolledBack) throw error
     this.close()
     this.#dependencies.compacted(error)
   }

@@ -1,3 +1,4 @@
+import { distinctMarks } from '../../../ports/event-log/epoch-marks.ts'
 import type { LogPosition } from '../../../ports/event-log/event-log.ts'
 import type {
   KeyRange,
@@ -12,11 +13,13 @@ import { DoneRows } from './storage/done-rows.ts'
 import { FailedEvents } from './storage/failed-events.ts'
 import { type GroupRows, partsOf } from './storage/group-rows.ts'
 import { decodeRetry } from './storage/retry-rows.ts'
+import { decodeMarks } from './storage/stored-marks.ts'
 
 interface LoadOptions {
   readonly health: GroupHealth
   readonly doneRowsMax: number
   readonly hasRetryRows: boolean
+  readonly hasMarks: boolean
 }
 
 /**
@@ -33,7 +36,7 @@ export async function loadSlots(
   store: KeyValueStore,
   rows: GroupRows,
   slots: readonly number[],
-  { health, doneRowsMax, hasRetryRows }: LoadOptions,
+  { health, doneRowsMax, hasRetryRows, hasMarks }: LoadOptions,
 ): Promise<readonly LoadedSlot[] | undefined> {
   const bySlot = async (range: KeyRange, options?: RangeOptions): Promise<Map<number, StoredRow>> => {
     const found = new Map<number, StoredRow>()
@@ -43,11 +46,12 @@ export async function loadSlots(
     }
     return found
   }
-  const [positions, checkpoints, failures, anyDone] = await Promise.all([
+  const [positions, checkpoints, failures, anyDone, markRows] = await Promise.all([
     bySlot(rows.positions),
     bySlot(rows.checkpoints),
     bySlot(rows.allFailures),
     bySlot(rows.allDone, { limit: 1 }),
+    hasMarks ? bySlot(rows.allMarks) : undefined,
   ])
   if (!slots.every((slot) => positions.has(slot))) return undefined
   const doneEnds = await Promise.all(
@@ -75,6 +79,9 @@ export async function loadSlots(
     const retry = own && optional(row, decodeRetry)
     if (retry !== undefined) own!.restore(retry.event, retry.failure)
   }
+  const marks = distinctMarks(
+    [...(markRows?.values() ?? [])].flatMap((row) => optional(row, decodeMarks) ?? []),
+  )
   return slots.map((slot, i) => {
     const row = positions.get(slot)!
     let position: LogPosition
@@ -91,6 +98,7 @@ export async function loadSlots(
       checkpoint: optional(checkpoints.get(slot), decodeCheckpoint) ?? empty,
       doneRows: new DoneRows(doneEnds[i]!, doneRowsMax),
       failures: failed[i]!,
+      marks,
     }
   })
 }

@@ -12,6 +12,7 @@ import type { GroupHealth } from './group-health.ts'
 import type { Slot } from './slot.ts'
 import { type Checkpoint, encodeCheckpoint } from './storage/checkpoint.ts'
 import type { GroupRows } from './storage/group-rows.ts'
+import { putMarks } from './storage/stored-marks.ts'
 
 /**
  * The interval between periodic offset commits. These store the progress that triggers no immediate commit:
@@ -175,6 +176,8 @@ export class OffsetCommitter {
       if (renews) operations.push(slot.owned.renewal)
       return renews
     })
+    const marks = [...new Set(updates.map(({ slot }) => slot.marks))].flat()
+    if (marks.length > 0) operations.push(putMarks(this.#rows, updates[0]!.slot.owned.slot, marks))
     const recovered = updates.filter(({ slot, done }) => slot.failures.isObsoleteAt(done))
     for (const { slot } of recovered)
       operations.push({ kind: 'delete', key: this.#rows.failures(slot.owned.slot) })

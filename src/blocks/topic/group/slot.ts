@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import type { EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import type { EpochMark, EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
@@ -26,6 +26,7 @@ export interface SlotStart {
   readonly checkpoint: Checkpoint | undefined
   readonly doneRows: DoneRows
   readonly failures: FailedEvents
+  readonly marks: readonly EpochMark[]
 }
 
 /**
@@ -49,6 +50,8 @@ export class Slot {
   /** The committed position. */
   stored: LogPosition
   row: Comparison
+  /** What the group has read of an external log, by which a truncation is detected. */
+  marks: readonly EpochMark[]
   /** The log position that the slot's stored checkpoint reaches (`Checkpoint.next`), if there is a checkpoint. */
   checkpointed: LogPosition | undefined
   /** The finished events that neither the committed position nor the checkpoint covers yet. */
@@ -73,6 +76,7 @@ export class Slot {
     this.drain = new Drain(runtime)
     this.crashGuard = new CrashGuard(owned.isAfterCrash, runtime.clock.wallMs())
     this.row = row
+    this.marks = start.marks
     this.stored = position
     this.checkpointed = checkpoint?.next
     this.#next = later(position, checkpoint?.next ?? [])

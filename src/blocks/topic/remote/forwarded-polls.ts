@@ -23,7 +23,7 @@ const PREFIX = '+'
 export interface ReceivedEvent {
   readonly event: Pick<
     DeliveredEvent<unknown>,
-    'id' | 'key' | 'data' | 'attempt' | 'isLastAttempt' | 'cursor' | 'publishedAtMs'
+    'id' | 'key' | 'data' | 'attempt' | 'isLastAttempt' | 'cursor' | 'publishedAtMs' | 'headers'
   >
   /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */
   readonly receipt: string

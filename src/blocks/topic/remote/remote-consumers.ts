@@ -36,8 +36,8 @@ export class RemoteConsumers {
     poll: Poll,
   ): Promise<readonly ReceivedEvent[]> {
     const rows = rowsOf(topic, group)
-    const { retryForMs, attempts, crashes, backoffMs, outageMs } = options
-    const id = [topic, group, retryForMs, attempts, crashes, backoffMs, outageMs].join()
+    const { retryForMs, attempts, crashes, backoffMs, outageMs, ifExpired } = options
+    const id = [topic, group, retryForMs, attempts, crashes, backoffMs, outageMs, ifExpired].join()
     let member = this.#members.get(id)
     if (member === undefined) {
       if (this.#members.size >= MEMBERS_MAX) {

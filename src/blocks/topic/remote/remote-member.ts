@@ -59,7 +59,7 @@ const STALE_DELAY_MS = 250
 
 export type MemberOptions = Pick<
   SubscribeOptions<unknown>,
-  'retryForMs' | 'attempts' | 'crashes' | 'backoffMs' | 'outageMs' | 'from'
+  'retryForMs' | 'attempts' | 'crashes' | 'backoffMs' | 'outageMs' | 'from' | 'ifExpired'
 >
 
 export interface Poll extends CallOptions {
@@ -111,8 +111,11 @@ const notDelivered = (reason: string, snoozeMs: number) => ({
 const NOT_POLLED = notDelivered('no consumer has polled for it', 0)
 
 const receivedOf = ({ event }: Offer, receipt: string): ReceivedEvent => {
-  const { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs } = event
-  return { event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs }, receipt }
+  const { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs, headers } = event
+  return {
+    event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs, ...(headers && { headers }) },
+    receipt,
+  }
 }
 
 /**

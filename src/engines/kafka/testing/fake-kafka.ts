@@ -7,6 +7,10 @@ interface Partition {
   leader: number
   /** The leader is new and lacks replicas, so it serves fetches but does not list the partition's end. */
   isEndUnknown?: boolean
+  /** The first retained offset. */
+  start: number
+  /** The first offset of each leader epoch. */
+  readonly epochs: number[]
   readonly records: driver.MessageRecord[]
   /** The latest batch of each producer. */
   readonly producers: Map<
@@ -31,6 +35,11 @@ export class FakeKafka {
   topicError: string | undefined
   /** The errors of the next produce requests. `isStored` means that the broker appends the batches first. */
   readonly faults: { readonly error: string; readonly isStored?: boolean }[] = []
+  /** Changes when the topic is recreated. */
+  id = 'id'
+  /** The throttle time of produce responses. A broker does not read from the connection for that long. */
+  throttleMs = 0
+  #mutedUntilMs = 0
   #producerIds = 0n
 
   constructor(...leaders: readonly number[]) {
@@ -38,7 +47,20 @@ export class FakeKafka {
   }
 
   addPartition(leader: number): void {
-    this.partitions.push({ leader, records: [], producers: new Map() })
+    this.partitions.push({ leader, start: 0, epochs: [0], records: [], producers: new Map() })
+  }
+
+  /** Starts a new leader epoch, in which the partition has only its first `length` records. */
+  elect(partition: number, length = this.partitions[partition]!.records.length): void {
+    const { records, epochs, producers } = this.partitions[partition]!
+    if (length < records.length) producers.clear()
+    records.length = length
+    epochs.splice(0, Infinity, ...epochs.map((first) => Math.min(first, length)), length)
+  }
+
+  recreate(): void {
+    this.id += '+'
+    for (const { leader } of this.partitions.splice(0)) this.addPartition(leader)
   }
 
   /** The values in each partition. */
@@ -65,6 +87,7 @@ export class FakeKafka {
       produceV11: this.#produce.bind(this),
       fetchV17: this.#fetch.bind(this),
       listOffsetsV9: this.#listOffsets.bind(this),
+      offsetForLeaderEpochV4: this.#epochEnds.bind(this),
       describeConfigsV4: () => ({ results: [{ errorCode: 0, configs: [] }] }),
     }
     const real = { ...driver }
@@ -78,21 +101,26 @@ export class FakeKafka {
   }
 
   #metadata() {
-    const partitions = this.partitions.map(({ leader }, partitionIndex) => ({
+    const partitions = this.partitions.map(({ leader, epochs }, partitionIndex) => ({
+      leaderEpoch: epochs.length - 1,
       partitionIndex,
       leaderId: leader,
     }))
     return {
       brokers: [1, 2, 3].map((nodeId) => ({ nodeId, host: 'fake', port: nodeId })),
-      topics: [{ errorCode: codeOf(this.topicError ?? 'NONE'), topicId: 'id', partitions }],
+      topics: [{ errorCode: codeOf(this.topicError ?? 'NONE'), topicId: this.id, partitions }],
     }
   }
 
-  #leadership({ port }: Connection, partition: number): number {
+  #leadership({ port }: Connection, partition: number, epoch = -1): number {
+    if (epoch >= 0 && epoch !== this.partitions[partition]!.epochs.length - 1)
+      return codeOf('FENCED_LEADER_EPOCH')
     return codeOf(this.partitions[partition]!.leader === port ? 'NONE' : 'NOT_LEADER_OR_FOLLOWER')
   }
 
   #produce(connection: Connection, ...[, , messages, options]: driver.produceV11.ProduceRequest) {
+    if (performance.now() < this.#mutedUntilMs) throw new driver.UserError('Request timed out')
+    this.#mutedUntilMs = performance.now() + this.throttleMs
     const fault = this.faults.shift()
     const append = (index: number, batch: readonly driver.MessageRecord[]) => {
       const errorCode = this.#leadership(connection, index)
@@ -115,17 +143,22 @@ export class FakeKafka {
       }),
     )
     if (fault?.error === 'disconnect') throw new driver.NetworkError('Connection closed')
-    return { responses: [{ name: 'orders', partitionResponses }] }
+    return { throttleTimeMs: this.throttleMs, responses: [{ name: 'orders', partitionResponses }] }
   }
 
   async #fetch(connection: Connection, ...[waitMs, , , , , , topics]: driver.fetchV17.FetchRequest) {
-    const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {
-      const errorCode = this.#leadership(connection, partition)
+    const partitions = topics[0]!.partitions.map(({ partition, fetchOffset, currentLeaderEpoch }) => {
+      const { start, epochs, records: all } = this.partitions[partition]!
+      const isInRange = fetchOffset >= start && fetchOffset <= all.length
+      const errorCode =
+        this.#leadership(connection, partition, currentLeaderEpoch) ||
+        codeOf(isInRange ? 'NONE' : 'OFFSET_OUT_OF_RANGE')
       const records = this.partitions[partition]!.records.slice(Number(fetchOffset)).map(
         (record, offsetDelta) => ({
           key: record.key ?? null,
           value: record.value,
           headers: [...(record.headers ?? [])],
+          length: record.value.length,
           offsetDelta,
           timestampDelta: 0n,
         }),
@@ -134,6 +167,7 @@ export class FakeKafka {
         firstOffset: fetchOffset,
         lastOffsetDelta: records.length - 1,
         firstTimestamp: 0n,
+        partitionLeaderEpoch: epochs.findLastIndex((first) => first < all.length),
         records,
       }
       return { partitionIndex: partition, errorCode, records: records.length > 0 ? [batch] : [] }
@@ -143,6 +177,20 @@ export class FakeKafka {
     return { errorCode: 0, responses: [{ partitions }] }
   }
 
+  #epochEnds(
+    connection: Connection,
+    ...[, topics]: driver.offsetForLeaderEpochV4.OffsetForLeaderEpochRequest
+  ) {
+    const partitions = topics[0]!.partitions.map(
+      ({ partitionIndex: partition, currentLeaderEpoch, leaderEpoch }) => {
+        const { epochs, records } = this.partitions[partition]!
+        const errorCode = this.#leadership(connection, partition, currentLeaderEpoch)
+        return { partition, errorCode, endOffset: BigInt(epochs[leaderEpoch + 1] ?? records.length) }
+      },
+    )
+    return { topics: [{ partitions }] }
+  }
+
   #listOffsets(connection: Connection, ...[, , topics]: driver.listOffsetsV9.ListOffsetsRequest) {
     const partitions = topics[0]!.partitions.map(({ partitionIndex, timestamp }) => ({
       partitionIndex,
@@ -150,7 +198,11 @@ export class FakeKafka {
         timestamp === -1n && this.partitions[partitionIndex]!.isEndUnknown
           ? codeOf('OFFSET_NOT_AVAILABLE')
           : this.#leadership(connection, partitionIndex),
-      offset: BigInt(timestamp === -1n ? this.partitions[partitionIndex]!.records.length : 0),
+      offset: BigInt(
+        timestamp === -1n
+          ? this.partitions[partitionIndex]!.records.length
+          : this.partitions[partitionIndex]!.start,
+      ),
     }))
     return { topics: [{ partitions }] }
   }

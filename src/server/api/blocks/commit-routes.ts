@@ -110,8 +110,8 @@ async function stage(
     tx.put(keyspaceOf(dure, keyspace), key, bytes, { ttlMs: ttl_ms })
   }
   for (const { keyspace, key } of body.deletes) tx.delete(keyspaceOf(dure, keyspace), key)
-  for (const { topic, key, data, idempotency_key } of body.events)
-    tx.publish(topicWithKey(dure, topic, key), data, { idempotencyKey: idempotency_key })
+  for (const { topic, headers, key, data, idempotency_key } of body.events)
+    tx.publish(topicWithKey(dure, topic, key), data, { idempotencyKey: idempotency_key, headers })
   for (const { saga, version, input, id, key } of body.sagas)
     tx.start(remoteSaga(dure, saga, version), input, { id, key })
   for (const { idempotency_key, ...message } of body.signals)

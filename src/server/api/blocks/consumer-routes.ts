@@ -27,6 +27,7 @@ const receivedEvent = z.object({
   id: z.string().meta({ description: 'The same in every attempt. Use it to deduplicate side effects.' }),
   key: z.string(),
   data: z.unknown(),
+  headers: z.record(z.string(), z.string()).optional(),
   attempt: z.int().meta({ description: 'Starts at 1.' }),
   is_last_attempt: z
     .boolean()
@@ -129,6 +130,10 @@ export const consumerRoutes: readonly Route[] = [
           'How long failures use no attempts while the circuit breaker is open (default one hour, or 0 with `retry_for_ms`). 0 disables it.',
       }),
       from: z.enum(['start', 'now']).default('start').meta({ description: 'Where a new group starts.' }),
+      if_expired: z.enum(['stop', 'continue']).default('stop').meta({
+        description:
+          'If Kafka has deleted unhandled events: `stop` responds with 410, and `continue` logs the loss and delivers the events that are left.',
+      }),
     }),
     response: z.object({ events: z.array(receivedEvent) }),
     problems: [410],
@@ -143,11 +148,12 @@ export const consumerRoutes: readonly Route[] = [
           backoffMs: body.backoff_ms,
           outageMs: body.outage_ms,
           from: body.from,
+          ifExpired: body.if_expired,
         },
         { ...call, limit: body.limit, waitMs: body.wait_ms, leaseMs: body.lease_ms },
       )
       const events = received.map(
-        ({ receipt, event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs } }) => ({
+        ({ receipt, event: { id, key, data, attempt, isLastAttempt, cursor, publishedAtMs, headers } }) => ({
           receipt,
           id,
           key,
@@ -155,6 +161,7 @@ export const consumerRoutes: readonly Route[] = [
           is_last_attempt: isLastAttempt,
           cursor,
           data: data ?? null,
+          headers,
           published_at_ms: publishedAtMs,
         }),
       )

@@ -82,3 +82,25 @@ test("publishing to the topic of another process's event store is reported", asy
   const { body } = await callApi(dure)(`POST ${ORDERS}/events`, { data: 1 })
   expect([body, logger.events()]).toEqual([{ cursor: '1' }, ['event-without-stream']])
 })
+
+test('a group is moved, and receives its events again with their headers', async () => {
+  await using dure = await testDure({ logger: recordingLogger() })
+  const call = callApi(dure)
+  const headers = { tenantId: 'a' }
+  await call(`POST ${ORDERS}/events`, { data: 1, headers })
+  await call('POST /v1/commit', { events: [{ topic: 'orders', data: 2, headers }] })
+  expect((await call(`GET ${ORDERS}/events`)).body).toMatchObject({ items: [{ headers }, { headers }] })
+  expect((await call(`POST ${ORDERS}/groups/g/move`, { to: 'end' })).status).toBe(404)
+  await (await dure.topic('orders').subscribe('g', () => {}, { from: 'now' })).close()
+  const move = (body: object) => call(`POST ${ORDERS}/groups/g/move`, body)
+  expect((await move({ to: 0, dry_run: true })).body).toEqual({
+    cursor: '0',
+    lag_before: 0,
+    lag_after: 2,
+    expired: 0,
+  })
+  expect((await move({ to: 'now' })).status).toBe(400)
+  expect((await move({ to: 'start' })).body).toMatchObject({ lag_before: 0, lag_after: 2 })
+  const received = await call(`POST ${ORDERS}/groups/g/receive`, { if_expired: 'continue' })
+  expect(received.body).toMatchObject({ events: [{ headers }] })
+})

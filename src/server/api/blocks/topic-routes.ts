@@ -3,6 +3,7 @@ import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { hasCode } from '../../../blocks/core/classify-error.ts'
 import {
+  hasGroup,
   readDeadEvent,
   readDeadEventPage,
   readEventPage,
@@ -14,6 +15,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { internal } from '../../../foundation/internal.ts'
 import { positionFromText, positionToText } from '../../../ports/event-log/position.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { NotFound } from '../definition.ts'
 import {
   changed,
   errorDetails,
@@ -39,7 +41,10 @@ const position = z
   .meta({ description: 'The partition and the offset of a dead letter, such as `0.17`.' })
 const deadLetterParams = groupParams.extend({ position })
 
+const headers = z.record(z.string(), z.string()).optional()
+
 export const newEvent = z.strictObject({
+  headers: headers.meta({ description: 'Strings that consumers receive with the event, at most 8 KiB.' }),
   data: jsonValue(
     "The data of the event. Consumers validate it, because the server does not have the topic's schema.",
   ),
@@ -75,7 +80,13 @@ const topicSummary = z.object({
   groups: z.array(groupSummary),
 })
 const topicPage = pageOf(topicSummary)
-const eventFields = { id: z.string(), key: z.string(), data: z.unknown(), published_at_ms: z.number() }
+const eventFields = {
+  id: z.string(),
+  key: z.string(),
+  data: z.unknown(),
+  headers,
+  published_at_ms: z.number(),
+}
 const topicEvent = z.object({
   ...eventFields,
   cursor: z.string().meta({ description: 'The position after this event.' }),
@@ -135,7 +146,7 @@ async function isOtherEvent(
   dure: Dure,
   topic: string,
   cursor: string,
-  { key, data }: z.output<typeof newEvent>,
+  { key, data, headers = {} }: z.output<typeof newEvent>,
   call: CallOptions,
 ): Promise<boolean> {
   const from = positionToText(positionFromText(cursor).map((offset) => Math.max(0, offset - 1)))
@@ -144,6 +155,7 @@ async function isOtherEvent(
     if (first?.cursor !== cursor) return false
     return (
       (key !== undefined && key !== first.key) ||
+      !isDeepStrictEqual(first.headers ?? {}, headers) ||
       !isDeepStrictEqual(first.data, JSON.parse(JSON.stringify(data)))
     )
   } catch (cause) {
@@ -227,6 +239,7 @@ export const topicRoutes: readonly Route[] = [
       await checkPublishable(overview, topic, call)
       const { cursor } = await topicWithKey(dure, topic, body.key).publish(body.data, {
         idempotencyKey,
+        headers: body.headers,
         ...call,
       })
       if (idempotencyKey !== undefined && (await isOtherEvent(overview, topic, cursor, body, call)))
@@ -261,6 +274,40 @@ export const topicRoutes: readonly Route[] = [
       const { context } = overview[internal]
       const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, context, ...call })
       return { items: items.map(snakeCased), next: next ?? null }
+    },
+  }),
+  route({
+    operationId: 'moveGroup',
+    method: 'POST',
+    path: '/v1/topics/{topic}/groups/{group}/move',
+    tag,
+    summary: 'Moves a consumer group to the start, the end, a time, or past the events that have expired.',
+    description: 'Running members continue from the new position. Dead letters are kept.',
+    access: 'operate',
+    params: groupParams,
+    body: z.strictObject({
+      to: z.union([z.enum(['start', 'end', 'retained']), z.int().min(0)]).meta({
+        description:
+          '`retained` passes only the events that have expired. A number is a time in milliseconds since 1970.',
+      }),
+      dry_run: z.boolean().default(false).meta({ description: 'Returns the result, and changes nothing.' }),
+    }),
+    response: z.object({
+      cursor: z.string().meta({ description: 'The position from which the group continues.' }),
+      lag_before: z.int(),
+      lag_after: z.int(),
+      expired: z
+        .int()
+        .meta({ description: 'At most this many events were deleted before the group handled them.' }),
+    }),
+    problems: [404],
+    async handle({ dure, overview, params: { topic, group }, body: { to, dry_run: dryRun }, call }) {
+      if (!(await hasGroup(dure.store, { topic, group }, call)))
+        throw new NotFound(`the topic ${topic} has no consumer group ${group}`)
+      await refuseExternalTopic(overview, topic, call)
+      const { signal, timeoutMs } = call
+      const options = { to, dryRun, signal, timeoutMs }
+      return snakeCased(await dure.topic(topic).move(group, options))
     },
   }),
   route({

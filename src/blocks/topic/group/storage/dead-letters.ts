@@ -19,6 +19,7 @@ export interface DeadEvent<Data, SchemaInput = never> extends BaseDeadLetter<Dat
   readonly key: string
   /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
+  readonly headers?: Readonly<Record<string, string>>
   /**
    * Set if the event is too large for a dead letter (about 1 MiB), which is possible only if a program other than Dure
    * published it. `data` is then a string with its first 1,024 bytes, and `replay` reads the whole event from the topic
@@ -69,7 +70,7 @@ export async function toDeadEvent<Data>(
 ): Promise<DeadEvent<Data>> {
   const deadLetter = decodeDeadLetter(row)
   const { event, attempts, firstError, error, errorDetails, failedAt, corruption, isTruncated } = deadLetter
-  const { id, key, timeMs } = event
+  const { id, key, timeMs, headers } = event
   const { key: rowKey, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
@@ -84,6 +85,7 @@ export async function toDeadEvent<Data>(
     // If the data cannot be decoded, the dead letter's `error` says why.
     data: isTruncated ? (text(event.data) as Data) : await readDeadLetterData(event.data, read),
     ...(isTruncated && { isTruncated }),
+    ...(headers && { headers }),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
     async replay({ data: replacement, ...options } = {}) {

@@ -85,6 +85,20 @@ export class GroupRows {
     return this.#key('progress', 'log')
   }
 
+  /** The key of a row that exists if the group has kept its offsets although the topic's id has changed. */
+  get replaced(): Uint8Array {
+    return this.#key('progress', 'replaced')
+  }
+
+  /** The key of the leader epochs that an owner of this slot has read; see `stored-marks.ts`. */
+  marks(slot: number): Uint8Array {
+    return this.#key('progress', 'epochs', twoDigits(slot))
+  }
+
+  get allMarks(): KeyRange {
+    return prefixRange(this.#key('progress', 'epochs', ''))
+  }
+
   get checkpoints(): KeyRange {
     return prefixRange(this.#key('progress', 'checkpoint', ''))
   }

@@ -1,0 +1,40 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/text/described.ts'
+import { refuseArgument } from '../key-value/limits.ts'
+import type { NewEvent } from './event-log.ts'
+
+/** The headers that Dure itself writes to Kafka. They are reserved on every engine, so that a topic can move there. */
+export const RESERVED_HEADERS: ReadonlySet<string> = new Set([
+  'ce_specversion',
+  'ce_source',
+  'ce_type',
+  'ce_id',
+  'ce_time',
+  'content-type',
+  'traceparent',
+])
+
+/** With the largest data, this still fits into one row of the store. */
+const BYTES_MAX = 8 << 10
+
+/** The size of an event's headers as JSON. */
+export const headerBytes = ({ headers }: Pick<NewEvent, 'headers'>): number =>
+  headers === undefined ? 0 : utf8(JSON.stringify(headers)).length
+
+/** Validates the headers of a new event, and returns the event's field with a copy of them. */
+export function copyHeaders(given: unknown): Pick<NewEvent, 'headers'> {
+  if (given === undefined) return {}
+  if (typeof given !== 'object' || given === null || Symbol.iterator in given)
+    refuseArgument(`headers is ${described(given)}`, "use a plain object, such as { type: 'paid' }")
+  const entries = Object.entries(given)
+  for (const [name, value] of entries) {
+    const header = `the header ${JSON.stringify(name)}`
+    if (RESERVED_HEADERS.has(name)) refuseArgument(`${header} is set by Dure`, 'use another name')
+    if (typeof value !== 'string' || !value.isWellFormed() || !name.isWellFormed())
+      refuseArgument(`${header} is not a well-formed string`, 'convert it with String(…)')
+  }
+  const field = entries.length === 0 ? {} : { headers: Object.fromEntries<string>(entries) }
+  if (headerBytes(field) > BYTES_MAX)
+    refuseArgument(`the headers have ${headerBytes(field)} bytes`, `at most ${BYTES_MAX} are allowed`)
+  return field
+}
