@@ -116,6 +116,7 @@ class Orders implements Application<Operation> {
     }
     this.#finishByMs ??= Date.now() + HOUR_MS
     if (Date.now() < this.#finishByMs) return ['the projection']
+    verify(guarantees, this.#history)
     throw new Violation('every stop has a repair that works', JSON.stringify(row))
   }
 
