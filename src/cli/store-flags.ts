@@ -108,7 +108,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
     schedule pause, schedule resume, schedule run-now, limiter list, limiter reset, index list, index drop,
     cache delete, cache invalidate, cache clear,
-    queue activity, queue clear, queue purge, queue remove, job list, job show, job cancel, job retry,
+    queue activity, queue history, queue clear, queue purge, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga retry-all, saga restart, saga purge, saga skip, saga undo,
     saga stop, saga send, saga ask`,
