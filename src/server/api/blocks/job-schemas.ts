@@ -135,13 +135,10 @@ const jobFields = z.object({
     .object(jobSettingFields)
     .optional()
     .meta({ description: 'With history: the settings with which the job was added.' }),
-  is_data_lost: z
-    .boolean()
-    .optional()
-    .meta({
-      description:
-        'True if the history lacks large data, because the worker stopped right after confirming the job.',
-    }),
+  is_data_lost: z.boolean().optional().meta({
+    description:
+      'True if the history lacks large data, because the worker stopped right after confirming the job.',
+  }),
   trace: z.string().optional().meta({ description: 'The id of the trace in which the job was added.' }),
 })
 
