@@ -282,6 +282,22 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     expect(await from.trim({ upTo })).toBe(1)
   })
 
+  test('forgetting an abandoned version leaves the events that the live one needs', async () => {
+    const { from, deploy, sell, projection, refusal } = setUp('abandoning')
+    await deploy(1)
+    await refusal(2, 'select 1')
+    await projection(2).forget()
+    expect(await from.trim({ upTo: await sell() })).toBe(1)
+  })
+
+  test('the event that violates a deferred constraint is named', async () => {
+    const { dure, refusal } = setUp('deferring')
+    for (const key of ['first', 'second', 'third'])
+      await dure.topic<string>('statements', { key: () => key }).publish('insert into sale values (1)')
+    const create = 'create table sale (id int unique deferrable initially deferred)'
+    expect(await refusal(1, create)).toMatch(/^cannot handle event \w+ with key "second"/)
+  })
+
   test('a transaction that was rolled back says so, and takes no more statements', async () => {
     const database = postgres(server.url)
     let late: (() => Promise<unknown>) | undefined

@@ -5,6 +5,9 @@ import { errorText } from '../core/error-text.ts'
 /** PostgreSQL's codes for a character that `text` or `jsonb` cannot store. */
 const UNSTORABLE_CHARACTER: readonly unknown[] = ['22021', '22P05']
 
+/** Whether an error has PostgreSQL's class for integrity constraint violations. */
+export const violatesConstraint = (error: unknown): boolean => /^23\w{3}$/.test(String(codeOf(error)))
+
 /** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
 export class EventFailure extends Error {
   readonly event: LogEvent

@@ -69,6 +69,12 @@ export class FailureReporter {
     this.#task.degrade(error)
   }
 
+  /** Like `stalled`, for a batch that does not end. The store shows it until the checkpoint moves. */
+  hung(error: DureError): void {
+    this.stalled(error)
+    this.#record(error.message, error, EVENT_TTL_MS).catch((cause: unknown) => this.#task.failed(cause))
+  }
+
   progressed(): void {
     if (this.#isStuck) {
       const fields = { event: 'recovered', where: this.#where, failures: this.#failures }

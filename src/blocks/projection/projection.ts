@@ -123,7 +123,12 @@ export class Projection<Data, Row> {
    * ```
    */
   async upTo(cursor: string, options?: AwaitOptions): Promise<void> {
-    const awaited = new AwaitedPosition(sourceOf(this.#options)[internal], cursor)
+    const awaited = new AwaitedPosition(
+      sourceOf(this.#options)[internal],
+      cursor,
+      this.#context.runtime,
+      options?.waitMs,
+    )
     let wanted: LogPosition = []
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
@@ -136,7 +141,8 @@ export class Projection<Data, Row> {
         // process declares no longer advances.
         const live = await liveVersion(store, this.name, call)
         const isCurrent = live !== undefined && live >= this.#options.version
-        return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
+        const applied = isCurrent ? await this.#positionOf(live, call) : undefined
+        return applied !== undefined && (await awaited.isReachedBy(applied)) ? live : undefined
       },
       timeoutMessage: (waitMs) => awaited.timeoutMessage(this.name, waitMs),
     })
@@ -144,14 +150,19 @@ export class Projection<Data, Row> {
     this.#live = { version, untilMs: runtime.clock.monotonicMs() + LIVE_CACHE_MS }
   }
 
-  async #hasReached(version: number, position: LogPosition, call?: ReadOptions): Promise<boolean> {
+  async #hasReached(version: number, position: LogPosition): Promise<boolean> {
+    const applied = await this.#positionOf(version)
+    return applied !== undefined && isAtLeast(applied, position)
+  }
+
+  async #positionOf(version: number, call?: ReadOptions): Promise<LogPosition | undefined> {
     const key = checkpointKey(this.name, version)
     const { value } = await this.#context.store.get(key, call)
-    if (value === undefined) return false
+    if (value === undefined) return undefined
     const checkpoint = readCheckpoint(key, value)
     if (version === this.#options.version && checkpoint.topic !== this.#options.from.name)
       refuseCheckpoint(`belongs to the topic ${checkpoint.topic}`)
-    return isAtLeast(checkpoint.position, position)
+    return checkpoint.position
   }
 
   async #rows(): Promise<Keyspace<Row>> {

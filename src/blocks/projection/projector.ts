@@ -28,11 +28,11 @@ import { electionOf } from '../keyspace/view-keyspace.ts'
 import { queueRange } from '../lock/waiter.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicHandle } from '../topic/topic.ts'
-import { EventFailure } from './event-failure.ts'
+import { EventFailure, violatesConstraint } from './event-failure.ts'
 import { FailureReporter } from './failure-reporter.ts'
 import type { ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { SeenEvents } from './seen-events.ts'
-import { verifyCheckpoint } from './verify-checkpoint.ts'
+import { lastOf, verifyCheckpoint } from './verify-checkpoint.ts'
 
 /** Maximum number of events per transaction. */
 const BATCH_EVENTS = 50
@@ -350,7 +350,7 @@ export class Projector<Data, Access> {
     const checkpoint = target.lastWritten?.() ?? (await target.checkpoint(version))
     if (positionToText(checkpoint.position ?? []) !== positionToText(from)) throw checkpointConflict()
     const newest = events.at(-1) ?? checkpoint.last
-    const last = newest && { partition: newest.partition, offset: newest.offset, id: newest.id }
+    const last = newest && lastOf(source.name, newest)
     const { clock } = this.#context.runtime
     const quickUntilMs = clock.monotonicMs() + QUICK_MS
     let isQuick = false
@@ -367,9 +367,7 @@ export class Projector<Data, Access> {
       const cause = handling
         ? `handle has not returned for event ${handling.id}`
         : 'the database has not responded'
-      this.#reporter.stalled(
-        new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`),
-      )
+      this.#reporter.hung(new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`))
     }
     let overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, checkProgress)
     // After a shutdown, the timer must not keep the process alive.
@@ -421,9 +419,9 @@ export class Projector<Data, Access> {
         this.#batchEvents = 1
         if (events.length === 1) this.#timeouts++
       }
-      // `invalid` means too many changes for one commit, or a row that cannot be stored. The batch is then split in
-      // half, until it fits or the offending event is found.
-      const isInvalid = hasCode(error, 'invalid')
+      // `invalid` means too many changes for one commit, or a row that cannot be stored. A deferred constraint also fails
+      // only at the commit. The batch is then split in half, until it fits or the offending event is found.
+      const isInvalid = hasCode(error, 'invalid') || (handling === undefined && violatesConstraint(error))
       if (isInvalid && events.length > 1) return this.#applyHalves(events, from, conditions)
       const event = isInvalid ? events[0] : handling
       if (event === undefined || isTransient(error)) throw error

@@ -5,6 +5,7 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 import { runProjection } from './run-projection.ts'
+import { stuckKey } from './stuck-rows.ts'
 
 const externalTarget = (isElsewhere: boolean): ProjectionTarget<void> => ({
   live: async () => 1,
@@ -56,3 +57,19 @@ test.each([
     expect(errors).toEqual([expect.stringContaining(error)])
   }),
 )
+
+test('a version whose handler hangs is marked as stuck in the store, for the alert', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const { dure } = start({ logger: recordingLogger() })
+    const from = dure.topic('sales')
+    await from.publish(1)
+    await using _running = await runProjection(dure[internal].topicContext(), 'sold', {
+      from,
+      version: 1,
+      target: externalTarget(false),
+      handle: () => sleep(runtime, 50_000),
+    })
+    const isStuck = async () => (await dure.store.get(stuckKey('sold', 1))).exists
+    await sleep(runtime, 45_000)
+    expect(await isStuck()).toBe(true)
+  }))

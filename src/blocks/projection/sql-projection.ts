@@ -3,7 +3,6 @@ import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
-import { isAtLeast } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
@@ -88,9 +87,15 @@ export class SqlProjection<Data> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 
-  /** Stops retaining events for a projection that no process runs any more. Its tables remain. */
+  /**
+   * Stops retaining events for a projection that no process runs any more. Its tables remain. A new version that
+   * has not gone live is forgotten alone.
+   */
   async forget(): Promise<void> {
-    await this.#target.releaseEvents(Number.POSITIVE_INFINITY)
+    const { version } = this.#options
+    const live = (await this.#target.recordedLive({})) ?? version
+    if (live >= version) await this.#target.releaseEvents(Number.POSITIVE_INFINITY)
+    else await this.#context.store.delete(this.#target.checkpointKey(version))
   }
 
   async #verify(version: number): Promise<void> {
@@ -111,7 +116,12 @@ export class SqlProjection<Data> {
     cursor: string,
     { waitMs = Number.POSITIVE_INFINITY, signal }: AwaitOptions = {},
   ): Promise<void> {
-    const awaited = new AwaitedPosition(sourceOf(this.#options)[internal], cursor)
+    const awaited = new AwaitedPosition(
+      sourceOf(this.#options)[internal],
+      cursor,
+      this.#context.runtime,
+      waitMs,
+    )
     const { clock } = this.#context.runtime
     const untilMs = clock.monotonicMs() + waitMs
     for (let poll = 0; ; poll++) {
@@ -123,7 +133,7 @@ export class SqlProjection<Data> {
       if (wanted !== undefined && live !== undefined && live >= this.#options.version) {
         if (live === this.#options.version && !this.#isVerified) await this.#verify(live)
         const { position = [] } = await this.#target.checkpoint(live)
-        if (isAtLeast(position, wanted)) return this.#target.flushCopy()
+        if (await awaited.isReachedBy(position)) return this.#target.flushCopy()
       }
       if (clock.monotonicMs() >= untilMs)
         throw new DureError('not-acquired', awaited.timeoutMessage(this.name, waitMs), { retryable: true })

@@ -54,3 +54,20 @@ test("upTo('end') waits for the outbox and for every partition, and says which i
     vi.spyOn(events, 'extent').mockResolvedValue({ start: [0, 0, 0], end: [0, Infinity, 0] })
     await expect(seen.upTo('end', { waitMs: 1_000 })).rejects.toThrow('its partition 1 has no leader')
   }))
+
+test("upTo('end') honours waitMs and its signal while the log does not respond", () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const events = externalLog()
+    const { dure } = start({ events })
+    const seen = dure.projection('seen', { from: dure.topic('orders'), version: 1, handle() {} })
+    vi.spyOn(events, 'extent').mockReturnValue(new Promise(() => {}))
+    const startMs = runtime.clock.monotonicMs()
+    await expect(seen.upTo('end', { waitMs: 2_000 })).rejects.toThrow('its log does not respond')
+    expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(3_500)
+
+    const controller = new AbortController()
+    const waiting = seen.upTo('end', { signal: controller.signal }).catch((error: unknown) => error)
+    await sleep(500)
+    controller.abort()
+    expect(await waiting).toMatchObject({ code: 'aborted' })
+  }))

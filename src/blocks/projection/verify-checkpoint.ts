@@ -24,8 +24,26 @@ export async function verifyCheckpoint(
   if (last === undefined || isBefore(last, start) || leaderless(end).includes(last.partition))
     return { start, end }
   const from = end.with(last.partition, last.offset)
-  for await (const [event] of log.read(name, { from, to: end.with(last.partition, last.offset + 1) }))
-    if (event !== undefined && event.id !== last.id)
+  for await (const [event] of log.read(name, { from, to: end.with(last.partition, last.offset + 1) })) {
+    if (event === undefined) continue
+    if (event.id !== last.id)
       refuseCheckpoint(`follows the event ${last.id}, but ${name} has the event ${event.id} in its place`)
+    if (last.timeMs !== undefined && event.timeMs !== last.timeMs)
+      refuseCheckpoint(`follows the event ${last.id}, but ${name} has an event of another time in its place`)
+  }
   return { start, end }
 }
+
+/**
+ * What a checkpoint records of its last event. A Kafka record without an id is named by its offset, so its time
+ * identifies it.
+ */
+export const lastOf = (
+  topic: string,
+  { partition, offset, id, timeMs }: NonNullable<Checkpoint['last']>,
+): Checkpoint['last'] => ({
+  partition,
+  offset,
+  id,
+  ...(id === `${topic}:${partition}:${offset}` && { timeMs }),
+})

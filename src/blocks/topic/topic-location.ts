@@ -67,7 +67,11 @@ export async function checkGroupLocation({ store, log }: TopicContext, rows: Gro
   // A group of an earlier release has no marker, but only an external log has several partitions.
   const isExternal = marker.exists || /^\d+(\.\d+)+$/.test(position)
   if (log instanceof StoredEventLog) {
-    if (isExternal) refuseArgument(`the ${rows.where} reads its events from Kafka`, OPEN_WITH_EVENTS)
+    if (isExternal)
+      refuseArgument(
+        `the ${rows.where} reads its events from Kafka`,
+        `${OPEN_WITH_EVENTS}, or --kafka to the command`,
+      )
   } else if (!isExternal) {
     const [storedEnd = 0] = (await new StoredEventLog(store).extent(rows.topic)).end
     if (!/^\d+$/.test(position) || Number(position) > storedEnd) return

@@ -115,6 +115,40 @@ test('a group that has kept its offsets in a recreated topic keeps its dead lett
   expect(handled).toEqual([10, 10, 20])
 })
 
+describe('a projection of a recreated topic', () => {
+  async function projected() {
+    const { kafka, start } = deployment()
+    const { topic, total, logger } = start()
+    const publish = async (...numbers: number[]) => {
+      for (const number of numbers) await within(1_000, topic.publish(number))
+      // Like the records of another producer, they have no id.
+      for (const record of kafka.partitions[0]!.records)
+        Object.assign(record, { headers: [], timestamp: BigInt(Date.now()) })
+    }
+    await publish(2, 4, 6)
+    const running = await within(1_000, total().run())
+    await within(5_000, total().upTo('end'))
+    await within(5_000, running.close())
+    kafka.recreate()
+    return { publish, total, logger }
+  }
+
+  test("does not reach 'end' with the checkpoint of the old topic", async () => {
+    const { publish, total } = await projected()
+    await publish(10)
+    await expect(within(5_000, total().upTo('end'))).rejects.toMatchObject({ code: 'invalid' })
+  })
+
+  test('notices it by the time of its last event, if records have no id', async () => {
+    const { publish, total, logger } = await projected()
+    await publish(10, 12, 14, 16)
+    await within(1_000, total().run())
+    await elapse(5_000)
+    expect(logger.entries[0]!.message).toContain('an event of another time')
+    expect((await within(100, total().get('all'))).value).toBe(12)
+  })
+})
+
 describe('a new leader', () => {
   test.each([
     ['stopped', [10]],

@@ -15,7 +15,7 @@ export interface StoredCheckpoint {
   /** The position at which the version started. Earlier releases store neither this nor `last`. */
   readonly origin?: LogPosition | undefined
   /** The last applied event, by which the log is recognized. */
-  readonly last?: (EventPlace & { readonly id: string }) | undefined
+  readonly last?: (EventPlace & { readonly id: string; readonly timeMs?: number | undefined }) | undefined
 }
 
 /** The range of a projection's metadata rows, for all its versions. */

@@ -160,7 +160,7 @@ export class FakeKafka {
           headers: [...(record.headers ?? [])],
           length: record.value.length,
           offsetDelta,
-          timestampDelta: 0n,
+          timestampDelta: record.timestamp ?? 0n,
         }),
       )
       const batch = {

@@ -13,8 +13,8 @@ export const moveCommand = ({ topic, group }: GroupRows, to: 'start' | 'retained
 /** Replaces the advice in a `compacted` error of the log, which is meant for `topic.read`, with that for a group. */
 export function stoppedByExpiry(rows: GroupRows, cause: unknown): DureError {
   const [found] = errorText(cause).split(': read from ')
-  const advice = `to go on with the events that are left, run ${moveCommand(rows, 'retained')} and subscribe again, or subscribe with ifExpired: 'continue'`
-  return new DureError('compacted', `${found}: ${advice}`, { cause })
+  const advice = `to go on with the events that are left, run ${moveCommand(rows, 'retained')} with --kafka and the flag of your store, and subscribe again, or subscribe with ifExpired: 'continue'`
+  return new DureError('compacted', `${found}: ${advice}`)
 }
 
 export function logExpired(
