@@ -72,7 +72,12 @@ export class FailureReporter {
   /** Like `stalled`, for a batch that does not end. The store shows it until the checkpoint moves. */
   hung(error: DureError): void {
     this.stalled(error)
-    this.#record(error.message, error, EVENT_TTL_MS).catch((cause: unknown) => this.#task.failed(cause))
+    this.#recordHang(error)
+  }
+
+  /** The transaction timed out while `handle` was running. Call it before `failed`, which reports the error. */
+  timedOut(error: DureError): void {
+    if (this.#failures + 1 >= PROJECTION_STUCK_AFTER_FAILURES) this.#recordHang(error)
   }
 
   progressed(): void {
@@ -113,6 +118,10 @@ export class FailureReporter {
   #reportStuck(summary: string, error: unknown, fields: Record<string, unknown> = {}): void {
     const trouble = { kind: 'stuck', where: this.#where, error, summary, fields } as const
     reportTrouble(this.#context, this.#options.onTrouble, trouble)
+  }
+
+  #recordHang(error: DureError): void {
+    this.#record(error.message, error, EVENT_TTL_MS).catch((cause: unknown) => this.#task.failed(cause))
   }
 
   #record(error: string, cause: unknown, ttlMs: number): Promise<void> {

@@ -358,16 +358,19 @@ export class Projector<Data, Access> {
     let isDecoding = false
     const timeoutMs = backoffMs(TIMEOUT, this.#timeouts)
     let progressAtMs = clock.monotonicMs()
+    const hang = (): DureError => {
+      const cause = handling
+        ? `handle has not returned for event ${handling.id}`
+        : 'the database has not responded'
+      return new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`)
+    }
     const checkProgress = (): void => {
       const leftMs = progressAtMs + timeoutMs + OVERDUE_MS - clock.monotonicMs()
       if (leftMs >= 1) {
         overdue = this.#context.runtime.timer(leftMs, checkProgress)
         return
       }
-      const cause = handling
-        ? `handle has not returned for event ${handling.id}`
-        : 'the database has not responded'
-      this.#reporter.hung(new DureError('timeout', `${cause}: look for a lock, or a call without a timeout`))
+      this.#reporter.hung(hang())
     }
     let overdue = this.#context.runtime.timer(timeoutMs + OVERDUE_MS, checkProgress)
     // After a shutdown, the timer must not keep the process alive.
@@ -418,6 +421,7 @@ export class Projector<Data, Access> {
       if (!isQuick && isTransient(error) && clock.monotonicMs() > quickUntilMs) {
         this.#batchEvents = 1
         if (events.length === 1) this.#timeouts++
+        if (handling !== undefined) this.#reporter.timedOut(hang())
       }
       // `invalid` means too many changes for one commit, or a row that cannot be stored. A deferred constraint also fails
       // only at the commit. The batch is then split in half, until it fits or the offending event is found.

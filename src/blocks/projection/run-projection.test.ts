@@ -58,18 +58,18 @@ test.each([
   }),
 )
 
-test('a version whose handler hangs is marked as stuck in the store, for the alert', () =>
-  inVirtualTime(async ({ start, runtime }) => {
-    const { dure } = start({ logger: recordingLogger() })
-    const from = dure.topic('sales')
-    await from.publish(1)
-    await using _running = await runProjection(dure[internal].topicContext(), 'sold', {
-      from,
-      version: 1,
-      target: externalTarget(false),
-      handle: () => sleep(runtime, 50_000),
-    })
-    const isStuck = async () => (await dure.store.get(stuckKey('sold', 1))).exists
-    await sleep(runtime, 45_000)
-    expect(await isStuck()).toBe(true)
-  }))
+test.for(['the store', 'another database'])(
+  'a version whose handler hangs is marked as stuck, with rows in %s',
+  (where) =>
+    inVirtualTime(async ({ start, runtime }) => {
+      const { dure } = start({ logger: recordingLogger() })
+      const from = dure.topic('sales')
+      await from.publish(1)
+      const options = { from, version: 1, handle: () => sleep(runtime, 130_000) }
+      await using _running = await (where === 'the store'
+        ? dure.projection('sold', options).run()
+        : runProjection(dure[internal].topicContext(), 'sold', { ...options, target: externalTarget(false) }))
+      await sleep(runtime, 120_000)
+      expect((await dure.store.get(stuckKey('sold', 1))).exists).toBe(true)
+    }),
+)
