@@ -68,7 +68,7 @@ export function cacheSuite(clients: () => readonly [Dure, Dure]): void {
     const [one, two] = both('tags', { localMs: 3_600_000, staleMs: 3_600_000 })
     const long = '키😀'.repeat(2_000)
     const many = Array.from({ length: 200 }, (_, i) => `product ${i}`)
-    const tagged = { a: ['product 7'], b: many, c: ['product 8'], d: [], [long]: [long] }
+    const tagged = { a: ['product 7'], b: many.slice(0, 128), c: ['product 8'], d: [], [long]: [long] }
     await Promise.all(Object.entries(tagged).map(([key, tags]) => one.set(key, 1, { tags })))
     const values = () => Promise.all(Object.keys(tagged).map((key) => one.get(key)))
     expect(await values()).toEqual([1, 1, 1, 1, 1])

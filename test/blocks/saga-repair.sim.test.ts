@@ -179,7 +179,7 @@ test('messages of transactions meet a deadline without a worker, and wait for ro
   expect(await run.result({ waitMs: 0 })).toEqual([600_000, 600_000])
 })
 
-test('confirmed effects happen once, wherever a repair crashes', { timeout: 120_000 }, () =>
+test('confirmed effects happen once, wherever a repair crashes', () =>
   crashTest({
     setup: () => ({ fixes: 0 }),
     async app(dure, code) {
@@ -213,8 +213,7 @@ test('confirmed effects happen once, wherever a repair crashes', { timeout: 120_
     async check(dure) {
       for (const name of ['a', 'b', 'c']) expect((await dure.keyspace('effects').get(name)).value).toBe(1)
     },
-  }),
-)
+  }))
 
 test.for(['step', 'call', 'jobs'] as const)(
   'a retry repeats each parallel %s that has failed by then, once',

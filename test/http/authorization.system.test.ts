@@ -26,6 +26,7 @@ const routes = apiRoutes.map((route, index) => [route.operationId, route, `demo-
 /** The table in docs/reference/roles.md. The first match applies. */
 const documentedRoles: readonly (readonly [RegExp, string])[] = [
   [/^view /, 'viewer'],
+  [/^read GET \/v1\/projections$/, 'reader:+projection/*'],
   [/^read GET \/v1\/schedules$/, 'reader:+queue/*'],
   [/^read GET \/v1\/declared-schedules$/, 'reader:+schedule/*'],
   [/^read \w+ \/v1\/queues\//, 'reader:+queue/demo-*'],

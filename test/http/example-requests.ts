@@ -17,6 +17,7 @@ const bodies: Readonly<Record<string, (name: string) => object>> = {
   commit: (queue) => ({ jobs: [{ queue, data: 1 }] }),
   failJobs: () => ({ jobs: [{ id: '1', token: 1, error: { message: 'failed' } }] }),
   pruneBlobs: () => ({ keep_last: 0 }),
+  purgeQueue: () => ({ older_than_ms: 3_600_000 }),
   putBlob: () => ({ any: 'bytes' }),
   putSchedule: () => ({ data: 1, every_ms: 3_600_000 }),
   receiveEvents: () => ({ wait_ms: 1_000 }),

@@ -6,7 +6,6 @@ let hasFailed = false
 
 test.for(withSoloSeeds(testSeeds(process.env.DURE_SEED || '1-20')))(
   'the guarantees hold with seed %i',
-  { timeout: 300_000 },
   async (seed) => {
     // One fault fails many seeds, and shrinking is slow, so only the first failure is shrunk.
     const failure = await runSeed(seed, hasFailed ? { shrinkRuns: 0 } : {})

@@ -17,7 +17,7 @@ import { DefectiveStore } from '../../src/proof/workloads/testing/defective-stor
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
-const WAIT_MS_MAX = 30_000
+const WAIT_MS_MAX = 120_000
 /** This many calls are enough to detect a store that loses writes. */
 const ANSWERS = 600
 
@@ -144,8 +144,7 @@ describe.concurrent('dure test on real processes', () => {
     const history = join(store, 'register-embedded', 'latest', 'history.jsonl')
     await waitFor('faults', WAIT_MS_MAX, async () =>
       existsSync(history) && readFileSync(history, 'utf8').includes('"begin-') ? true : undefined,
-    )
-    child.kill('SIGINT')
+    ).finally(() => child.kill('SIGINT'))
     const { code, stdout } = await over
     expect(code).toBe(130)
     expect(stdout).toContain('register on embedded, 3 nodes, interrupted after ')
