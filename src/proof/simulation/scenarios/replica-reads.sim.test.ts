@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'
@@ -38,6 +38,8 @@ async function setUp(
   const leader = cluster.leader()
   const follower = cluster.others(leader)[0]!
   const driver = new VirtualTimeDriver(world)
+  // The renewals of a lease would otherwise keep the simulation running beside the later test files.
+  onTestFinished(() => driver.end(new Error('the test has ended')))
   const process = world.spawn('client')
   if (isFirewalled)
     for (const node of cluster.others(follower)) world.network.cut(process, world.member(node)!)
