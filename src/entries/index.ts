@@ -43,6 +43,7 @@ export type { Claim } from '../blocks/core/claim/claim.ts'
 export type { AfterError, BackoffMs, RetryLater } from '../blocks/core/failure-policy.ts'
 export type { Closable, CloseOptions } from '../blocks/core/graceful-close.ts'
 export type { ConnectionHealth, Health } from '../blocks/core/health.ts'
+export type { JobSettings } from '../blocks/core/job-settings.ts'
 export type { DrizzleTransaction, OpenTransaction } from '../blocks/core/orm-adapters/open-transaction.ts'
 export type {
   KnexTransaction,
@@ -222,6 +223,7 @@ export {
   type ReadTopicOptions,
   type Subscription,
   Topic,
+  type TxPublishOptions,
 } from '../blocks/topic/topic.ts'
 export type { TopicOptions } from '../blocks/topic/topic-options.ts'
 export type { TrimOptions } from '../blocks/topic/trim.ts'

@@ -104,7 +104,7 @@ export interface ReadTopicOptions {
 
 const readNames: Names<ReadTopicOptions> = { from: true, follow: true, signal: true }
 
-interface TxPublishOptions {
+export interface TxPublishOptions {
   readonly idempotencyKey?: string | undefined
   readonly headers?: PublishOptions['headers']
 }
