@@ -26,7 +26,7 @@ const remove = (key: Uint8Array): Operation => ({ kind: 'delete', key })
 export async function applyMove(move: Move): Promise<MovePlan> {
   const { store, rows, call } = move
   const owners = ALL_SLOTS.map((slot) => rows.owner(slot))
-  const take = owners.map((key): Operation => ({ kind: 'put', key, value: utf8('+move'), ttlMs: HOLD_MS }))
+  const take = owners.map((key): Operation => ({ kind: 'put', key, value: utf8('(move)'), ttlMs: HOLD_MS }))
   const release = [...owners, ...ALL_SLOTS.map((slot) => rows.inUse(slot))].map(remove)
   let held: readonly Comparison[] = []
   const commit: Commit = async (operations, comparisons = []) => {
