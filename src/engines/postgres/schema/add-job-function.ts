@@ -1,8 +1,8 @@
 import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
-import { STAGED_NOTIFICATION } from './clients.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { freeStaleKeySql } from './stale-unique-key.ts'
+import { STAGED_NOTIFICATION } from './watchers.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
 // test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.

@@ -62,27 +62,3 @@ export const cleanUpSql = (schema: string): string => {
     end;
   end if;`
 }
-
-/**
- * Returns SQL that notifies each client whose watched key range has changed since `first_commit`. Without such a client
- * it sends nothing, because any NOTIFY wakes all listening sessions of the database, on every channel.
- *
- * Watched ranges are indexed by key prefix (`prefixOf` in registrations.ts), so the changed keys are grouped by prefix
- * for the lookup. PostgreSQL drops duplicate notifications.
- */
-export const notifySql = (schema: string): string => `
-    perform pg_notify(interested.channel, interested.id::text) from (
-      select array_agg(key) as keys,
-        substring(key for position(${ZERO} in key) + position(${ZERO} in substring(key from position(${ZERO} in key) + 1))) as longest
-      -- The array hides the table's size from the planner, which would allocate groups for a third of it.
-      from (select unnest(array(select key from ${schema}.change where commit > first_commit)) as key) as changed
-      group by longest
-    ) as grouped, lateral (
-      select channel, id from ${schema}.watcher
-      where prefix = any(array[''::bytea, substring(longest for position(${ZERO} in longest)), longest]) and due > now_at and exists (
-        -- In a select list, unnest stops at the first match.
-        select from (select unnest(grouped.keys) as key) as changed where key >= from_key and (to_key is null or key < to_key)
-      ) offset 0
-    ) as interested;`
-
-const ZERO = "decode('00', 'hex')"
