@@ -92,17 +92,23 @@ describe.runIf(requirePostgres())(
       await counted.upTo('end', WAIT)
       const query = vi.spyOn(pg.Client.prototype, 'query')
       onTestFinished(() => query.mockRestore())
-      const roundTrips: number[] = []
-      const isProjected = () =>
-        /insert into note.*\bcommit\b/s.test(query.mock.calls.map(([text]) => text).join())
-      for (let i = 0; i < 30; i++) {
-        query.mockClear()
+      const statements = () =>
+        query.mock.calls.map(([call]: unknown[]) => String((call as { text?: string }).text ?? call))
+      const count = (kind: RegExp) => statements().filter((statement) => kind.test(statement)).length
+      const events = 60
+      const startMs = performance.now()
+      for (let i = 1; i <= events; i++) {
         await write('next')
-        await vi.waitUntil(isProjected, { ...POLL, interval: 10 })
-        roundTrips.push(query.mock.calls.length)
+        const isProjected = () => count(/^insert into note/) === i && count(/^commit$/) >= i
+        await vi.waitUntil(isProjected, { ...POLL, interval: 5 })
       }
-      // The median omits the statements that depend on time, such as the renewal of a lease.
-      expect(roundTrips.sort((left, right) => left - right)[15]).toBeLessThanOrEqual(7)
+      // The transaction that created the table must not make later ones search the catalog.
+      expect(count(/pg_identify_object\(class/)).toBe(0)
+      // The checkpoint is copied to the store at most once a second, with the same statement as an append.
+      const copies = Math.ceil((performance.now() - startMs) / 1_000)
+      const periodic = count(/poll_expiry|\.lease set due|register_ranges/) + copies
+      // The rounding omits the few statements that do not recur, such as the reads of a new watch.
+      expect(Math.round((statements().length - periodic) / events)).toBeLessThanOrEqual(7)
       await expect.poll(listed, POLL).toMatchObject([{ behind: 0 }])
     })
   },

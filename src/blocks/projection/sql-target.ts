@@ -40,11 +40,17 @@ const idleTimeoutSql = (parameter: string): string =>
   `case when version() !~* 'emscripten' then set_config('idle_in_transaction_session_timeout', ${parameter}, true) end`
 
 /**
+ * Grows when an object or a column is created. It includes the earlier transactions of the connection until PostgreSQL
+ * flushes their statistics, so only a difference within one transaction has a meaning.
+ */
+const CREATED_SQL = `pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
+
+/**
  * Locks the checkpoint of a version, and puts its schema ($4, or $3 if it is live) and `public` before the connection's own
  * search path. The live schema ($3) is removed from that path, so that a version under construction cannot change the
  * tables of the live one. It is one statement, because each round trip delays every event.
  */
-const ENTER_SQL = `select position, is_live::text, path, ${idleTimeoutSql('$5')},
+const ENTER_SQL = `select position, is_live::text, path, ${idleTimeoutSql('$5')}, ${CREATED_SQL},
     (pg_identify_object('pg_class'::regclass, table_id, 0)).identity as qualified_table,
     set_config('search_path', array_to_string(array[quote_ident(case when is_live then $3::text else $4::text end), 'public'] ||
       array(select quote_ident(name) from unnest(current_schemas(false)) as name where name::text <> $3), ', '), true)
@@ -55,8 +61,7 @@ const ENTER_SQL = `select position, is_live::text, path, ${idleTimeoutSql('$5')}
 const leaveSql = (qualifiedTable: string): string =>
   `insert into ${qualifiedTable} values ($1, $2, $3, false), ($1 || '/metadata', $2, $4, false)
     on conflict (name, version) do update set position = excluded.position
-    returning set_config('search_path', $5, true),
-      pg_stat_get_xact_tuples_inserted('pg_depend'::regclass) + pg_stat_get_xact_tuples_inserted('pg_attribute'::regclass) as created`
+    returning set_config('search_path', $5, true), ${CREATED_SQL}`
 
 /** How long a transaction may be idle. PostgreSQL then ends it, so that the locks of a lost host do not stop its successor. */
 const IDLE_MS = 20_000
@@ -208,7 +213,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
         JSON.stringify(metadata),
         row.path,
       ])
-    const hasCreated = Number((await leave()).rows[0]!.created) > 0
+    const hasCreated = Number((await leave()).rows[0]!.created) > Number(row.created)
     if (isFirst || (objects !== undefined && hasCreated)) {
       const schema = isLive ? live : own
       const created = (await dependentsOf(sql, schema)).filter(({ isNew }) => isFirst || isNew === 'true')
