@@ -44,7 +44,10 @@ test.runIf(requirePostgres()).for([
 
     await ask(server.url, GRANTS)
     // A client tries to remove an expired key before it reads.
-    await ask(server.url, `update dure.entry set due = now() - interval '1 minute' where due is not null`)
+    await ask(
+      server.url,
+      `update dure.entry set due = now() - interval '1 minute' where due is not null; delete from dure.swept`,
+    )
     expect(await check(false)).toMatchObject({ checked: 1, problems: [] })
     expect(await check(true)).toMatchObject({ problems: [{ id: 'a', step: 'approval' }] })
     expect(problems).toEqual([])

@@ -17,6 +17,9 @@ import { TcpDoor } from './tcp-door.ts'
 
 const VALUE = utf8('1')
 
+/** Tests that write a past time into a row must also discard the watermarks, below which no row is expected. */
+const FORGET_WATERMARKS = 'delete from dure.swept'
+
 const until = (check: () => unknown) => vi.waitFor(check, { timeout: 30_000, interval: 20 })
 
 describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { timeout: 60_000 }, () => {
@@ -244,7 +247,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     for (const key of ['expired', 'leased', 'live']) await store.put(utf8(key), VALUE)
     await sql(`update dure.entry set due = now() - interval '1 hour' where key = 'expired';
       update dure.entry set lease = 7 where key = 'leased';
-      insert into dure.lease overriding system value values (7, '1s', now() - interval '1 hour')`)
+      insert into dure.lease overriding system value values (7, '1s', now() - interval '1 hour'); ${FORGET_WATERMARKS}`)
     const holder = new pg.Client(server.url)
     await holder.connect()
     cleanup.defer(() => holder.end())
@@ -265,7 +268,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
   test('a read that follows the first watch at once returns no expired row', async () => {
     const store = await open()
     await store.put(utf8('a'), VALUE)
-    await sql(`update dure.entry set due = now() - interval '1 hour'`)
+    await sql(`update dure.entry set due = now() - interval '1 hour'; ${FORGET_WATERMARKS}`)
     cleanup.use(store.watch(prefixRange(utf8('z'))))
     expect((await store.get(utf8('a'))).exists).toBe(false)
   })
@@ -347,7 +350,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await sql(`insert into dure.change select 1, 1 + i, 'k', null from ${rows};
       insert into dure.answer select i, '', true, '{}', now() from ${rows};
       insert into dure.last_batch select gen_random_uuid(), 1, '{}', now() - interval '2 days' from ${rows};
-      update dure.moment set commit = 1, at = now() - interval '11 minutes'`)
+      update dure.moment set commit = 1, at = now() - interval '61 minutes'`)
     const old = ['dure.change where commit = 1', 'dure.answer', 'dure.last_batch where batch = 1']
     await store.put(utf8('a'), VALUE)
     for (const table of old) expect(await count(table), table).toBeGreaterThan(REMOVED_ROWS_MAX)
@@ -362,7 +365,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
   test('a backlog of expired entries is removed in several commits', async () => {
     await (await open()).lease({ ttlMs: 60_000 })
     await sql(`insert into dure.entry
-      select int4send(i), '', 1, now() - interval '1 hour' from generate_series(1, ${2 * REMOVED_ROWS_MAX + 1}) as i`)
+      select int4send(i), '', 1, now() - interval '1 hour' from generate_series(1, ${2 * REMOVED_ROWS_MAX + 1}) as i;
+      ${FORGET_WATERMARKS}`)
     await until(async () => expect(await count('dure.entry')).toBe(0))
     expect(await count('(select distinct commit from dure.change) as commits')).toBe(3)
   })

@@ -1,6 +1,7 @@
 import type { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { hexOf } from './entry-row.ts'
+import { leaseDueFromSql, sweptSql } from './schema/swept.ts'
 import type { Writes } from './write/writes.ts'
 
 /** A row that expired this long ago is overdue: the write lock is not free, or there is a backlog of expired rows. */
@@ -22,9 +23,13 @@ export async function removeOverdueRows(
   ranges: readonly { readonly from: Bound; readonly to?: Bound }[],
 ): Promise<void> {
   const { schema } = connections
-  const isOverdue = `due < now() - interval '${OVERDUE_MS} milliseconds'`
-  const text = `select from ${schema}.entry, unnest($1::bytea[], $2::bytea[]) as wanted (low, high)
-    where (${isOverdue} or lease = any(array(select id from ${schema}.lease where ${isOverdue})))
+  // The bounds are those of a commit, because a read must not wait for a row that no commit removes.
+  const isOverdue = (from: string): string =>
+    `due >= (select ${from} from marks) and due < now() - interval '${OVERDUE_MS} milliseconds'`
+  const text = `with marks as (${sweptSql(schema)})
+    select from ${schema}.entry, unnest($1::bytea[], $2::bytea[]) as wanted (low, high)
+    where (${isOverdue('entry_due')}
+        or lease = any(array(select id from ${schema}.lease where ${isOverdue(leaseDueFromSql('cleaned_at', 'now()'))})))
       and key >= low and (high is null or key < high) limit 1`
   const values = [ranges.map(({ from }) => textOf(from)), ranges.map(({ to }) => textOf(to))]
   while ((await connections.query(call, { text, values })).length > 0) await writes.expireDue(call)

@@ -134,6 +134,8 @@ export class PostgresSink {
         `update ${schema}.state set commits = greatest(commits, $1), compacted = greatest(commits, $1)`,
         [counter],
       )
+      // The rows were inserted without regard to the watermarks of expiry.
+      await session.query(`delete from ${schema}.swept`)
       await this.#unmark()
     })
   }

@@ -59,6 +59,8 @@ export const compareSql = (schema: string): string => `
 export const operationsSql = (schema: string): string => `
       parts := request->'operations';
       has_numbers := jsonb_path_exists(parts, '$[*].count');
+      -- One time for all operations, so that a row and its index entries expire together.
+      written_at := clock_timestamp();
       if jsonb_array_length(parts) >= ${SET_BASED_OPERATIONS_MIN} and not has_numbers then
         ${setBasedSql(schema)}
       else
@@ -83,7 +85,7 @@ const setBasedSql = (schema: string): string => `
           delete from ${schema}.entry where key = any(array(select key from operation where value is null)) returning key
         ), written as (
           insert into ${schema}.entry
-            select key, value, at_commit, (select clock_timestamp()) + ttl_ms * interval '1 millisecond', lease
+            select key, value, at_commit, written_at + ttl_ms * interval '1 millisecond', lease
             from operation where value is not null
             ${OVERWRITE} returning key, xmax <> 0 as is_update
         ), outcome as materialized (
@@ -101,8 +103,6 @@ const rowByRowSql = (schema: string): string => `
         place := 0;
         existed := '{}';
         numbers := '{}';
-        -- One time for all operations, so that a row and its index entries expire together.
-        written_at := clock_timestamp();
         for i in 0 .. jsonb_array_length(parts) - 1 loop
           part := parts->i;
           part_key := decode(part->>'key', 'base64');

@@ -35,10 +35,13 @@ create unlogged table if not exists ${schema}.token (id bigint primary key) with
 create or replace function ${schema}.grant_lease(lease_ttl interval) returns bigint language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   granted bigint;
+  issued bigint;
 begin
   perform ${schema}.enter_timeline();
+  issued := (select max(id) from ${schema}.token);
+  -- The lower bound skips the released leases that an old snapshot keeps.
   granted := ${schema}.next_above('${schema}.lease_id_seq',
-    greatest((select max(id) from ${schema}.token), (select max(id) from ${schema}.lease)));
+    greatest(issued, (select max(id) from ${schema}.lease where id > coalesce(issued, 0))));
   insert into ${schema}.lease overriding system value values (granted, lease_ttl, clock_timestamp() + lease_ttl);
   insert into ${schema}.token values (granted);
   return granted;
