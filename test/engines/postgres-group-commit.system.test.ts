@@ -269,20 +269,19 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     expect(sent('.send(')).toBeLessThan(260)
   })
 
-  test("a waiting worker's claim applies a job that a transaction has staged, and not one that it has rolled back", async () => {
+  test('a waiting worker starts a job that a transaction has staged, and not one that it has rolled back', async () => {
     const url = await createDatabase(server.url)
     const [[producer, consumer], tx] = [await openClients(url, 2), await connect(url)]
     const started: number[] = []
     await using _worker = await consumer!.queue<number>('q').work(({ data }) => void started.push(data))
     await expect.poll(() => countOf(tx, "dure.watcher where position('halt' in from_key) > 0"), POLL).toBe(1)
-    const sent = spyOnStatements()
     for (const [data, end] of ['commit', 'rollback', 'commit'].entries()) {
       await tx.query('begin')
       await producer!.queue<number>('q').add(data, { tx })
       await tx.query(end)
       await expect.poll(() => started.length, POLL).toBe(data === 2 ? 2 : 1)
     }
-    expect([started, sent('.wake_worker(') > 0]).toEqual([[0, 2], true])
+    expect(started).toEqual([0, 2])
   })
 
   test('the most urgent job of a transaction starts first', async () => {
@@ -291,12 +290,10 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     const started: number[] = []
     await using _worker = await consumer!.queue<number>('q').work(({ data }) => void started.push(data))
     await expect.poll(() => countOf(tx, "dure.watcher where position('halt' in from_key) > 0"), POLL).toBe(1)
-    const sent = spyOnStatements()
     await tx.query('begin')
     for (const priority of [5, 0]) await producer!.queue<number>('q').add(priority, { priority, tx })
     await tx.query('commit')
     await expect.poll(() => started, POLL).toEqual([5, 0])
-    expect(sent('.wake_worker(')).toBe(0)
   })
 
   test('addMany stores no large job after a commit that has failed', async () => {

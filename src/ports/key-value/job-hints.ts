@@ -1,9 +1,37 @@
-import type { KeyValueStore } from './key-value-store.ts'
+import type { KeyRange, KeyValueStore } from './key-value-store.ts'
 
-/** An optional capability of stores that learn of some new jobs sooner than their watches do. Any hint may be lost or wrong. */
+/**
+ * An optional capability of stores that can tell one waiting worker of a new job, where a watch would wake them all. Any
+ * hint may be lost or wrong.
+ */
 export interface JobHints {
-  /** The listener receives the key of the job's row. It returns true if it is about to claim from that queue. */
-  onNewJob?(listener: (key: Uint8Array) => boolean): Disposable
+  /**
+   * Joins the subscribers of a queue's range. Each later commit that puts rows there sends a hint to the newest subscribers,
+   * one for each row, and to one standby. Resolves to undefined if the store cannot deliver hints at present.
+   */
+  subscribeToHints?(range: KeyRange, listener: HintListener): Promise<HintSubscription | undefined>
+}
+
+export interface Hint {
+  /**
+   * `claim`: the subscriber should claim these rows. `scan`: the same, but the commit has put more rows than `keys` names.
+   * `standby`: another subscriber should claim them, and this one should check that it does.
+   */
+  readonly kind: 'claim' | 'scan' | 'standby'
+  readonly keys: readonly Uint8Array[]
+}
+
+export interface HintListener {
+  onHint(hint: Hint): void
+  /** Called if the store ends the subscription, for example because its connection has broken. */
+  onEnd(): void
+}
+
+export interface HintSubscription {
+  /** Makes this subscriber the newest. */
+  renew(): void
+  /** Ends the subscription, and sends the keys that it has not dealt with to other subscribers. */
+  end(unclaimed: readonly Uint8Array[]): void
 }
 
 export const jobHintsOf = (store: KeyValueStore): JobHints => store as JobHints

@@ -1,6 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
 import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
-import { jobHintsOf } from '../../../ports/key-value/job-hints.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -77,7 +76,6 @@ export class ClaimLoop {
   readonly #slots: ConcurrencySlots
   readonly #resuming: BackgroundTask
   readonly #looping: Promise<void>
-  readonly #hints: Disposable | undefined
   #inFlightCount = 0
   /** Resolves when nothing is in flight, once `close` waits for that. */
   #drained: Resolvers<void> | undefined
@@ -132,14 +130,12 @@ export class ClaimLoop {
         return check && ((isRateLimited) => this.#endIdleCheck(check, !isRateLimited))
       },
     })
-    this.#hints = jobHintsOf(context.store).onNewJob?.((key) => this.#onNewJob(key))
     this.#looping = this.background.loop(this.closing, () => this.#claim())
   }
 
   /** Stops claiming jobs, and waits for those in flight. */
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#hints?.[Symbol.dispose]()
     this.#endIdleCheck(this.#idleCheck, false)
     this.wake()
     this.#slots.wake()
@@ -193,13 +189,6 @@ export class ClaimLoop {
   hold(): Disposable {
     this.#holds++
     return { [Symbol.dispose]: () => void (--this.#holds === 0 && this.#slots.wake()) }
-  }
-
-  #onNewJob(key: Uint8Array): boolean {
-    if (this.#slots.free === 0 || this.#options.perSecond !== undefined || !this.#claimer.expectJob(key))
-      return false
-    this.wake()
-    return true
   }
 
   /** Ends the wait for a change of the queue. */
@@ -264,7 +253,7 @@ export class ClaimLoop {
   }
 
   async #claim(): Promise<void> {
-    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
+    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#claimer.waitForSlot()
     // Let the other handlers that finish in this tick free their slots and send their outcomes first. A single claim
     // can then refill all those slots.
     await afterMicrotasks(this.#context.runtime)

@@ -21,6 +21,8 @@ import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
 
 /** Maximum number of job rows read at once, which bounds the memory for their data. */
 const ROWS_PER_READ = 32
+/** A store can answer reads of at most this many rows from many queues in one request. */
+const SHORT_SWEEP_ROWS = 64
 const SWEEP_INTERVAL_MS_MAX = 10_000
 /** How long a process leaves its own running job alone after its session has ended. The outage may have made the handler hang. */
 const OWN_JOB_MS_MAX = 10 * 60_000
@@ -52,10 +54,14 @@ export interface Requeue {
  * row's holder, and never reads the waiting jobs.
  */
 export class JobRecovery {
+  /** Whether the last sweep found claims of other processes. */
+  hasOtherHolders = false
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #queue: string
   #sweepAtMs = Number.NEGATIVE_INFINITY
+  /** The number of claimed rows that the last sweep found. */
+  #claimCount = 0
   /** When a sweep first found each ended session that still has claims. */
   #endedAtMs = new Map<string, number>()
 
@@ -74,15 +80,15 @@ export class JobRecovery {
     this.#sweepAtMs = Number.NEGATIVE_INFINITY
   }
 
-  /** Requeues the claimed jobs whose worker's session has ended. `session` is the key of this process's own session. */
-  async sweep(
-    session: string,
-  ): Promise<{ readonly hasOtherHolders: boolean; readonly hasRequeued: boolean }> {
+  /**
+   * Requeues the claimed jobs whose worker's session has ended, and returns whether there were any. `session` is the key
+   * of this process's own session.
+   */
+  async sweep(session: string): Promise<boolean> {
     const { store, runtime } = this.#context
     const startMs = runtime.clock.monotonicMs()
-    const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }
     const claims = new Map<string, Comparison[]>()
-    for await (const row of store.range(range, { valueBytesMax: LABEL_BYTES_MAX })) {
+    for (const row of await this.#readLabels()) {
       const holder = withoutLabel(row).holder.session
       if (holder === session) continue
       if (!claims.has(holder)) claims.set(holder, [])
@@ -107,7 +113,18 @@ export class JobRecovery {
     }
     const intervalMs = Math.max(HOLDER_POLL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
     this.#sweepAtMs = endMs + Math.min(intervalMs, SWEEP_INTERVAL_MS_MAX)
-    return { hasOtherHolders: claims.size > 0, hasRequeued: abandoned.length > 0 }
+    this.hasOtherHolders = claims.size > 0
+    return abandoned.length > 0
+  }
+
+  async #readLabels(): Promise<readonly StoredRow[]> {
+    const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }
+    const limit = this.#claimCount < SHORT_SWEEP_ROWS ? SHORT_SWEEP_ROWS : undefined
+    const rows: StoredRow[] = []
+    for await (const row of this.#context.store.range(range, { valueBytesMax: LABEL_BYTES_MAX, limit }))
+      rows.push(row)
+    this.#claimCount = rows.length
+    return rows.length === limit ? this.#readLabels() : rows
   }
 
   /** Returns those claims of an ended session whose jobs are not about to be completed after all. */

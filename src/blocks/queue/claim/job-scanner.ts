@@ -98,8 +98,12 @@ export class JobScanner {
     return this.#heads.keys()
   }
 
+  get fullScanInMs(): number {
+    return this.#fullScanAtMs - this.#context.runtime.clock.monotonicMs()
+  }
+
   get isFullScanDue(): boolean {
-    return this.#context.runtime.clock.monotonicMs() >= this.#fullScanAtMs
+    return this.fullScanInMs <= 0
   }
 
   /** Makes the next scan or claim start at or before a row that was written. */

@@ -6,6 +6,7 @@ import { collect } from '../../../ports/key-value/conformance/conformance-case.t
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
+import { SimulatedHints } from '../../core/testing/simulated-hints.ts'
 import type { Job } from '../job-handler.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 
@@ -42,15 +43,19 @@ class Network {
   writes = 0
   readonly latencyMs: number
   readonly skewMs: number
+  readonly hints: SimulatedHints | undefined
   readonly #hasClaim: boolean
   readonly #processes: Processes
 
-  constructor(processes: Processes) {
+  constructor(processes: Processes, hasHints: boolean) {
     this.#processes = processes
     this.lossRate = pick(processes, [0, 0.02, 0.08])
     this.latencyMs = pick(processes, [1, 10, 50])
     this.skewMs = pick(processes, [0, 0, 100, 3_000])
     this.#hasClaim = pick(processes, [true, false])
+    if (!hasHints) return
+    this.hints = new SimulatedHints(processes, this.latencyMs)
+    this.hints.lossRate = pick(processes, [0, 0, 0.3])
   }
 
   start({ losesRequests }: { readonly losesRequests: boolean }) {
@@ -60,7 +65,9 @@ class Network {
     const clock = { ...runtime.clock, wallMs: () => runtime.clock.wallMs() + aheadMs }
     const send = <Value>(isWrite: boolean, request: () => Promise<Value>) =>
       this.#send(isWrite, losesRequests, request)
+    let isAlive = true
     const remote: KeyValueStore = {
+      ...this.hints?.connect(() => isAlive),
       guarantees: store.guarantees,
       get: (...args) => send(false, () => store.get(...args)),
       put: (...args) => send(true, () => store.put(...args)),
@@ -76,7 +83,13 @@ class Network {
       close: () => store.close(),
       [Symbol.asyncDispose]: () => store.close(),
     }
-    return { dure: new Dure(remote, { ...runtime, clock }), kill }
+    return {
+      dure: new Dure(remote, { ...runtime, clock }),
+      kill() {
+        isAlive = false
+        kill()
+      },
+    }
   }
 
   async #send<Value>(isWrite: boolean, mayBeLost: boolean, request: () => Promise<Value>): Promise<Value> {
@@ -135,10 +148,10 @@ class Observer {
   }
 }
 
-async function runScenario(processes: Processes): Promise<void> {
+async function runScenario(processes: Processes, hasHints: boolean): Promise<void> {
   const { runtime, sleep } = processes
   const { random, clock } = runtime
-  const network = new Network(processes)
+  const network = new Network(processes, hasHints)
   const isLossless = network.lossRate === 0
   const perKey = {
     concurrency: pick(processes, [undefined, 1, 1, 3]),
@@ -207,6 +220,7 @@ async function runScenario(processes: Processes): Promise<void> {
       await sleep(random.next() * 1_500)
       const fault = pick(processes, ['kill', 'close', 'pause'] as const)
       if (fault === 'pause') {
+        network.hints?.endAll()
         await queue.pause()
         await sleep(random.next() * 1_000)
         await queue.resume()
@@ -244,14 +258,21 @@ async function runScenario(processes: Processes): Promise<void> {
   }
 
   network.lossRate = 0
-  await sleep(15_000)
+  // A worker keeps its subscription to hints for a minute after its last job.
+  await sleep(hasHints ? 75_000 : 15_000)
   const { requests, writes } = network
   await sleep(60_000)
   expect(network.writes).toBe(writes)
   expect(network.requests - requests).toBeLessThan(10 * workers.length)
 }
 
-test.for(Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, at) => FIRST_SEED + at))(
+const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, at) => FIRST_SEED + at)
+
+test.for(SEEDS)(
   'under random faults, limits and order hold, all jobs end, and no row is left (seed %i)',
-  (seed) => inVirtualTime(runScenario, undefined, seed),
+  (seed) => inVirtualTime((processes) => runScenario(processes, false), undefined, seed),
+)
+
+test.for(SEEDS)('the same holds if workers are woken by hints, and some are lost (seed %i)', (seed) =>
+  inVirtualTime((processes) => runScenario(processes, true), undefined, seed),
 )

@@ -256,7 +256,7 @@ class JobDispatcher {
   }
 
   async #claim(): Promise<void> {
-    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
+    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#claimer.waitForSlot()
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
     try {
       await this.#claimer.claim(this.#waiting.signal, this.#failure !== undefined)

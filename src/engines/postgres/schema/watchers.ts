@@ -1,4 +1,5 @@
 import { ASYNCHRONOUS_COMMIT } from './clients.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 import { indexSql } from './tables.ts'
 
 /**
@@ -7,12 +8,13 @@ import { indexSql } from './tables.ts'
  */
 export const REGISTRATION_TTL_MS = 180_000
 /**
- * The NOTIFY payload that asks a client to apply the writes waiting in the table `staged`. A number is the id
- * of a watched range that has changed.
+ * The NOTIFY payload that asks a client to apply the writes waiting in the table `staged`. A positive number is the id
+ * of a watched range that has changed. A hint has the negative id of a subscription, its kind, and keys in hexadecimal.
  */
 export const STAGED_NOTIFICATION = 'staged'
-/** The start of a NOTIFY payload that has the key of a staged job, in hexadecimal. */
-export const JOB_NOTIFICATION = 'job:'
+const HINT_KEYS_MAX = 16
+/** A NOTIFY payload must be shorter than 8,000 bytes. */
+const HINT_KEYS_BYTES_MAX = 7_900
 
 /**
  * Returns the SQL for the table of the key ranges that running clients watch. It holds only hints, so it is unlogged:
@@ -22,6 +24,7 @@ export const JOB_NOTIFICATION = 'job:'
 export const watchersSql = (schema: string, name: string): string => `
 create unlogged table if not exists ${schema}.watcher (
   channel text not null,
+  -- Positive for a watch, and negative for a worker's subscription to hints.
   id bigint not null,
   -- All keys of the range start with it.
   prefix bytea not null,
@@ -30,16 +33,48 @@ create unlogged table if not exists ${schema}.watcher (
   due timestamptz not null,
   primary key (channel, id)
 );
-${indexSql(schema, 'watcher_prefix', 'watcher (prefix)')}
+-- With due in the index, a lookup skips all but the latest of the deleted rows that an old snapshot keeps.
+${indexSql(schema, 'watcher_due', 'watcher (prefix, due)')}
+do $watchers$ begin
+  if to_regclass('${schema}.watcher_prefix') is not null then drop index ${schema}.watcher_prefix; end if;
+exception when lock_not_available then
+  -- An open transaction has read the table. The index of revision 8 is redundant, but not worth a wait.
+end $watchers$;
 
--- Sends the key of a staged job to one of the clients that watch it, and returns whether there is one.
-create or replace function ${schema}.wake_worker(queue_prefix bytea, job_key bytea) returns boolean language plpgsql as $function$
+-- Clients of 0.5.0 call this after a transaction has staged a job. On false, they apply the job, which wakes a worker.
+create or replace function ${schema}.wake_worker(queue_prefix bytea, job_key bytea) returns boolean language sql as 'select false';
+
+-- Sends those of a queue's new rows that still exist to its newest subscribers, one for each row, and to a random standby.
+create or replace function ${schema}.send_hints(new_keys bytea[]) returns void language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  keys constant text[] := array(select encode(key, 'hex') from ${schema}.entry where key = any(new_keys[:${HINT_KEYS_MAX}]) order by key);
+  hint text := array_to_string(keys, ' ');
+  claimers int := cardinality(keys);
+  kind text := 'claim';
 begin
-  perform ${ASYNCHRONOUS_COMMIT}, pg_notify(channel, '${JOB_NOTIFICATION}' || encode(job_key, 'hex')) from (
-    select channel from ${schema}.watcher
-    where prefix = queue_prefix and due > now() and job_key >= from_key and job_key < to_key order by random() limit 1
+  if cardinality(new_keys) > ${HINT_KEYS_MAX} or length(hint) > ${HINT_KEYS_BYTES_MAX} then
+    kind := 'scan';
+    claimers := null;
+    hint := keys[1];
+  elsif claimers = 0 then
+    return;
+  end if;
+  perform pg_notify(channel, concat_ws(' ', id, case when rank > claimers then 'standby' else kind end, hint)) from (
+    select channel, id, rank from (
+      select channel, id, row_number() over (order by due desc) as rank from ${schema}.watcher
+      where prefix = ${prefixSql('new_keys[1]')} and due > now() and id < 0
+    ) as ranked order by rank > claimers, random() limit claimers + 1
   ) as chosen;
-  return found;
+end
+$function$;
+
+-- Ends the subscription of a worker that cannot claim, and wakes others in its place.
+create or replace function ${schema}.pass_hint_on(listener text, subscription bigint, hex_keys text)
+returns void language plpgsql set lock_timeout = '1s' as $function$
+begin
+  perform ${schema}.leads(), ${ASYNCHRONOUS_COMMIT};
+  delete from ${schema}.watcher where channel = listener and id = subscription;
+  perform ${schema}.send_hints(array(select decode(key, 'hex') from unnest(string_to_array(hex_keys, ' ')) as key));
 end
 $function$;
 
@@ -73,21 +108,39 @@ $function$;
  * it sends nothing, because any NOTIFY wakes all listening sessions of the database, on every channel.
  *
  * Watched ranges are indexed by key prefix (`prefixOf` in registrations.ts), so the changed keys are grouped by prefix
- * for the lookup. PostgreSQL drops duplicate notifications.
+ * for the lookup. PostgreSQL drops duplicate notifications. The new rows of a range with subscribers are looked up
+ * separately, so that other commits do not pay for it.
  */
 export const notifySql = (schema: string): string => `
-    perform pg_notify(interested.channel, interested.id::text) from (
-      select array_agg(key) as keys,
-        substring(key for position(${ZERO} in key) + position(${ZERO} in substring(key from position(${ZERO} in key) + 1))) as longest
-      -- The array hides the table's size from the planner, which would allocate groups for a third of it.
-      from (select unnest(array(select key from ${schema}.change where commit > first_commit)) as key) as changed
-      group by longest
-    ) as grouped, lateral (
-      select channel, id from ${schema}.watcher
-      where prefix = any(array[''::bytea, substring(longest for position(${ZERO} in longest)), longest]) and due > now_at and exists (
-        -- In a select list, unnest stops at the first match.
-        select from (select unnest(grouped.keys) as key) as changed where key >= from_key and (to_key is null or key < to_key)
-      ) offset 0
-    ) as interested;`
+    declare
+      subscribed ${schema}.watcher[];
+      notified bigint;
+    begin
+      select count(pg_notify(interested.channel, interested.id::text)) filter (where id > 0), array_agg(whole) filter (where id < 0)
+      into notified, subscribed from (
+        select array_agg(key) as keys, ${prefixSql('key')} as longest
+        -- The array hides the table's size from the planner, which would allocate groups for a third of it.
+        from (select unnest(array(select key from ${schema}.change where commit > first_commit)) as key) as changed
+        group by longest
+      ) as grouped, lateral (
+        select channel, id, watcher as whole from ${schema}.watcher
+        where prefix = any(array[''::bytea, substring(longest for position(${ZERO} in longest)), longest]) and due > now_at and exists (
+          -- In a select list, unnest stops at the first match.
+          select from (select unnest(grouped.keys) as key) as changed where key >= from_key and (to_key is null or key < to_key)
+        ) offset 0
+      ) as interested;
+      if subscribed is not null then
+        perform ${schema}.send_hints(new_keys) from (
+          select array(
+            select key from ${schema}.change where commit > first_commit and value is not null and key >= from_key and key < to_key
+            order by key limit ${HINT_KEYS_MAX + 1}
+          ) as new_keys from (select distinct from_key, to_key from unnest(subscribed)) as ranges offset 0
+        ) as queues where new_keys <> '{}';
+      end if;
+    end;`
 
 const ZERO = "decode('00', 'hex')"
+
+/** The first two segments of a key. */
+const prefixSql = (key: string): string =>
+  `substring(${key} for position(${ZERO} in ${key}) + position(${ZERO} in substring(${key} from position(${ZERO} in ${key}) + 1)))`

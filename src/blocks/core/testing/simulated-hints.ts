@@ -1,0 +1,87 @@
+import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import type { Hint, HintListener, JobHints } from '../../../ports/key-value/job-hints.ts'
+import type { KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { Processes } from './in-virtual-time.ts'
+
+interface Subscriber {
+  readonly range: KeyRange
+  readonly listener: HintListener
+  isEnded: boolean
+}
+
+/** Sends hints as the PostgreSQL engine does, so that tests of workers can use virtual time. */
+export class SimulatedHints {
+  /** The share of hints that never arrive. */
+  lossRate = 0
+  readonly #processes: Processes
+  readonly #store: KeyValueStore
+  readonly #latencyMs: number
+  /** The newest is first. A process that has died stays in the list. */
+  #subscribers: Subscriber[] = []
+
+  constructor(processes: Processes, latencyMs = 1) {
+    this.#processes = processes
+    this.#latencyMs = latencyMs
+    this.#store = processes.start().store
+    void this.#follow()
+  }
+
+  /** Returns the capability of one process. While `isAlive` returns false, that process receives and sends nothing. */
+  connect(isAlive: () => boolean): Required<JobHints> {
+    return {
+      subscribeToHints: async (range, { onHint, onEnd }) => {
+        const listener = {
+          onEnd,
+          onHint: (hint: Hint) => {
+            if (!isAlive()) return
+            if (!subscriber.isEnded) onHint(hint)
+            else if (hint.kind !== 'standby') void this.#send(hint.keys)
+          },
+        }
+        const subscriber = { range, listener, isEnded: false }
+        const remove = () => (this.#subscribers = this.#subscribers.filter((other) => other !== subscriber))
+        this.#subscribers.unshift(subscriber)
+        return {
+          renew: () => void (isAlive() && remove().unshift(subscriber)),
+          end: (unclaimed) => {
+            if (!isAlive()) return
+            subscriber.isEnded = true
+            remove()
+            void this.#send(unclaimed)
+          },
+        }
+      },
+    }
+  }
+
+  /** Ends all subscriptions, as a restart of the server does. */
+  endAll(): void {
+    for (const subscriber of this.#subscribers.splice(0)) {
+      subscriber.isEnded = true
+      subscriber.listener.onEnd()
+    }
+  }
+
+  async #follow(): Promise<void> {
+    for await (const { kind, key } of this.#store.watch(prefixRange(utf8('+queue\0'))))
+      if (kind === 'put') void this.#send([key])
+  }
+
+  async #send(written: readonly Uint8Array[]): Promise<void> {
+    const { runtime, sleep } = this.#processes
+    const rows = await Promise.all(written.map((key) => this.#store.get(key)))
+    const keys = written.filter((_, at) => rows[at]!.exists)
+    const [first] = keys
+    if (first === undefined) return
+    const all = this.#subscribers.filter(
+      ({ range }) => compareBytes(first, range.from) >= 0 && compareBytes(first, range.to!) < 0,
+    )
+    const send = (kind: Hint['kind'], { listener }: Subscriber): void => {
+      if (runtime.random.next() < this.lossRate) return
+      void sleep(runtime.random.next() * this.#latencyMs).then(() => listener.onHint({ kind, keys }))
+    }
+    for (const subscriber of all.splice(0, keys.length)) send('claim', subscriber)
+    if (all.length > 0) send('standby', all[runtime.random.integer(0, all.length - 1)]!)
+  }
+}

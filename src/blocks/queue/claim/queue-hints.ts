@@ -1,0 +1,176 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import { type Hint, type HintSubscription, jobHintsOf } from '../../../ports/key-value/job-hints.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { kindOf, partRange, positionOf, rowKey } from '../job-rows.ts'
+
+/** How long after its last job a worker keeps its subscription. It then watches the queue, which needs no periodic scans. */
+const ACTIVE_MS = 60_000
+/** A standby gives the chosen worker at least this long, and at most twice as long, to claim a row. */
+const STANDBY_MS = 100
+/** The longest interval between two scans of a subscribed worker. Every worker finds a job that is due later than this. */
+export const HINTED_POLL_MS = 5_000
+/** The maximum number of keys that a worker remembers, to pass them on or to check them. */
+const KEYS_MAX = 16
+
+/** Rounds a time up to a multiple of the interval, so that the periodic reads of all queues of a process share a request. */
+export const nextTick = (atMs: number, intervalMs: number): number =>
+  (Math.floor(atMs / intervalMs) + 1) * intervalMs
+
+/** The time from which a new row can be claimed, on the wall clock. A notice has no due time. */
+export const dueAtOf = (key: Uint8Array): number =>
+  kindOf(key) === 'new' ? 0 : (positionOf(key)?.dueAt ?? 0)
+
+/**
+ * A worker's subscription to the hints of its queue. Few other workers learn of a hinted row, so this one must claim it
+ * or pass it on.
+ */
+export class QueueHints {
+  readonly #context: BlockContext
+  readonly #queue: string
+  readonly #onOwnHint: () => void
+  #subscription: HintSubscription | undefined
+  #activeUntilMs = Number.NEGATIVE_INFINITY
+  /** The hints that the worker has not looked at yet. */
+  #unread: Hint[] = []
+  /** The rows that this worker is expected to claim. */
+  #unclaimed: Uint8Array[] = []
+  /** The rows that another worker is expected to claim, each with the time at which this one checks that it has. */
+  #standby: { readonly key: Uint8Array; readonly atMs: number }[] = []
+  #isBusy = false
+  #endWait: (() => void) | undefined
+
+  /** `onHint` is called for each hint that asks for a claim, also if it is passed on. */
+  constructor(context: BlockContext, queue: string, onHint: () => void) {
+    this.#onOwnHint = onHint
+    this.#context = context
+    this.#queue = queue
+  }
+
+  /** Whether the store has hints, and the queue has had a job recently. */
+  get isUseful(): boolean {
+    return jobHintsOf(this.#context.store).subscribeToHints !== undefined && this.#nowMs < this.#activeUntilMs
+  }
+
+  get isSubscribed(): boolean {
+    return this.#subscription !== undefined
+  }
+
+  get hasUnread(): boolean {
+    return this.#unread.length > 0
+  }
+
+  noticeActivity(): void {
+    this.#activeUntilMs = this.#nowMs + ACTIVE_MS
+  }
+
+  /** If it succeeds, every row that a later scan does not see causes a hint to some worker. */
+  async subscribe(): Promise<void> {
+    const range = { from: rowKey(this.#queue, 'job'), to: partRange(this.#queue, 'next').to }
+    this.#subscription = await jobHintsOf(this.#context.store).subscribeToHints?.(range, {
+      onHint: (hint) => this.#onHint(hint),
+      onEnd: () => this.#reset(),
+    })
+  }
+
+  unsubscribe(): void {
+    if (this.#subscription === undefined) return
+    this.#subscription.end(this.#unclaimed)
+    this.#reset()
+  }
+
+  /** Asks for the next hints, because the worker that gets them has left a job waiting. It may be dead. */
+  renew(): void {
+    this.#subscription?.renew()
+  }
+
+  take(): readonly Hint[] {
+    return this.#unread.splice(0)
+  }
+
+  /** Forgets the rows that a claim has taken. If it left none, the other due rows of earlier hints are gone too. */
+  claimed(keys: readonly Uint8Array[], mayHaveMore: boolean): void {
+    if (this.#unclaimed.length === 0) return
+    const isLeft = (key: Uint8Array): boolean => !keys.some((claimed) => equalBytes(claimed, key))
+    const nowMs = this.#context.runtime.clock.wallMs()
+    const mayBeWaiting = (key: Uint8Array): boolean =>
+      mayHaveMore || dueAtOf(key) > nowMs || this.#unread.some((hint) => hint.keys.includes(key))
+    this.#unclaimed = this.#unclaimed.filter((key) => isLeft(key) && mayBeWaiting(key))
+  }
+
+  /** Passes all hints on until `ended` resolves. The first one ends the subscription, so a full worker gets no more. */
+  whileBusy(ended: Promise<void>): Promise<void> {
+    if (this.#unclaimed.length > 0) this.unsubscribe()
+    if (!this.isSubscribed) return ended
+    this.#isBusy = true
+    return ended.finally(() => (this.#isBusy = false))
+  }
+
+  /**
+   * Waits for a hint, the signal, or `untilMs` on the monotonic clock. Returns the rows that another worker should have
+   * claimed by now, and has not.
+   */
+  async wait(untilMs: number, signal: AbortSignal): Promise<readonly Uint8Array[]> {
+    while (this.isSubscribed && !this.hasUnread && !signal.aborted && this.#nowMs < untilMs) {
+      const overdue = await this.#checkStandby()
+      if (overdue.length > 0) return overdue
+      await this.#pause(Math.min(untilMs, ...this.#standby.map(({ atMs }) => atMs)), signal)
+    }
+    return []
+  }
+
+  async #checkStandby(): Promise<readonly Uint8Array[]> {
+    const nowMs = this.#nowMs
+    const keys = this.#standby.filter(({ atMs }) => atMs <= nowMs).map(({ key }) => key)
+    if (keys.length === 0) return []
+    this.#standby = this.#standby.filter(({ atMs }) => atMs > nowMs)
+    const rows = await getMany(this.#context.store, keys)
+    return keys.filter((_, at) => rows[at]!.exists)
+  }
+
+  #pause(untilMs: number, signal: AbortSignal): Promise<void> | undefined {
+    if (!this.isSubscribed || this.hasUnread || signal.aborted) return undefined
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel()
+        signal.removeEventListener('abort', end)
+        this.#endWait = undefined
+        resolve()
+      }
+      const timer = this.#context.runtime.timer(Math.max(1, Math.ceil(untilMs - this.#nowMs)), end)
+      signal.addEventListener('abort', end)
+      this.#endWait = end
+    })
+  }
+
+  #onHint(hint: Hint): void {
+    this.noticeActivity()
+    for (const key of hint.keys) {
+      const dueInMs = Math.max(0, dueAtOf(key) - this.#context.runtime.clock.wallMs())
+      if (dueInMs > HINTED_POLL_MS) continue
+      const atMs = nextTick(this.#nowMs + dueInMs + STANDBY_MS, STANDBY_MS)
+      // With more rows than that, the first few are enough to wake the next workers.
+      if (hint.kind !== 'standby' && this.#unclaimed.length < KEYS_MAX) this.#unclaimed.push(key)
+      if (hint.kind === 'standby' && this.#standby.length < KEYS_MAX) this.#standby.push({ key, atMs })
+    }
+    if (hint.kind !== 'standby') {
+      this.#onOwnHint()
+      this.#unread.push(hint)
+      // A worker that does not look at its hints, for example while it waits for a rate limit, is busy too.
+      if (this.#isBusy || this.#unread.length > KEYS_MAX) this.unsubscribe()
+    }
+    this.#endWait?.()
+  }
+
+  #reset(): void {
+    this.#subscription = undefined
+    this.#unread = []
+    this.#unclaimed = []
+    this.#standby = []
+    this.#endWait?.()
+  }
+
+  get #nowMs(): number {
+    return this.#context.runtime.clock.monotonicMs()
+  }
+}

@@ -1,0 +1,178 @@
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
+import { text, utf8 } from '../../src/foundation/bytes.ts'
+import { type Hint, jobHintsOf } from '../../src/ports/key-value/job-hints.ts'
+import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
+import { ask } from './ask.ts'
+import { hasPooler, startPooler } from './pooler.ts'
+import { connect, createDatabase, openOn } from './postgres-databases.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const POLL = { timeout: 60_000, interval: 10 }
+const PATIENT = { timeoutMs: 60_000 }
+
+describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180_000 }, () => {
+  const server = new PostgresServer('max_connections = 300\n')
+  beforeAll(() => server.start(), 60_000)
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  const subscriptions = async (url: string) =>
+    (await ask(url, 'select from dure.watcher where id < 0')).length
+
+  /** Starts a worker in each client. `run` adds a job, and waits until it has started. */
+  async function startWorkers([producer, ...clients]: Dure[]) {
+    const started = new Set<number>()
+    for (const dure of clients)
+      await dure.queue<number>('q').work(({ data }) => void started.add(data), { concurrency: 5 })
+    let count = 0
+    const run = async (): Promise<void> => {
+      const job = count++
+      await producer!.queue<number>('q').add(job, PATIENT)
+      await vi.waitUntil(() => started.has(job), POLL)
+    }
+    /** A worker subscribes once it has noticed a job. */
+    const activate = (url: string) =>
+      expect.poll(() => run().then(() => subscriptions(url)), POLL).toBeGreaterThanOrEqual(clients.length)
+    return { run, activate }
+  }
+
+  const openMany = (url: string, count: number) =>
+    Promise.all(Array.from({ length: count }, () => openOn(url)))
+
+  test('a commit sends a hint for each new row to the newest subscribers, and one to a standby', async () => {
+    const url = await createDatabase(server.url)
+    const { store } = await openOn(url)
+    let received: string[] = []
+    const subscribe = (name: number) => {
+      const onHint = ({ kind, keys }: Hint) =>
+        received.push(
+          `${kind === 'standby' ? 'any' : name} ${kind} ${keys.map((key) => text(key).slice(4, 6))}`,
+        )
+      const listener = { onHint, onEnd: () => {} }
+      return vi.waitUntil(
+        () => jobHintsOf(store).subscribeToHints!(prefixRange(utf8('q\0a\0')), listener),
+        POLL,
+      )
+    }
+    const all = [await subscribe(0), await subscribe(1), await subscribe(2), await subscribe(3)]
+    const put = (...names: string[]) =>
+      store.commit({
+        operations: names.map((name) => ({ kind: 'put', key: utf8(`q\0a\0${name}`), value: utf8('') })),
+      })
+    const expectHints = async (...hints: string[]) => {
+      await expect.poll(() => received.toSorted(), POLL).toEqual(hints)
+      received = []
+    }
+    await store.put(utf8('q\0b\0x'), utf8(''))
+    await put('x')
+    await expectHints('3 claim x', 'any standby x')
+    await store.delete(utf8('q\0a\0x'))
+    await put('y', 'z')
+    await expectHints('2 claim y,z', '3 claim y,z', 'any standby y,z')
+    all[3]!.end([utf8('q\0a\0x'), utf8('q\0a\0y')])
+    await expectHints('2 claim y', 'any standby y')
+    await put(...Array.from({ length: 17 }, (_, i) => `${10 + i}`))
+    await expectHints('0 scan 10', '1 scan 10', '2 scan 10')
+    await put(...Array.from({ length: 4 }, (_, i) => `${i}`.repeat(1_020)))
+    await expectHints('0 scan 00', '1 scan 00', '2 scan 00')
+    all[0]!.renew()
+    const newest = () => ask(url, 'select id from dure.watcher order by due desc limit 1')
+    const oldest = await ask(url, 'select max(id) as id from dure.watcher')
+    await expect.poll(newest, POLL).toEqual(oldest)
+    await put('w')
+    await expectHints('0 claim w', 'any standby w')
+  })
+
+  test.for([4, 16])('a job costs at most eight statements with %i waiting clients', async (count) => {
+    const url = await createDatabase(server.url)
+    const { run, activate } = await startWorkers(await openMany(url, 1 + count))
+    await activate(url)
+    const query = vi.spyOn(pg.Client.prototype, 'query')
+    onTestFinished(() => query.mockRestore())
+    const startMs = performance.now()
+    for (let i = 0; i < 50; i++) await run()
+    // Each client also renews its lease, polls for expiry, and checks for dead workers.
+    const periodic = 3 * (1 + count) * Math.ceil((performance.now() - startMs) / 1_000)
+    expect(query.mock.calls.length - periodic).toBeLessThanOrEqual(8 * 50)
+  })
+
+  test('a full worker ends its subscription, and another one gets the job', async () => {
+    const url = await createDatabase(server.url)
+    const [producer, ...clients] = await openMany(url, 4)
+    const ended = Promise.withResolvers<void>()
+    onTestFinished(() => ended.resolve())
+    let running = 0
+    for (const dure of clients) {
+      await dure.queue<boolean>('q').work(({ data: isLong }) => {
+        if (isLong) running++
+        return isLong ? ended.promise : undefined
+      })
+    }
+    const queue = producer!.queue<boolean>('q')
+    await expect
+      .poll(() => queue.add(false).then(() => subscriptions(url)), { ...POLL, interval: 200 })
+      .toBe(3)
+    for (let count = 1; count <= 3; count++) {
+      await queue.add(true)
+      await expect.poll(() => running, POLL).toBe(count)
+    }
+    await expect.poll(() => queue.add(false).then(() => subscriptions(url)), POLL).toBe(0)
+  })
+
+  test('jobs start if their hints go to dead clients, or to no one', async () => {
+    const url = await createDatabase(server.url)
+    const { run, activate } = await startWorkers(await openMany(url, 3))
+    await activate(url)
+    const sql = await connect(url)
+    await sql.query(`insert into dure.watcher
+      select 'dead_' || channel, id, prefix, from_key, to_key, now() + interval '3 minutes' from dure.watcher where id < 0`)
+    await run()
+    // The worker that has found the job takes the place of the dead ones.
+    const newest = 'select channel from dure.watcher where id < 0 order by due desc limit 1'
+    await expect.poll(async () => (await sql.query(newest)).rows[0].channel, POLL).toMatch(/^dure_/)
+    await sql.query('delete from dure.watcher')
+    await run()
+    await expect.poll(() => subscriptions(url), POLL).toBeGreaterThan(0)
+  })
+
+  test('jobs start while the listening connections are broken, and the workers subscribe again', async () => {
+    const url = await createDatabase(server.url)
+    const { run, activate } = await startWorkers(await openMany(url, 3))
+    await activate(url)
+    await ask(
+      url,
+      "delete from dure.watcher; select pg_terminate_backend(pid) from pg_stat_activity where query like 'listen %'",
+    )
+    await run()
+    await activate(url)
+  })
+
+  test('jobs start after a failover, and the workers subscribe on the new primary', async () => {
+    await using servers = await testPostgres({ replicas: 1, synchronous: true })
+    const [url, replica] = servers.urls as [string, string]
+    await using cleanup = new AsyncDisposableStack()
+    const connect = async () => cleanup.use(await open({ engine: postgres({ url, replicas: [replica] }) }))
+    const { activate } = await startWorkers([await connect(), await connect(), await connect()])
+    await activate(url)
+    await servers.kill('1')
+    await servers.promote('2')
+    await servers.rebuild('1')
+    await activate(replica)
+  })
+
+  test.runIf(hasPooler).for(['transaction', 'session'] as const)(
+    'jobs start behind PgBouncer in %s mode',
+    async (mode) => {
+      await using cleanup = new AsyncDisposableStack()
+      const url = await startPooler(server.url, cleanup, mode)
+      const connect = async () => cleanup.use(await open({ engine: postgres({ url }) }))
+      const { run, activate } = await startWorkers([await connect(), await connect(), await connect()])
+      if (mode === 'session') await activate(server.url)
+      for (let i = 0; i < 10; i++) await run()
+      expect(await subscriptions(server.url)).toBe(mode === 'session' ? 2 : 0)
+    },
+  )
+})
