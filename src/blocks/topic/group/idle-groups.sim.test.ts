@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../../app/dure.ts'
 import { collect } from '../../../proof/workloads/testing/collect.ts'
-import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
+import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 
 const GROUPS = 40
 const IDLE_SECONDS = 60
@@ -61,4 +61,44 @@ test('idle groups apply a short keepMs on time', () =>
     for (const event of ['old', 'last']) await topic.publish(event)
     await sleep(16_000)
     expect(await collect(topic.read({ follow: false }))).toEqual([])
+  }))
+
+/** Starts a group with one member in each process, and waits until it has rebalanced. */
+async function subscribeMembers({ start, sleep }: Processes, members: number, handler: () => void) {
+  const processes = [start(), ...Array.from({ length: members - 1 }, () => start())] as const
+  for (const { dure } of processes) await dure.topic(`orders-${members}`).subscribe('payment', handler)
+  await sleep(10_000)
+  return processes
+}
+
+/** Publishes two events a second, and returns the members' store calls for each event. */
+async function callsPerEvent(world: Processes, members: number): Promise<number> {
+  const events = 120
+  let handled = 0
+  const processes = await subscribeMembers(world, members, () => void handled++)
+  const spies = processes.flatMap(({ store }) =>
+    (['commit', 'get', 'cursor', 'range', 'watch'] as const).map((method) => vi.spyOn(store, method)),
+  )
+  const topic = world.start().dure.topic<number>(`orders-${members}`, { key: String })
+  for (let event = 0; event < events; event++) {
+    await topic.publish(event)
+    await world.sleep(500)
+  }
+  expect(handled).toBe(events)
+  return spies.flatMap(({ mock }) => mock.calls).length / events
+}
+
+test('a group of 16 members makes at most 1.5 times the calls of a group of 4', () =>
+  inVirtualTime(async (processes) => {
+    const [few, many] = [await callsPerEvent(processes, 4), await callsPerEvent(processes, 16)]
+    expect(few).toBeLessThan(4.5)
+    expect(many).toBeLessThan(1.5 * few)
+  }))
+
+test('an event of a large group can be trimmed within five seconds', () =>
+  inVirtualTime(async (processes) => {
+    const [{ dure }] = await subscribeMembers(processes, 16, () => {})
+    await dure.topic('orders-16').publish('only')
+    await processes.sleep(5_000)
+    expect(await dure.topic('orders-16').trim({ olderThanMs: 0 })).toBe(1)
   }))

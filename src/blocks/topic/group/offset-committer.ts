@@ -19,6 +19,11 @@ import { putMarks } from './storage/stored-marks.ts'
  * checkpoints, and offsets that advanced only past the events of other slots (virtual partitions).
  */
 const COMMIT_INTERVAL_MS = 1_000
+/**
+ * A member without unfinished events divides this interval by the number of its slots. It only passes the events of
+ * other members, which cannot cause a redelivery, and a large group then commits no more often than one of four members.
+ */
+const IDLE_SLOT_INTERVAL_MS = 4 * COMMIT_INTERVAL_MS
 /** The number of finished events in one slot after which its checkpoint is written without waiting for the interval. */
 const CHECKPOINT_EVENTS = 500
 const STORE = 'store its position'
@@ -49,7 +54,7 @@ export class OffsetCommitter {
   #isChanged = false
   #isCheckpointDue = false
   #isClosed = false
-  #intervalTimer: Timer | undefined
+  #interval: { readonly timer: Timer; readonly delayMs: number } | undefined
 
   constructor(
     context: BlockContext,
@@ -76,12 +81,16 @@ export class OffsetCommitter {
    */
   advanced(): void {
     if (this.#isClosed) return
-    this.#intervalTimer ??= this.#context.runtime.timer(COMMIT_INTERVAL_MS, () => {
-      this.#intervalTimer = undefined
+    const delayMs = this.#intervalMs
+    if (this.#interval !== undefined && this.#interval.delayMs <= delayMs) return
+    this.#interval?.timer.cancel()
+    const timer = this.#context.runtime.timer(delayMs, () => {
+      this.#interval = undefined
       this.#isCheckpointDue = true
       this.#start()
       if (!this.#isSweeping) void this.#sweep()
     })
+    this.#interval = { timer, delayMs }
   }
 
   /**
@@ -109,7 +118,12 @@ export class OffsetCommitter {
 
   close(): void {
     this.#isClosed = true
-    this.#intervalTimer?.cancel()
+    this.#interval?.timer.cancel()
+  }
+
+  get #intervalMs(): number {
+    for (const { lanes } of this.#slots.values()) if (lanes.size > 0) return COMMIT_INTERVAL_MS
+    return Math.max(COMMIT_INTERVAL_MS, Math.ceil(IDLE_SLOT_INTERVAL_MS / Math.max(1, this.#slots.size)))
   }
 
   #start(): void {

@@ -33,6 +33,8 @@ const POLL_MS_PER_MEMBER = 30
  * client. Such a group can poll rarely, because it needs to act only when the watch reports a change or the lease ends.
  */
 const STABLE_POLL_MS_PER_MEMBER = 300
+/** That interval is also at least this value times the group's size, so a large group polls no more than one of four. */
+const STABLE_POLL_MS_PER_PEER = POLL_MS / 4
 /**
  * How long a member retries releasing its slots (virtual partitions) while the store fails. Ownership rows that remain
  * are deleted later, or expire with the lease.
@@ -91,6 +93,7 @@ interface PollResult {
    * pending.
    */
   readonly isStable: boolean
+  readonly groupSize: number
   /** How long this member still waits for the previous owners of free slots, or infinity. */
   readonly dueInMs: number
 }
@@ -205,9 +208,8 @@ export class Membership {
     if (polled === undefined) return
     this.#health.membership.succeeded()
     const { members } = this.#sessions
-    const stableMs = polled.isStable
-      ? Math.min(members * STABLE_POLL_MS_PER_MEMBER, this.#stablePollMsMax)
-      : 0
+    const rareMs = Math.max(members * STABLE_POLL_MS_PER_MEMBER, polled.groupSize * STABLE_POLL_MS_PER_PEER)
+    const stableMs = polled.isStable ? Math.min(rareMs, this.#stablePollMsMax) : 0
     const spreadMs = Math.max(members * POLL_MS_PER_MEMBER, stableMs)
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
     await waitForChange(this.#context, this.#rows.membership, {
@@ -271,7 +273,8 @@ export class Membership {
     this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
     const dueInMs = unowned.length > 0 ? graceMs : Number.POSITIVE_INFINITY
-    return { cursor, lease: session.lease, isStable: isBalanced && replays.length === 0, dueInMs }
+    const isStable = isBalanced && replays.length === 0
+    return { cursor, lease: session.lease, isStable, groupSize: members.length, dueInMs }
   }
 
   /** Records what this member has finished in the slots that it has lost. Returns whether it attempted a write. */
