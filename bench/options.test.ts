@@ -38,6 +38,21 @@ test('--rows selects the stores and the parts of indexes independently', () => {
   expect(() => read('scaling')).toThrow("--rows 'scaling' is not known; it can be directory")
 })
 
+test('the summary begins with the steady loads', () => {
+  expect(readOptions([], known).settings.summaryParts.slice(0, 3)).toEqual([
+    'postgres-arrivals',
+    'postgres-many-workers',
+    'postgres-snapshot',
+  ])
+})
+
+test('--rows selects the loads of postgres-steady', () => {
+  const read = (...args: string[]) => readOptions(['postgres-steady', ...args], ['postgres-steady']).settings
+  expect(read().steadyRows).toHaveLength(5)
+  expect(read('--rows', 'snapshot,busy-keys').steadyRows).toEqual(['snapshot', 'busy-keys'])
+  expect(() => read('--rows', 'keys')).toThrow("--rows 'keys' is not known; it can be arrivals")
+})
+
 test('what is not known is refused, naming what is', () => {
   expect(() => readOptions(['sped'], known)).toThrow(
     "benchmark 'sped' is not known; it can be speed, failover",

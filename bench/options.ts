@@ -3,11 +3,12 @@ import {
   INDEX_PARTS,
   INDEX_STORES,
   type Settings,
+  STEADY_ROWS,
   SUMMARY_PARTS,
   WORKER_ROWS,
 } from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              the summary: all headline ratios in one table, in about 30 minutes
+export const HELP = `npm run bench                              the summary: all headline ratios in one table, in about 45 minutes
 npm run bench -- --output before.json      the same, kept as a baseline
 npm run bench -- --baseline before.json    the same, with a mark on each ratio that got worse
 npm run bench -- --quick --rows speed      a short run of one part, to check the setup
@@ -17,6 +18,7 @@ npm run bench -- all --full --output figures.json
 
 Benchmarks
   summary       short runs of the headline loads, against etcd, Redis and libraries on PostgreSQL (the default)
+  postgres-steady  jobs that arrive steadily, also beside a snapshot, and busy keys, against pg-boss and graphile-worker
   speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight, against etcd
   processes     the same from 16 client processes with one call in flight each
   tls           writes and reads with and without TLS
@@ -69,12 +71,13 @@ Options
   --only etcd|dure         measure only this store
   --in-flight 1,64         calls in flight, for speed
   --operations put,get     kinds of call, for speed and processes
-  --rows speed,locks       parts of the summary: ${SUMMARY_PARTS.slice(0, 6).join(', ')},
-                           ${SUMMARY_PARTS.slice(6).join(', ')} (all)
+  --rows speed,locks       parts of the summary: ${SUMMARY_PARTS.slice(0, 4).join(', ')},
+                           ${SUMMARY_PARTS.slice(4).join(', ')} (all)
+  --rows arrivals,snapshot loads of postgres-steady: ${STEADY_ROWS.join(', ')} (all)
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
-  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-clients, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-clients, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
+  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-steady, postgres-clients, events, verify), kills (failover), seeds (simulator)
+  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-steady, postgres-clients, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths
   --directory PATH         where data directories go (the system's temporary directory)
@@ -147,6 +150,7 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
         .split(',')
         .map((text) => oneOf('--operations', text, ['put', 'get'])),
       rows: selected(rows, WORKER_ROWS),
+      steadyRows: selected(rows, STEADY_ROWS),
       indexStores: selected(rows, INDEX_STORES),
       indexParts: selected(rows, INDEX_PARTS),
       summaryParts: selected(rows, SUMMARY_PARTS),
@@ -162,11 +166,14 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
 function readRows(text: string | undefined, benchmarks: readonly string[]): readonly string[] {
   const known = new Set<string>([
     ...(benchmarks.includes('summary') ? SUMMARY_PARTS : []),
+    ...(benchmarks.includes('postgres-steady') ? STEADY_ROWS : []),
     ...(benchmarks.includes('workers') ? WORKER_ROWS : []),
     ...(benchmarks.includes('indexes') ? [...INDEX_STORES, ...INDEX_PARTS] : []),
   ])
   if (text !== undefined && known.size === 0)
-    throw new Error(`--rows applies to summary, workers and indexes, not to ${benchmarks.join(', ')}`)
+    throw new Error(
+      `--rows applies to summary, postgres-steady, workers and indexes, not to ${benchmarks.join(', ')}`,
+    )
   return text?.split(',').map((name) => oneOf('--rows', name, [...known])) ?? []
 }
 

@@ -2,12 +2,20 @@
 export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys', 'http'] as const
 export type WorkerRow = (typeof WORKER_ROWS)[number]
 
+/** The loads of the `postgres-steady` benchmark. */
+export const STEADY_ROWS = ['arrivals', 'many-workers', 'snapshot', 'high-rate', 'busy-keys'] as const
+export type SteadyRow = (typeof STEADY_ROWS)[number]
+
 /** The stores and the parts of the `indexes` benchmark. */
 export const INDEX_STORES = ['directory', 'cluster', 'postgres'] as const
 export const INDEX_PARTS = ['puts', 'pages'] as const
 
 /** The parts of the summary, in the order in which they run. */
 export const SUMMARY_PARTS = [
+  'postgres-arrivals',
+  'postgres-many-workers',
+  'postgres-snapshot',
+  'postgres-busy-keys',
   'speed',
   'processes',
   'locks',
@@ -46,6 +54,7 @@ export interface Settings {
   readonly inFlight: readonly number[]
   readonly operations: readonly ('put' | 'get')[]
   readonly rows: readonly WorkerRow[]
+  readonly steadyRows: readonly SteadyRow[]
   readonly indexStores: readonly (typeof INDEX_STORES)[number][]
   readonly indexParts: readonly (typeof INDEX_PARTS)[number][]
   readonly summaryParts: readonly SummaryPart[]

@@ -2,6 +2,7 @@ import type { Benchmark } from './benchmark.ts'
 
 const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['summary', async () => (await import('../summary/summary.ts')).summary],
+  ['postgres-steady', async () => (await import('./postgres-steady.ts')).postgresSteady],
   ['speed', async () => (await import('./speed.ts')).speed],
   ['processes', async () => (await import('./processes.ts')).processes],
   ['tls', async () => (await import('./tls.ts')).tls],

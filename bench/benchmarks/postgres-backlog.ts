@@ -6,6 +6,7 @@ import { startPgBoss } from '../contenders/postgres/pg-boss-queues.ts'
 import { postmasterPid, startPostgres } from '../contenders/postgres/start-postgres.ts'
 import { treeCpuTimeMs } from '../measurement/cpu-time.ts'
 import { median } from '../measurement/median.ts'
+import { StatementCounter } from '../measurement/statement-counter.ts'
 import { formatNumber } from '../report/table.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'
 import { formatFigures } from './postgres.ts'
@@ -125,16 +126,14 @@ export async function cpuMsOf(pid: number, call: () => Promise<number>, jobs: nu
   return (user + system) / 1_000 + treeCpuTimeMs(pid)! - serverMs
 }
 
-/** Counts the statements of all clients in this process. Both libraries send them with `pg`. */
 async function idleStatements(library: string, { idleMs }: Sizes): Promise<Figure> {
   await sleep(SETTLING_MS)
-  const { query } = pg.Client.prototype
-  let count = 0
-  pg.Client.prototype.query = function (this: pg.Client, ...given: unknown[]) {
-    count++
-    return Reflect.apply(query, this, given)
-  }
+  using statements = new StatementCounter()
   await sleep(idleMs)
-  pg.Client.prototype.query = query
-  return { load: BACKLOG_LOADS.idle, unit: 'statements/s', library, value: count / (idleMs / 1_000) }
+  return {
+    load: BACKLOG_LOADS.idle,
+    unit: 'statements/s',
+    library,
+    value: statements.count / (idleMs / 1_000),
+  }
 }

@@ -73,7 +73,8 @@ export async function measureJobs(target: JobTarget, settings: Settings, scope: 
     }
   })
   if (hasKeysAndTransactions) {
-    const drainKeys = async () => (await loads.backlog(JOBS_PER_KEY * keys, workers, keys)).drainedPerSecond
+    const drainKeys = async () =>
+      (await loads.backlog(JOBS_PER_KEY * keys, workers, { keys })).drainedPerSecond
     await drainKeys()
     await repeat(async () => record(KEYED_LOAD, 'jobs/s', await drainKeys()))
   }

@@ -48,7 +48,7 @@ export function bullmqQueues(
     addInTransaction: () => Promise.reject(new Error('BullMQ cannot join an SQL transaction')),
     async work(queue, tuning, handler) {
       const concurrency = typeof tuning === 'string' ? concurrencyFor(tuning) : tuning.concurrency
-      const worker = new Worker(queue, async () => handler(), { connection, concurrency })
+      const worker = new Worker(queue, async ({ data }) => handler(data), { connection, concurrency })
       await worker.waitUntilReady()
       return { [Symbol.asyncDispose]: () => worker.close() }
     },

@@ -31,14 +31,21 @@ export const ORDERED_BATCH_SIZE = 100
 
 /** The same number of jobs in flight per process for every library. */
 export interface FixedTuning {
+  /** The jobs in flight for each queue. */
   readonly concurrency: number
   /** How long the handler waits. A library that prefetches jobs does so only if this is undefined. */
   readonly jobMs?: number
   /** Dure's option of the same name. */
-  readonly keepMs?: number
+  readonly keepMs?: number | undefined
+  /** Whether one job of each key runs at a time. */
+  readonly isOrdered?: boolean
+  /** Whether pg-boss waits for notifications instead of polling. */
+  readonly isNotified?: boolean | undefined
   /** Whether Dure's workers use the HTTP API of a cluster instead of the library. */
   readonly overHttp?: boolean
 }
+
+export type JobHandler = (data: object) => void | Promise<void>
 
 /** One process's client of a job library. */
 export interface JobQueues extends AsyncDisposable {
@@ -48,5 +55,7 @@ export interface JobQueues extends AsyncDisposable {
   /** Adds a job in the open transaction of `client`. BullMQ has no such call. */
   addInTransaction(client: pg.Client, queue: string, data: object): Promise<unknown>
   /** Disposing of the worker waits until the completions of its jobs are stored. */
-  work(queue: string, tuning: Tuning, handler: () => void | Promise<void>): Promise<AsyncDisposable>
+  work(queue: string, tuning: Tuning, handler: JobHandler): Promise<AsyncDisposable>
+  /** For a library in which one pool of workers serves several queues. The others run `work` for each queue. */
+  workAll?(queues: readonly string[], tuning: FixedTuning, handler: JobHandler): Promise<AsyncDisposable>
 }

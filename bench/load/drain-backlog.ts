@@ -115,7 +115,7 @@ async function drain(
   }
   const [workersBeforeMs, serversBeforeMs] = [cpuMsOf(workerPids), cpuMsOf(serverPids)]
   const startMs = machineTimeMs()
-  await Promise.all(workers.map((worker) => worker.startWorker(queue, tuning)))
+  await Promise.all(workers.map((worker) => worker.startWorker([queue], tuning)))
   const deadlineMs = machineTimeMs() + DRAIN_MS_MAX
   // With slow jobs, polling for progress would cost as much as the jobs.
   if (typeof tuning !== 'string' && tuning.jobMs)

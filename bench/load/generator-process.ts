@@ -11,7 +11,9 @@ import { connectJobQueues } from '../contenders/connect-job-queues.ts'
 import type { ContenderClient, LeaseHandle } from '../contenders/contender.ts'
 import type { Coordinator } from '../contenders/coordinator.ts'
 import type { EventPeer } from '../contenders/event-peer.ts'
+import type { JobQueues } from '../contenders/job-queues.ts'
 import { Histogram } from '../measurement/histogram.ts'
+import { addArrivals } from './arrivals.ts'
 import { type KeyValueClient, runClosedLoop } from './closed-loop.ts'
 import { coordinate } from './coordinate.ts'
 import { CountingWorker } from './counting-worker.ts'
@@ -27,6 +29,7 @@ let leases: readonly LeaseHandle[] = []
 let coordinators: Coordinator[] = []
 let events: EventPeer | undefined
 let publishing: PublishAtRate | undefined
+let jobQueues: JobQueues | undefined
 let worker: CountingWorker | undefined
 
 process.on('disconnect', () => process.exit(0))
@@ -90,10 +93,16 @@ async function obey(order: Order): Promise<Answer> {
       publishing = new PublishAtRate(order.load)
       return { kind: 'measured', result: await publishing.run(events, order.serverPids) }
     case 'connect-jobs':
-      worker = new CountingWorker(await connectJobQueues(order.target))
+      jobQueues = await connectJobQueues(order.target)
+      worker = new CountingWorker(jobQueues)
+      flushCompileCache()
       return { kind: 'connected' }
+    case 'add-arrivals':
+      if (jobQueues === undefined) throw new Error('jobs were requested before a connection was opened')
+      await addArrivals(jobQueues, order.load)
+      return { kind: 'prepared' }
     case 'start-worker':
-      await connectedWorker().start(order.queue, order.tuning)
+      await connectedWorker().start(order.queues, order.tuning)
       return { kind: 'prepared' }
     case 'job-progress':
       return { kind: 'job-progress', progress: connectedWorker().progress }

@@ -1,5 +1,5 @@
 import pg from 'pg'
-import { pause } from '../../src/proof/clusters/wait-for.ts'
+import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { JOB, type JobQueues, type Tuning } from '../contenders/job-queues.ts'
 import { execute } from '../contenders/postgres/execute.ts'
 import { median } from '../measurement/median.ts'
@@ -9,21 +9,30 @@ import type { LoadGenerator } from './load-generator.ts'
 import { measureCalls } from './measure-calls.ts'
 
 const JOBS_PER_BULK_CALL = 10_000
-/** A drain that takes longer is stopped, and its rate is that of the jobs handled until then. */
 const DRAIN_MS_MAX = 10_000
 const START_MS_MAX = 10_000
 const PROGRESS_INTERVAL_MS = 10
 const IDLE_MS = 50
 
+interface BacklogOptions {
+  /** The jobs take this many keys in turn, and one job of each key runs at a time. */
+  readonly keys?: number
+  readonly tuning?: Tuning
+  /** A drain that takes longer is stopped, and its rate is that of the jobs handled until then. */
+  readonly drainMsMax?: number
+}
+
 /** The loads on one job library. The calling process is the application; workers are processes of their own. */
 export class JobLoads {
   readonly #queues: JobQueues
   readonly #url: string
+  readonly #queuePrefix: string
   #queueCount = 0
 
-  constructor(queues: JobQueues, url: string) {
+  constructor(queues: JobQueues, url: string, queuePrefix = 'queue') {
     this.#queues = queues
     this.#url = url
+    this.#queuePrefix = queuePrefix
   }
 
   /** Returns the jobs added per second, with one call per job. */
@@ -32,12 +41,13 @@ export class JobLoads {
     return (await measureCalls(() => this.#queues.add(queue, JOB), load, [])).perSecond
   }
 
-  /**
-   * Fills a queue with bulk calls, then drains it. The drain lasts from the first handler call until all completions are stored.
-   * With `keys`, the jobs take that many keys in turn, and one job of each key runs at a time.
-   */
-  async backlog(jobs: number, workers: readonly LoadGenerator[], keys?: number) {
-    const tuning = keys === undefined ? 'throughput' : 'ordered'
+  /** Fills a queue with bulk calls, then drains it. The drain lasts from the first handler call until all completions are stored. */
+  async backlog(jobs: number, workers: readonly LoadGenerator[], options: BacklogOptions = {}) {
+    const {
+      keys,
+      tuning = keys === undefined ? 'throughput' : 'ordered',
+      drainMsMax = DRAIN_MS_MAX,
+    } = options
     const queue = await this.#newQueue(tuning)
     const all = Array.from({ length: jobs }, (_, n) => (keys ? { ...JOB, tenant: `t${n % keys}` } : JOB))
     const fillFromMs = machineTimeMs()
@@ -53,14 +63,18 @@ export class JobLoads {
       const count = started.reduce((sum, { count }) => sum + count, 0)
       return { count, firstMs: Math.min(...started.map(({ firstMs }) => firstMs)) }
     }
-    await Promise.all(workers.map((worker) => worker.startWorker(queue, tuning)))
-    const deadlineMs = machineTimeMs() + DRAIN_MS_MAX
+    await Promise.all(workers.map((worker) => worker.startWorker([queue], tuning)))
+    await waitFor(
+      'the first job of the backlog',
+      START_MS_MAX,
+      async () => (await progress()).count || undefined,
+    )
+    const deadlineMs = machineTimeMs() + drainMsMax
     while ((await progress()).count < jobs && machineTimeMs() < deadlineMs) await pause(PROGRESS_INTERVAL_MS)
     await Promise.all(workers.map((worker) => worker.stopWorker()))
     const endMs = machineTimeMs()
     const { count, firstMs } = await progress()
-    if (count === 0 || count > jobs)
-      throw new Error(`a backlog of ${jobs} jobs led to ${count} handler calls`)
+    if (count > jobs) throw new Error(`a backlog of ${jobs} jobs led to ${count} handler calls`)
     return { addedPerSecond, drainedPerSecond: (1_000 * count) / (endMs - firstMs) }
   }
 
@@ -88,7 +102,7 @@ export class JobLoads {
     const queue = await this.#newQueue('latency')
     await using cleanup = new AsyncDisposableStack()
     const client = await this.#connect(cleanup)
-    await worker.startWorker(queue, 'latency')
+    await worker.startWorker([queue], 'latency')
     cleanup.defer(() => worker.stopWorker())
     await pause(IDLE_MS)
     const delaysMs: number[] = []
@@ -122,7 +136,7 @@ export class JobLoads {
   }
 
   async #newQueue(tuning: Tuning): Promise<string> {
-    const queue = `queue${this.#queueCount++}`
+    const queue = `${this.#queuePrefix}${this.#queueCount++}`
     await this.#queues.create(queue, tuning)
     return queue
   }

@@ -8,6 +8,7 @@ import type { Histogram } from '../measurement/histogram.ts'
 import type { JobProgress } from './counting-worker.ts'
 import type {
   Answer,
+  ArrivalLoad,
   CoordinationLoad,
   EventLoad,
   FanOutLoad,
@@ -82,7 +83,7 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
-  /** A worker process, for `startWorker`, `jobProgress` and `stopWorker`. */
+  /** A worker process, for `startWorker`, `jobProgress` and `stopWorker`, or a producer for `addArrivals`. */
   static async startJobs(target: JobTarget): Promise<LoadGenerator> {
     const generator = new LoadGenerator({ name: target.library, pids: [] })
     await generator.#order({ kind: 'connect-jobs', target }, GRACE_MS)
@@ -133,8 +134,12 @@ export class LoadGenerator implements AsyncDisposable {
     return this.#measure({ kind: 'publish', load, serverPids: this.#contender.pids })
   }
 
-  async startWorker(queue: string, tuning: Tuning): Promise<void> {
-    await this.#order({ kind: 'start-worker', queue, tuning }, GRACE_MS)
+  async addArrivals(load: ArrivalLoad): Promise<void> {
+    await this.#order({ kind: 'add-arrivals', load }, load.durationMs + GRACE_MS)
+  }
+
+  async startWorker(queues: readonly string[], tuning: Tuning): Promise<void> {
+    await this.#order({ kind: 'start-worker', queues, tuning }, GRACE_MS)
   }
 
   async jobProgress(): Promise<JobProgress> {

@@ -99,10 +99,21 @@ export interface EventLoad {
   readonly measureMs: number
 }
 
+/** Jobs that are added one by one, at random times and to random queues. */
+export interface ArrivalLoad {
+  readonly queues: readonly string[]
+  readonly jobs: number
+  readonly durationMs: number
+  /** Whether each job carries the time at which it was added, so that its worker records its latency. */
+  readonly isMeasured: boolean
+  readonly seed: number
+}
+
 /** What the harness sends to the process of the load generator, one at a time. */
 export type Order =
   | { readonly kind: 'connect-jobs'; readonly target: JobTarget }
-  | { readonly kind: 'start-worker'; readonly queue: string; readonly tuning: Tuning }
+  | { readonly kind: 'start-worker'; readonly queues: readonly string[]; readonly tuning: Tuning }
+  | { readonly kind: 'add-arrivals'; readonly load: ArrivalLoad }
   | { readonly kind: 'job-progress' }
   | { readonly kind: 'stop-worker' }
   | { readonly kind: 'connect'; readonly target: Target }

@@ -10,11 +10,13 @@ import { JOB_PARTS } from './job-parts.ts'
 import { type Part, runPart } from './part.ts'
 import type { Row } from './row.ts'
 import { SharedClusters } from './shared-clusters.ts'
+import { STEADY_PARTS } from './steady-parts.ts'
 
 /** Measures the headline loads one after another, and reports them in one table. */
 export async function summary(settings: Settings): Promise<Report<Summary>> {
   const baseline = settings.baseline === undefined ? undefined : readBaseline(settings.baseline)
   const parts: Readonly<Record<SummaryPart, Part>> = {
+    ...STEADY_PARTS,
     ...clusterParts(settings),
     ...JOB_PARTS,
     ...blobParts(settings),

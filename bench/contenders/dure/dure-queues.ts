@@ -6,6 +6,7 @@ import { startHttpWorker } from './http-worker.ts'
 
 /** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
 const CONCURRENCY = 500
+const ORDERED = { key: tenantOf, perKey: { concurrency: 1 } }
 
 export async function openDureQueues({ library, url, httpAddresses = [] }: JobTarget): Promise<JobQueues> {
   const dure = await open(library === 'Dure' ? { engine: postgres({ url }) } : { connect: url.split(',') })
@@ -20,13 +21,13 @@ export async function openDureQueues({ library, url, httpAddresses = [] }: JobTa
     addMany: (queue, all) => queueOf(queue).addMany(all),
     addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
     async work(queue, tuning, handler) {
-      if (tuning === 'ordered') {
-        const ordered = dure.queue<object>(queue, { key: tenantOf, perKey: { concurrency: 1 } })
-        return ordered.work(handler, { concurrency: ORDERED_BATCH_SIZE })
-      }
-      if (typeof tuning === 'string') return queueOf(queue).work(handler, { concurrency: CONCURRENCY })
-      const { concurrency, keepMs, overHttp } = tuning
-      if (!overHttp) return dure.queue(queue, { keepMs }).work(handler, { concurrency })
+      const run = ({ data }: { readonly data: object }) => handler(data)
+      if (tuning === 'ordered')
+        return dure.queue<object>(queue, ORDERED).work(run, { concurrency: ORDERED_BATCH_SIZE })
+      if (typeof tuning === 'string') return queueOf(queue).work(run, { concurrency: CONCURRENCY })
+      const { concurrency, keepMs, isOrdered, overHttp } = tuning
+      if (!overHttp)
+        return dure.queue<object>(queue, { keepMs, ...(isOrdered && ORDERED) }).work(run, { concurrency })
       // The worker processes spread over the nodes, as behind a load balancer.
       return startHttpWorker(
         httpAddresses[process.pid % httpAddresses.length]!,

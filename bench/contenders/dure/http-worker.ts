@@ -1,6 +1,7 @@
 import { Agent, request } from 'node:http'
 import { json } from 'node:stream/consumers'
-import type { JobTicket, TicketResult } from '../../../src/blocks/queue/remote/remote-types.ts'
+import type { RemoteJob, TicketResult } from '../../../src/blocks/queue/remote/remote-types.ts'
+import type { JobHandler } from '../job-queues.ts'
 
 /** Two batches are in flight, so that one is claimed while the other is completed. */
 const LOOPS = 2
@@ -10,7 +11,7 @@ const WAIT_MS = 20_000
 export function startHttpWorker(
   address: string,
   { queue, concurrency }: { readonly queue: string; readonly concurrency: number },
-  handler: () => void | Promise<void>,
+  handler: JobHandler,
 ): AsyncDisposable {
   const agent = new Agent({ keepAlive: true })
   const stopping = new AbortController()
@@ -30,12 +31,14 @@ export function startHttpWorker(
     const { signal } = stopping
     const claim = { max: Math.ceil(concurrency / LOOPS), wait_ms: WAIT_MS }
     while (!signal.aborted) {
-      const { jobs } = await post<{ jobs: JobTicket[] }>('claim', claim, signal).catch((error: unknown) => {
-        if (signal.aborted) return { jobs: [] }
-        throw error
-      })
+      const { jobs } = await post<{ jobs: RemoteJob<object>[] }>('claim', claim, signal).catch(
+        (error: unknown) => {
+          if (signal.aborted) return { jobs: [] }
+          throw error
+        },
+      )
       if (jobs.length === 0) continue
-      await Promise.all(jobs.map(() => handler()))
+      await Promise.all(jobs.map(({ data }) => handler(data)))
       const tickets = jobs.map(({ id, token }) => ({ id, token }))
       const { results } = await post<{ results: TicketResult[] }>('complete', { jobs: tickets })
       const refused = results.find(({ ok }) => !ok)

@@ -1,5 +1,12 @@
 import { createRequire } from 'node:module'
-import { type JobQueues, ORDERED_BATCH_SIZE, type Tuning, tenantOf } from '../job-queues.ts'
+import {
+  type FixedTuning,
+  type JobHandler,
+  type JobQueues,
+  ORDERED_BATCH_SIZE,
+  type Tuning,
+  tenantOf,
+} from '../job-queues.ts'
 
 /** The part of graphile-worker that is used here: the project is type-checked without its types. */
 interface GraphileWorker {
@@ -25,10 +32,21 @@ const SETTINGS = {
 function settingsFor(tuning: Tuning): object {
   if (tuning === 'ordered') return { ...SETTINGS, localQueue: { size: ORDERED_BATCH_SIZE } }
   if (typeof tuning === 'string') return SETTINGS
-  const { concurrency: concurrentJobs, jobMs } = tuning
+  const { concurrency: concurrentJobs, jobMs, isOrdered } = tuning
+  // Without a local queue, each slot fetches one job at a time.
+  if (isOrdered) return { concurrentJobs }
   // The default pool of 10 connections lets twelve processes fit into one server.
   if (jobMs === undefined) return { ...SETTINGS, concurrentJobs, maxPoolSize: 10, localQueue: { size: 100 } }
   return { concurrentJobs }
+}
+
+/**
+ * One pool claims as many jobs as the other libraries do for all these queues together. The local queue fetches one
+ * queue's share at a time. Without it, each idle slot would poll separately.
+ */
+function sharedSettings(queues: number, { concurrency }: FixedTuning): object {
+  const concurrentJobs = (queues - 1) * concurrency
+  return { ...SETTINGS, concurrentJobs, maxPoolSize: 10, localQueue: { size: concurrency } }
 }
 
 export async function connectGraphileWorker(url: string): Promise<JobQueues> {
@@ -40,6 +58,12 @@ export async function connectGraphileWorker(url: string): Promise<JobQueues> {
   const options = { logger, preset: { worker: { connectionString: url, ...SETTINGS } } }
   const utils = await makeWorkerUtils(options)
   await utils.migrate()
+  const startPool = async (queues: readonly string[], settings: object, handler: JobHandler) => {
+    const taskList = Object.fromEntries(queues.map((queue) => [queue, handler]))
+    const preset = { worker: { connectionString: url, ...settings } }
+    const runner = await run({ logger, preset, taskList, noHandleSignals: true, parsedCronItems: [] })
+    return { [Symbol.asyncDispose]: () => runner.stop() }
+  }
   return {
     create: async () => {},
     add: (queue, data) => utils.addJob(queue, data),
@@ -51,12 +75,8 @@ export async function connectGraphileWorker(url: string): Promise<JobQueues> {
         text: 'select id from graphile_worker.add_job($1, $2)',
         values: [queue, data],
       }),
-    async work(queue, tuning, handler) {
-      const taskList = { [queue]: handler }
-      const preset = { worker: { connectionString: url, ...settingsFor(tuning) } }
-      const runner = await run({ logger, preset, taskList, noHandleSignals: true, parsedCronItems: [] })
-      return { [Symbol.asyncDispose]: () => runner.stop() }
-    },
+    work: (queue, tuning, handler) => startPool([queue], settingsFor(tuning), handler),
+    workAll: (queues, tuning, handler) => startPool(queues, sharedSettings(queues.length, tuning), handler),
     [Symbol.asyncDispose]: () => utils.release(),
   }
 }

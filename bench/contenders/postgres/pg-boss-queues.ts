@@ -11,7 +11,11 @@ interface PgBoss {
   insert(name: string, jobs: readonly object[]): Promise<unknown>
   fetch(name: string): Promise<readonly { readonly id: string }[]>
   complete(name: string, id: string, data?: null, options?: object): Promise<unknown>
-  work(name: string, options: object, handler: (jobs: readonly unknown[]) => Promise<void>): Promise<unknown>
+  work(
+    name: string,
+    options: object,
+    handler: (jobs: readonly { readonly data: object }[]) => Promise<void>,
+  ): Promise<unknown>
   deleteQueuedJobs(name: string): Promise<number>
   offWork(name: string, options: object): Promise<void>
   stop(options: object): Promise<void>
@@ -26,6 +30,21 @@ const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
   latency: POLLING,
   ordered: { ...POLLING, batchSize: ORDERED_BATCH_SIZE, burstWhenBatchFull: true, groupConcurrency: 1 },
 }
+
+function workOptions(tuning: Tuning): object {
+  if (typeof tuning === 'string') return WORK[tuning]
+  const { concurrency, isOrdered, isNotified } = tuning
+  return {
+    // With notifications, pg-boss polls only every 30 seconds by default.
+    ...(!isNotified && POLLING),
+    batchSize: concurrency,
+    burstWhenBatchFull: true,
+    ...(isOrdered && { groupConcurrency: 1 }),
+  }
+}
+
+const notifies = (tuning: Tuning): boolean =>
+  typeof tuning === 'string' ? tuning === 'latency' : tuning.isNotified === true
 
 export async function startPgBoss(options: object): Promise<PgBoss> {
   const { PgBoss } = createRequire(import.meta.url)('pg-boss') as { PgBoss: new (options: object) => PgBoss }
@@ -44,7 +63,7 @@ export async function connectPgBoss(url: string): Promise<JobQueues> {
   const boss = await startPgBoss({ connectionString: url, max: CONNECTIONS, useListenNotify: true })
   return {
     // PostgreSQL serializes commits that notify, so notifications are on only where they help.
-    create: (queue, tuning) => boss.createQueue(queue, { partition: true, notify: tuning === 'latency' }),
+    create: (queue, tuning) => boss.createQueue(queue, { partition: true, notify: notifies(tuning) }),
     add: (queue, data) => boss.send(queue, data),
     addMany: (queue, all) =>
       boss.insert(
@@ -56,11 +75,9 @@ export async function connectPgBoss(url: string): Promise<JobQueues> {
       ),
     addInTransaction: (client, queue, data) => boss.send(queue, data, inTransaction(client)),
     async work(queue, tuning, handler) {
-      const options =
-        typeof tuning === 'string'
-          ? WORK[tuning]
-          : { ...POLLING, batchSize: tuning.concurrency, burstWhenBatchFull: true }
-      await boss.work(queue, options, async (jobs) => void (await Promise.all(jobs.map(handler))))
+      await boss.work(queue, workOptions(tuning), async (jobs) => {
+        await Promise.all(jobs.map(({ data }) => handler(data)))
+      })
       return { [Symbol.asyncDispose]: () => boss.offWork(queue, { wait: true }) }
     },
     [Symbol.asyncDispose]: () => boss.stop({ graceful: false }),

@@ -1,0 +1,89 @@
+import { type SteadySetup, SteadySystem } from '../load/steady-system.ts'
+import { formatSteadyResults, type SteadyResult } from '../report/steady-results.ts'
+import { formatNumber } from '../report/table.ts'
+import { CannotRun, type Report, type Settings, type SteadyRow } from './benchmark.ts'
+
+/** A warm-up outlasts Dure's `keepMs`, so that results expire throughout the measurement. */
+const LENGTHS = {
+  quick: { rounds: 1, seconds: 1, warmUpMs: 500, snapshotJobs: 1_000, keyedJobs: 1_000 },
+  normal: { rounds: 3, seconds: 10, warmUpMs: 6_000, snapshotJobs: 60_000, keyedJobs: 20_000 },
+  full: { rounds: 7, seconds: 20, warmUpMs: 10_000, snapshotJobs: 60_000, keyedJobs: 20_000 },
+} as const
+/** A drain handles many more jobs a second, so it needs only this share of a round's length. */
+const DRAIN_SHARE = 0.3
+
+const SYSTEMS = {
+  Dure: { library: 'Dure', processes: 4 },
+  'Dure, 16 processes': { library: 'Dure', processes: 16 },
+  'pg-boss, polling': { library: 'pg-boss', processes: 4 },
+  'pg-boss, notified': { library: 'pg-boss', processes: 4, isNotified: true },
+  'graphile-worker': { library: 'graphile-worker', processes: 4 },
+} as const satisfies Record<string, SteadySetup>
+export type SteadySystemName = keyof typeof SYSTEMS
+
+interface SteadyLoad {
+  readonly name: string
+  /** The first is compared with the others. */
+  readonly systems: readonly SteadySystemName[]
+  /** Without a rate of arrivals, the load is a drain of busy keys. */
+  readonly perSecond?: number
+  readonly hasSnapshot?: boolean
+}
+
+const ALL = ['Dure', 'pg-boss, polling', 'pg-boss, notified', 'graphile-worker'] as const
+
+export const STEADY_LOADS: Readonly<Record<SteadyRow, SteadyLoad>> = {
+  arrivals: { name: '20 jobs/s', systems: ALL, perSecond: 20 },
+  'many-workers': { name: '20 jobs/s, 16 processes', systems: ['Dure, 16 processes', 'Dure'], perSecond: 20 },
+  snapshot: { name: '20 jobs/s beside a snapshot', systems: ALL, perSecond: 20, hasSnapshot: true },
+  'high-rate': { name: '200 jobs/s', systems: ALL, perSecond: 200 },
+  'busy-keys': { name: 'drain ten busy keys', systems: ['Dure', 'pg-boss, polling', 'graphile-worker'] },
+}
+
+/** The load of most applications: a few jobs a second, and many workers that wait. */
+export async function postgresSteady(settings: Settings): Promise<Report> {
+  const results = await measureSteadyLoads(settings.steadyRows, settings)
+  return { benchmark: 'postgres-steady', data: results, text: formatSteadyResults(results) }
+}
+
+export async function measureSteadyLoads(
+  rows: readonly SteadyRow[],
+  settings: Settings,
+): Promise<SteadyResult[]> {
+  if (process.platform !== 'linux')
+    throw new CannotRun("the server's CPU time is read from /proc, which needs Linux")
+  const results: SteadyResult[] = []
+  for (const row of rows) results.push(...(await measureLoad(STEADY_LOADS[row], settings)))
+  return results
+}
+
+async function measureLoad(load: SteadyLoad, settings: Settings): Promise<SteadyResult[]> {
+  const { name, perSecond } = load
+  const lengths = LENGTHS[settings.mode]
+  const measureMs = 1_000 * (settings.seconds ?? lengths.seconds)
+  const measure = async (running: SteadySystem, seed: number) =>
+    perSecond === undefined
+      ? { perSecond: await running.drainBusyKeys(lengths.keyedJobs, DRAIN_SHARE * measureMs) }
+      : running.measure({ perSecond, warmUpMs: lengths.warmUpMs, measureMs, seed })
+
+  await using cleanup = new AsyncDisposableStack()
+  const sides = []
+  for (const system of load.systems) {
+    const running = await SteadySystem.start(SYSTEMS[system], cleanup)
+    if (load.hasSnapshot) await running.holdSnapshot(lengths.snapshotJobs, cleanup)
+    // A drain has no warm-up of its own, so its first round is discarded.
+    if (perSecond === undefined) await measure(running, 0)
+    settings.progress(`${name}, ${system}: ready`)
+    sides.push({ system, running, rounds: [] as SteadyResult['rounds'][number][] })
+  }
+  for (let round = 1; round <= (settings.rounds ?? lengths.rounds); round++) {
+    // The order alternates, so that a drift in the machine's speed favours no system.
+    for (const { system, running, rounds } of round % 2 === 1 ? sides : sides.toReversed()) {
+      const figures = await measure(running, round)
+      rounds.push(figures)
+      const listed = Object.entries(figures).map(([figure, value]) => `${figure} ${formatNumber(value)}`)
+      settings.progress(`${name}, round ${round}, ${system}: ${listed.join(', ')}`)
+    }
+  }
+  return sides.map(({ system, rounds }) => ({ load: name, system, rounds }))
+}
