@@ -78,7 +78,7 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     await expectHints('0 scan 10', '1 scan 10', '2 scan 10')
     await put(...Array.from({ length: 4 }, (_, i) => `${i}`.repeat(1_020)))
     await expectHints('0 scan 00', '1 scan 00', '2 scan 00')
-    all[0]!.renew()
+    all[0]!.noticeClaim(false)
     const newest = () => ask(url, 'select id from dure.watcher order by due desc limit 1')
     const oldest = await ask(url, 'select max(id) as id from dure.watcher')
     await expect.poll(newest, POLL).toEqual(oldest)

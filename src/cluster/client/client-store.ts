@@ -7,6 +7,7 @@ import type { CountedRange, CountResult } from '../../ports/key-value/count.ts'
 import { countByScan } from '../../ports/key-value/count-rows.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
+import type { JobHints } from '../../ports/key-value/job-hints.ts'
 import type {
   CallOptions,
   CommitResult,
@@ -36,6 +37,7 @@ import {
   validateReadOptions,
 } from '../../ports/key-value/validation.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
+import { hintsFromWatch } from '../../ports/key-value/watch-hints.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
   LINK_STAMPS_VERSION,
@@ -75,8 +77,9 @@ import { readCursor } from './watch/cursor-string.ts'
  * Implements `KeyValueStore` on a cluster by routing each key to its Raft group. Most keys belong to the system group
  * (group 0). The client learns of other groups by reading the partition maps when a node refuses a key.
  */
-export class ClientStore implements KeyValueStore {
+export class ClientStore implements KeyValueStore, JobHints {
   readonly guarantees: Guarantees
+  readonly subscribeToHints: JobHints['subscribeToHints']
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #first: GroupStore
@@ -92,6 +95,9 @@ export class ClientStore implements KeyValueStore {
   /** `client` is the client of the system group. */
   constructor(runtime: Runtime, client: Client, guarantees: Guarantees, onClose?: () => Promise<void>) {
     this.guarantees = guarantees
+    // The workers of an embedded node share its process, so waking them all costs little.
+    if (guarantees.engine !== 'embedded')
+      this.subscribeToHints = (range, listener) => hintsFromWatch(this, runtime, range, listener)
     this.#runtime = runtime
     this.#client = client
     this.#first = new GroupStore(runtime, client, guarantees, onClose)

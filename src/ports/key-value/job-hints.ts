@@ -6,10 +6,12 @@ import type { KeyRange, KeyValueStore } from './key-value-store.ts'
  */
 export interface JobHints {
   /**
-   * Joins the subscribers of a queue's range. Each later commit that puts rows there sends a hint to the newest subscribers,
-   * one for each row, and to one standby. Resolves to undefined if the store cannot deliver hints at present.
+   * Joins the subscribers of a queue's range. For each row that a later commit puts there, at least one of them gets a hint.
+   * Resolves to undefined if the store cannot deliver hints at present.
    */
-  subscribeToHints?(range: KeyRange, listener: HintListener): Promise<HintSubscription | undefined>
+  readonly subscribeToHints?:
+    | ((range: KeyRange, listener: HintListener) => Promise<HintSubscription | undefined>)
+    | undefined
 }
 
 export interface Hint {
@@ -23,13 +25,16 @@ export interface Hint {
 
 export interface HintListener {
   onHint(hint: Hint): void
-  /** Called if the store ends the subscription, for example because its connection has broken. */
-  onEnd(): void
+  /** Called if the store ends the subscription, for example because its connection has broken. The worker reports `error`. */
+  onEnd(error?: unknown): void
 }
 
 export interface HintSubscription {
-  /** Makes this subscriber the newest. */
-  renew(): void
+  /**
+   * Reports that the subscriber has claimed a row, so that the store prefers it. If no hint had asked it to, the subscriber
+   * that did get the hint may be dead.
+   */
+  noticeClaim(wasAsked: boolean): void
   /** Ends the subscription, and sends the keys that it has not dealt with to other subscribers. */
   end(unclaimed: readonly Uint8Array[]): void
 }

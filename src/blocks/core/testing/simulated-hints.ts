@@ -28,7 +28,7 @@ export class SimulatedHints {
   }
 
   /** Returns the capability of one process. While `isAlive` returns false, that process receives and sends nothing. */
-  connect(isAlive: () => boolean): Required<JobHints> {
+  connect(isAlive: () => boolean): JobHints {
     return {
       subscribeToHints: async (range, { onHint, onEnd }) => {
         const listener = {
@@ -43,7 +43,7 @@ export class SimulatedHints {
         const remove = () => (this.#subscribers = this.#subscribers.filter((other) => other !== subscriber))
         this.#subscribers.unshift(subscriber)
         return {
-          renew: () => void (isAlive() && remove().unshift(subscriber)),
+          noticeClaim: (wasAsked) => void (!wasAsked && isAlive() && remove().unshift(subscriber)),
           end: (unclaimed) => {
             if (!isAlive()) return
             subscriber.isEnded = true

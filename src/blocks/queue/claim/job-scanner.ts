@@ -34,7 +34,7 @@ export const FULL_SCAN_COST_FACTOR = 20
  * whose clock is behind.
  */
 const CLOCK_SKEW_MS = 200
-const DISTANT_MS = 60_000
+export const DISTANT_MS = 60_000
 
 export interface ScanResult {
   /** Rows that are due and not claimed, in queue order. */

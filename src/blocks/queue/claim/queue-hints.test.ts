@@ -129,10 +129,10 @@ test('the job of a killed worker is recovered within a second after its lease ha
     expect(starts.get(id)).toHaveLength(2)
   }))
 
-test('workers stop scanning a queue that has been empty for a minute, and still get its next job', () =>
+test('workers stop scanning a queue that has been empty for a while, and still get its next job', () =>
   inVirtualTime(async (processes) => {
     const { add, requests } = await startWorkers(processes, 4)
-    await processes.sleep(75_000)
+    await processes.sleep(45_000)
     const before = requests()
     await processes.sleep(120_000)
     expect(requests()).toBe(before)

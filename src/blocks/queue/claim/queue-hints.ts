@@ -3,9 +3,10 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import { type Hint, type HintSubscription, jobHintsOf } from '../../../ports/key-value/job-hints.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { kindOf, partRange, positionOf, rowKey } from '../job-rows.ts'
+import { DISTANT_MS } from './job-scanner.ts'
 
 /** How long after its last job a worker keeps its subscription. It then watches the queue, which needs no periodic scans. */
-const ACTIVE_MS = 60_000
+const ACTIVE_MS = 30_000
 /** A standby gives the chosen worker at least this long, and at most twice as long, to claim a row. */
 const STANDBY_MS = 100
 /** The longest interval between two scans of a subscribed worker. Every worker finds a job that is due later than this. */
@@ -37,6 +38,8 @@ export class QueueHints {
   #unclaimed: Uint8Array[] = []
   /** The rows that another worker is expected to claim, each with the time at which this one checks that it has. */
   #standby: { readonly key: Uint8Array; readonly atMs: number }[] = []
+  /** Why the store has ended the subscription. The next attempt to subscribe throws it, so that the worker backs off. */
+  #error: unknown
   #isBusy = false
   #endWait: (() => void) | undefined
 
@@ -60,16 +63,23 @@ export class QueueHints {
     return this.#unread.length > 0
   }
 
-  noticeActivity(): void {
-    this.#activeUntilMs = this.#nowMs + ACTIVE_MS
+  /** Records that the queue has a new row. A job that is not due soon does not make it active. */
+  noticeRow(key: Uint8Array): void {
+    if (!this.#isDistant(key)) this.#activeUntilMs = this.#nowMs + ACTIVE_MS
   }
 
   /** If it succeeds, every row that a later scan does not see causes a hint to some worker. */
   async subscribe(): Promise<void> {
+    const error = this.#error
+    this.#error = undefined
+    if (error !== undefined) throw error
     const range = { from: rowKey(this.#queue, 'job'), to: partRange(this.#queue, 'next').to }
     this.#subscription = await jobHintsOf(this.#context.store).subscribeToHints?.(range, {
       onHint: (hint) => this.#onHint(hint),
-      onEnd: () => this.#reset(),
+      onEnd: (error) => {
+        this.#error = error
+        this.#reset()
+      },
     })
   }
 
@@ -79,9 +89,10 @@ export class QueueHints {
     this.#reset()
   }
 
-  /** Asks for the next hints, because the worker that gets them has left a job waiting. It may be dead. */
-  renew(): void {
-    this.#subscription?.renew()
+  /** See `HintSubscription.noticeClaim`. */
+  noticeClaim(wasAsked: boolean): void {
+    this.#activeUntilMs = this.#nowMs + ACTIVE_MS
+    this.#subscription?.noticeClaim(wasAsked)
   }
 
   take(): readonly Hint[] {
@@ -107,8 +118,8 @@ export class QueueHints {
   }
 
   /**
-   * Waits for a hint, the signal, or `untilMs` on the monotonic clock. Returns the rows that another worker should have
-   * claimed by now, and has not.
+   * Waits for a hint, the signal, or the time of the next scan. Returns the rows that another worker should have claimed
+   * by now, and has not.
    */
   async wait(untilMs: number, signal: AbortSignal): Promise<readonly Uint8Array[]> {
     while (this.isSubscribed && !this.hasUnread && !signal.aborted && this.#nowMs < untilMs) {
@@ -144,8 +155,9 @@ export class QueueHints {
   }
 
   #onHint(hint: Hint): void {
-    this.noticeActivity()
+    if (hint.kind !== 'scan' && hint.keys.every((key) => this.#isDistant(key))) return
     for (const key of hint.keys) {
+      this.noticeRow(key)
       const dueInMs = Math.max(0, dueAtOf(key) - this.#context.runtime.clock.wallMs())
       if (dueInMs > HINTED_POLL_MS) continue
       const atMs = nextTick(this.#nowMs + dueInMs + STANDBY_MS, STANDBY_MS)
@@ -160,6 +172,10 @@ export class QueueHints {
       if (this.#isBusy || this.#unread.length > KEYS_MAX) this.unsubscribe()
     }
     this.#endWait?.()
+  }
+
+  #isDistant(key: Uint8Array): boolean {
+    return dueAtOf(key) - this.#context.runtime.clock.wallMs() > DISTANT_MS
   }
 
   #reset(): void {

@@ -1,10 +1,12 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { collect } from '../../../ports/key-value/conformance/conformance-case.ts'
+import type { JobHints } from '../../../ports/key-value/job-hints.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { hintsFromWatch } from '../../../ports/key-value/watch-hints.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { SimulatedHints } from '../../core/testing/simulated-hints.ts'
 import type { Job } from '../job-handler.ts'
@@ -33,6 +35,8 @@ interface Data {
   readonly after?: number | undefined
 }
 
+type WakeUp = 'a watch' | 'hints' | 'hints from a watch'
+
 const pick = <Value>({ runtime }: Processes, values: readonly Value[]): Value =>
   values[runtime.random.integer(0, values.length - 1)]!
 
@@ -44,16 +48,18 @@ class Network {
   readonly latencyMs: number
   readonly skewMs: number
   readonly hints: SimulatedHints | undefined
+  readonly #wakeUp: WakeUp
   readonly #hasClaim: boolean
   readonly #processes: Processes
 
-  constructor(processes: Processes, hasHints: boolean) {
+  constructor(processes: Processes, wakeUp: WakeUp) {
+    this.#wakeUp = wakeUp
     this.#processes = processes
     this.lossRate = pick(processes, [0, 0.02, 0.08])
     this.latencyMs = pick(processes, [1, 10, 50])
     this.skewMs = pick(processes, [0, 0, 100, 3_000])
     this.#hasClaim = pick(processes, [true, false])
-    if (!hasHints) return
+    if (wakeUp !== 'hints') return
     this.hints = new SimulatedHints(processes, this.latencyMs)
     this.hints.lossRate = pick(processes, [0, 0, 0.3])
   }
@@ -66,8 +72,11 @@ class Network {
     const send = <Value>(isWrite: boolean, request: () => Promise<Value>) =>
       this.#send(isWrite, losesRequests, request)
     let isAlive = true
-    const remote: KeyValueStore = {
+    const remote: KeyValueStore & JobHints = {
       ...this.hints?.connect(() => isAlive),
+      ...(this.#wakeUp === 'hints from a watch' && {
+        subscribeToHints: (range, listener) => hintsFromWatch(remote, runtime, range, listener),
+      }),
       guarantees: store.guarantees,
       get: (...args) => send(false, () => store.get(...args)),
       put: (...args) => send(true, () => store.put(...args)),
@@ -148,10 +157,10 @@ class Observer {
   }
 }
 
-async function runScenario(processes: Processes, hasHints: boolean): Promise<void> {
+async function runScenario(processes: Processes, wakeUp: WakeUp): Promise<void> {
   const { runtime, sleep } = processes
   const { random, clock } = runtime
-  const network = new Network(processes, hasHints)
+  const network = new Network(processes, wakeUp)
   const isLossless = network.lossRate === 0
   const perKey = {
     concurrency: pick(processes, [undefined, 1, 1, 3]),
@@ -258,8 +267,8 @@ async function runScenario(processes: Processes, hasHints: boolean): Promise<voi
   }
 
   network.lossRate = 0
-  // A worker keeps its subscription to hints for a minute after its last job.
-  await sleep(hasHints ? 75_000 : 15_000)
+  // A worker keeps its subscription to hints for 30 seconds after its last job.
+  await sleep(wakeUp === 'a watch' ? 15_000 : 45_000)
   const { requests, writes } = network
   await sleep(60_000)
   expect(network.writes).toBe(writes)
@@ -268,11 +277,9 @@ async function runScenario(processes: Processes, hasHints: boolean): Promise<voi
 
 const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, at) => FIRST_SEED + at)
 
-test.for(SEEDS)(
-  'under random faults, limits and order hold, all jobs end, and no row is left (seed %i)',
-  (seed) => inVirtualTime((processes) => runScenario(processes, false), undefined, seed),
-)
-
-test.for(SEEDS)('the same holds if workers are woken by hints, and some are lost (seed %i)', (seed) =>
-  inVirtualTime((processes) => runScenario(processes, true), undefined, seed),
-)
+describe.for<WakeUp>(['a watch', 'hints', 'hints from a watch'])('workers that are woken by %s', (wakeUp) => {
+  test.for(SEEDS)(
+    'under random faults, limits and order hold, all jobs end, and no row is left (seed %i)',
+    (seed) => inVirtualTime((processes) => runScenario(processes, wakeUp), undefined, seed),
+  )
+})
