@@ -128,6 +128,73 @@ describe.runIf(requirePostgres())('claims and batched statements on PostgreSQL',
     expect(await sql("select from dure.last_batch where results::text like '%moved%'")).toEqual([])
   })
 
+  describe('after a claim has emptied its source', () => {
+    const claim = async (queue: string, limit = 5) => claimedValues(await store.claim!(claimOf(queue, limit)))
+    const empty = async (queue: string) => {
+      await enqueue(queue, ['first'])
+      expect(await claim(queue)).toEqual(['first'])
+    }
+
+    test('the next claims take the rows that were written since, in key order', async () => {
+      await empty('again')
+      await enqueue('again', ['d', 'b', 'gone', 'back'])
+      await store.commit({
+        operations: [remove('again/job/gone'), remove('again/job/back'), put('again/jobs')],
+      })
+      const [, claimed] = await Promise.all([enqueue('again', ['c', 'a', 'back']), claim('again', 2)])
+      expect(claimed).toEqual(['a', 'b'])
+      expect(await claim('again')).toEqual(['back', 'c', 'd'])
+    })
+
+    test('a row that was skipped is taken by a claim without the marker', async () => {
+      await enqueue('marked', ['a', 'b'])
+      const skipping = { ...claimOf('marked', 5), skipMarker: utf8('a') }
+      expect(claimedValues(await store.claim!(skipping))).toEqual(['b'])
+      expect(await claim('marked')).toEqual(['a'])
+    })
+
+    test('a row is found behind many other changes', async () => {
+      await empty('busy')
+      for (let i = 0; i < 11; i++) await enqueue(`other${i}`, numbers(100))
+      await enqueue('busy', ['a'])
+      expect(await claim('busy')).toEqual(['a'])
+    })
+
+    test.for([
+      ['compacted', 'update dure.state set compacted = commits'],
+      ['restored', 'select dure.leap(0)'],
+    ])('a row is found in a %s store whose feed lacks it', async ([queue, statement]) => {
+      await empty(queue!)
+      await enqueue(queue!, ['a'])
+      await sql(`delete from dure.change where key like '${queue}/%'; ${statement}`)
+      expect(await claim(queue!)).toEqual(['a'])
+    })
+
+    test('the next claim does not step over the rows that an old snapshot keeps', async () => {
+      await using cleanup = new AsyncDisposableStack()
+      const report = cleanup.adopt(new pg.Client(server.url), (own) => own.end())
+      await report.connect()
+      await report.query('begin isolation level repeatable read; select')
+      let sent: unknown
+      const own = await openObserved(cleanup, ({ values = [] }) => {
+        sent = values.find((value) => String(value).includes('"claim"')) ?? sent
+      })
+      await sql(`insert into dure.entry select convert_to('aged/job/' || i, 'utf8'), '', 1 from generate_series(1, 3000) as i;
+        delete from dure.entry where key like 'aged/%'`)
+      for (const id of ['a', 'b']) {
+        await enqueue('aged', [id])
+        expect(claimedValues(await own.claim!(claimOf('aged', 5)))).toEqual([id])
+      }
+      const entriesRead = async () =>
+        Number((await sql("select pg_stat_get_xact_tuples_returned('dure.entry_pkey'::regclass) as n"))[0].n)
+      await sql('begin')
+      cleanup.defer(async () => void (await sql('rollback')))
+      const before = await entriesRead()
+      await client.query('select dure.commit(null, 0, $1)', [sent])
+      expect((await entriesRead()) - before).toBeLessThan(20)
+    })
+  })
+
   test('a claim that moves nothing writes nothing', async () => {
     const written = () =>
       sql('select xmin::text from dure.last_batch union all select xmin::text from dure.state order by 1')
