@@ -87,6 +87,15 @@ describe.runIf(requirePostgres())('expiry and clean-up on PostgreSQL', { timeout
     },
   )
 
+  test('beside an old snapshot, a read of keys does not scan a table that has few live rows', async () => {
+    const { run, readsOf } = await storeBesideSnapshot()
+    await run(`insert into dure.entry select int4send(i), convert_to(repeat('x', 500), 'utf8'), 1 from generate_series(1, ${ROWS}) as i;
+      delete from dure.entry where version = 1 and due is null`)
+    await run(`${put("'live' || i", { count: 2 })}; analyze dure.entry`)
+    const keys = Array.from({ length: 10 }, (_, i) => `live${i}`)
+    expect(await readsOf(`select from dure.read_keys('{${keys}}')`)).toBeLessThan(100)
+  })
+
   test('beside an old snapshot, a new lease does not step over released ones', async () => {
     const { run, usualReadsOf } = await storeBesideSnapshot()
     const grant = "select dure.grant_lease('1 hour')"

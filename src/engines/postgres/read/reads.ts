@@ -70,7 +70,9 @@ export class Reads {
     const { schema } = this.#connections
     const staging = ` union all select encode(key, 'hex'), null, null from ${schema}.staged_keys($1::text::bytea[]) as key`
     const text = (isThisStore: string): string =>
-      `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${isThisStore}${tx === undefined ? staging : ''}`
+      tx === undefined
+        ? `select ${ENTRY_COLUMNS} from ${schema}.read_keys($1::text::bytea[]) where ${isThisStore}${staging}`
+        : `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${isThisStore}`
     // Send the keys as one array literal in text form, because drivers disagree about how to send an array of buffers.
     const elements = [...new Set(keys.map(hexOf))].map((hex) => `"\\\\x${hex}"`)
     const rows = await this.#connections.query(call, { text, values: [`{${elements.join()}}`] }, tx)

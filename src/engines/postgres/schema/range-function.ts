@@ -3,10 +3,19 @@ import { drainedSql } from './staging.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
- * Returns the SQL that creates `read_ranges`, which reads several short key ranges in one call (see `short-ranges.ts`).
- * `schema` is a quoted identifier.
+ * Returns the SQL that creates `read_keys`, and `read_ranges`, which reads several short key ranges in one call (see
+ * `short-ranges.ts`). `schema` is a quoted identifier.
  */
 export const rangeFunctionSql = (schema: string): string => `
+-- A plain query would scan the whole table if it has few live rows, and many that an old snapshot keeps.
+create or replace function ${schema}.read_keys(wanted bytea[]) returns setof ${schema}.entry language plpgsql stable
+${PLAN_SETTINGS}
+as $function$
+begin
+  return query select * from ${schema}.entry where key = any(wanted);
+end
+$function$;
+
 -- Returns the rows of several ranges from one snapshot, each with the index of its range. If a range is strong and
 -- overlaps a staged row, it gets one row without a key instead.
 create or replace function ${schema}.read_ranges(ranges jsonb)
