@@ -225,7 +225,7 @@ export class ClaimLoop {
   /** Commits the writes that end a claim. If they free a slot of the job's key, the loop looks at that key at once. */
   complete(
     { key, version, lease, slot }: ClaimedJob,
-    { operations, prepare, isFinished }: Completion,
+    { operations, prepare, isFinished, mayBeWritten }: Completion,
   ): Promise<WriteOutcome> {
     const writing = this.completer.write({
       claimed: { key, version },
@@ -233,6 +233,7 @@ export class ClaimLoop {
       operations,
       prepare,
       isFinished,
+      mayBeWritten,
     })
     if (slot === undefined) return writing
     return writing.then((stored) => {
@@ -241,6 +242,23 @@ export class ClaimLoop {
       this.wake()
       return stored
     })
+  }
+
+  /** Whether `handOver` may be called. It needs a spare slot, in which the loop keeps looking for other work. */
+  mayHandOver(job: ClaimedJob, slot: Slot): boolean {
+    if (!this.#claimer.handOver.allows(job) || !this.#claimer.isCaughtUp) return false
+    return !this.isFull && !this.closing.aborted && this.#occupants.has(slot.claim.job)
+  }
+
+  /** Tries to complete a job and to start its key's next job in the same slot. Unless that is `written`, call `complete`. */
+  async handOver(job: ClaimedJob, { operations }: Completion, slot: Slot): Promise<WriteOutcome> {
+    const isAllowed = (): boolean => this.mayHandOver(job, slot)
+    const { stored, next } = await this.#claimer.handOver.complete(job, operations, isAllowed)
+    if (stored === 'written') slot.free()
+    if (next === undefined) return stored
+    this.#slots.acquire(1)
+    this.#track(this.#scope.runInAsyncScope(() => this.#start(next)))
+    return stored
   }
 
   /**

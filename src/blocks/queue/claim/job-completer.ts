@@ -25,6 +25,8 @@ export interface Completion {
    * the outage may have caused it.
    */
   readonly isFinished?: boolean | undefined
+  /** Whether an earlier commit with this outcome got no response. */
+  readonly mayBeWritten?: boolean | undefined
   /** Called once the operations are stored. */
   readonly report?: () => void
 }
@@ -62,11 +64,11 @@ export class JobCompleter {
   }
 
   /** Resolves when the outcome is stored, or when the claim is lost and another process will complete the job. */
-  write(writes: Omit<Pending, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
-    const { claimed, lease, isFinished } = writes
+  write(writes: Omit<Completion, 'report'> & Pick<Pending, 'claimed' | 'lease'>): Promise<WriteOutcome> {
+    const { claimed, lease, isFinished, mayBeWritten = false } = writes
     const { operations, prepare } = withPartsFirst(this.#context.store, writes)
     return new Promise((resolve) => {
-      this.#pending.push({ claimed, lease, operations, prepare, isFinished, resolve, mayBeWritten: false })
+      this.#pending.push({ claimed, lease, operations, prepare, isFinished, resolve, mayBeWritten })
       if (!this.#isWriting) void this.#writeAll()
     })
   }

@@ -15,7 +15,7 @@ import { describeLimits, readLimits, type StoredLimits, storeLimits } from '../k
 import { gateWaitMs } from '../rate-gate.ts'
 import { type ClaimAttempt, type ClaimedJob, type ClaimWriter, hasFailed } from './claim-writer.ts'
 import type { ClaimerOptions } from './claimer-options.ts'
-import { CommitOrder } from './commit-order.ts'
+import type { CommitOrder } from './commit-order.ts'
 import { requeue } from './job-recovery.ts'
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
 import { dismissalOf } from './prepare-job.ts'
@@ -30,9 +30,15 @@ const JOBS_PER_TURN_MAX = 24
  * limits.
  */
 const PRECONDITIONS_MAX = 3
+/**
+ * How long after its turn a key may pass from job to job (see `KeyHandOver`). This bounds the delay of work that the
+ * worker has not noticed, and lets busy keys move to other workers.
+ */
+const TENURE_MS = 1_000
 
 interface Dependencies extends ClaimerOptions {
   readonly writer: ClaimWriter
+  readonly order: CommitOrder
   /** Called with the key of each row that a commit has put. */
   readonly onWritten: (key: Uint8Array) => void
 }
@@ -59,16 +65,13 @@ export class KeyScheduler {
    * key to their row keys.
    */
   readonly #taken = new Map<string, Set<Uint8Array>>()
-  readonly #order: CommitOrder
   #lease: Lease | undefined
   #frontier: PlanInput['frontier']
   #limits: StoredLimits | undefined
 
   constructor(dependencies: Dependencies) {
-    const { context, queue } = dependencies
-    this.#context = context
+    this.#context = dependencies.context
     this.#dependencies = dependencies
-    this.#order = new CommitOrder(context, queue)
   }
 
   /**
@@ -95,7 +98,7 @@ export class KeyScheduler {
    * round-robin order. If a commit is refused or fails, its keys stay claimed by this worker for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, batches, onMalformed, onWritten } = this.#dependencies
+    const { queue, writer, order, batches, onMalformed, onWritten } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
     const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
     const count = batches?.size ?? Math.min(Math.max(1, Math.ceil(free / taken.length)), JOBS_PER_TURN_MAX)
@@ -112,7 +115,7 @@ export class KeyScheduler {
             count,
             holdsBack,
             dismissalOf: (job) => dismissalOf(this.#dependencies, job),
-            order: this.#order,
+            order,
           }),
           limits.perSecond === undefined ? undefined : this.#readGate(hash, limits.perSecond),
         ])
@@ -153,13 +156,14 @@ export class KeyScheduler {
         }
       }),
     )
+    const withTenure = this.#granterOfTenure(visits, limits)
     const commits: Promise<void>[] = []
     const sized = units.map((unit) => ({
       operations: operationsOf(queue, unit, { session: '', worker: '' }),
     }))
     for (let at = 0; at < units.length; ) {
       const batch = units.slice(at, at + countThatFits(sized.slice(at), PRECONDITIONS_MAX))
-      commits.push(this.#commit(writer.begin(session), batch, limits, start))
+      commits.push(this.#commit(writer.begin(session), batch, limits, (job) => start(withTenure(job))))
       at += batch.length
     }
     for (const outcome of await Promise.allSettled(commits))
@@ -197,6 +201,16 @@ export class KeyScheduler {
       if (mayProbe() && breaker.canProbe(retry)) probe ??= job
       return job !== probe
     }
+  }
+
+  /** Returns a function that gives a started job a tenure if only its key's one slot holds back the next job. */
+  #granterOfTenure(visits: readonly Visit[], limits: StoredLimits): (job: ClaimedJob) => ClaimedJob {
+    const { perSecond, batches } = this.#dependencies
+    const isRateLimited = perSecond !== undefined || limits.perSecond !== undefined
+    if (limits.concurrency !== 1 || isRateLimited || batches !== undefined) return (job) => job
+    const busyKeys = new Set(visits.map(({ group }) => group.next?.job.group))
+    const tenure = { limitsRow: limits.row, untilMs: this.#context.runtime.clock.monotonicMs() + TENURE_MS }
+    return (job) => (busyKeys.has(job.group) ? Object.assign(job, { tenure }) : job)
   }
 
   async #commit(

@@ -203,6 +203,13 @@ function shareSlots(contenders: readonly Contender[], { free, frontier, batches 
   }
 }
 
+/** Adds what a job with a key records when it starts. */
+export const asStarted = (waiting: StoredJob, { concurrency }: PerKey): StoredJob => ({
+  ...waiting,
+  addedIn: waiting.addedIn ?? waiting.version,
+  isUnordered: concurrency !== 1,
+})
+
 function planOf(
   input: PlanInput,
   visit: Visit,
@@ -216,11 +223,7 @@ function planOf(
   const operations: Operation[] = []
   const slots = new Set(visit.group.slots)
   const started = startable.slice(0, contender?.count ?? 0).map((waiting): StoredJob => {
-    const job = {
-      ...waiting,
-      addedIn: waiting.addedIn ?? waiting.version,
-      isUnordered: limits.concurrency !== 1,
-    }
+    const job = asStarted(waiting, limits)
     comparisons.push({ key: job.key, version: job.version })
     operations.push({ kind: 'delete', key: job.key })
     if (limits.concurrency === undefined || job.slot !== undefined) return job

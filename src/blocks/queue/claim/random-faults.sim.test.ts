@@ -9,7 +9,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { hintsFromWatch } from '../../../ports/key-value/watch-hints.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { SimulatedHints } from '../../core/testing/simulated-hints.ts'
-import type { Job } from '../job-handler.ts'
+import type { Job, WorkOptions } from '../job-handler.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 
 /** `DURE_QUEUE_SEEDS=100-199` runs other seeds. */
@@ -157,17 +157,36 @@ class Observer {
   }
 }
 
-async function runScenario(processes: Processes, wakeUp: WakeUp): Promise<void> {
+/** The choices of a scenario that can be fixed instead of drawn. */
+interface Fixed {
+  readonly perKey?: PerKey
+  readonly priorities?: readonly number[]
+  readonly keys?: readonly (string | undefined)[]
+  readonly workOptions?: Pick<WorkOptions, 'concurrency' | 'perSecond'>
+}
+
+/** Few ordered keys and spare slots, so that most jobs are handed their key by their predecessor. */
+const BUSY_KEYS: Fixed = {
+  perKey: { concurrency: 1 },
+  priorities: [0],
+  keys: ['a', 'a', 'b', 'b', 'c', undefined],
+  workOptions: { concurrency: 5, perSecond: undefined },
+}
+
+async function runScenario(processes: Processes, wakeUp: WakeUp, fixed: Fixed = {}): Promise<void> {
   const { runtime, sleep } = processes
   const { random, clock } = runtime
   const network = new Network(processes, wakeUp)
   const isLossless = network.lossRate === 0
-  const perKey = {
+  const perKey = fixed.perKey ?? {
     concurrency: pick(processes, [undefined, 1, 1, 3]),
     perSecond: pick(processes, [undefined, undefined, 2, 50]),
   }
-  const priorities = pick(processes, [[0], [0], [-1, 0, 1], Array.from({ length: 19 }, (_, at) => at - 9)])
-  const keys = pick(processes, [[undefined, undefined, 'a'], ['a', 'a', 'b', undefined], [...'abcdefghijkl']])
+  const priorities =
+    fixed.priorities ?? pick(processes, [[0], [0], [-1, 0, 1], Array.from({ length: 19 }, (_, at) => at - 9)])
+  const keys =
+    fixed.keys ??
+    pick(processes, [[undefined, undefined, 'a'], ['a', 'a', 'b', undefined], [...'abcdefghijkl']])
   const observer = new Observer(perKey)
   const outageFromMs = clock.monotonicMs() + pick(processes, [2_000, Number.POSITIVE_INFINITY])
 
@@ -189,6 +208,7 @@ async function runScenario(processes: Processes, wakeUp: WakeUp): Promise<void> 
       concurrency: pick(processes, [1, 3, 30]),
       perSecond: pick(processes, [undefined, undefined, undefined, 40]),
       attempts: 1_000,
+      ...fixed.workOptions,
     }
     for (;;) {
       // Retry until the worker starts, because the simulated network can also make `work` itself fail.
@@ -281,5 +301,10 @@ describe.for<WakeUp>(['a watch', 'hints', 'hints from a watch'])('workers that a
   test.for(SEEDS)(
     'under random faults, limits and order hold, all jobs end, and no row is left (seed %i)',
     (seed) => inVirtualTime((processes) => runScenario(processes, wakeUp), undefined, seed),
+  )
+
+  test.for(SEEDS.filter((seed) => seed % 4 === 1))(
+    'the same holds while busy keys are handed over (seed %i)',
+    (seed) => inVirtualTime((processes) => runScenario(processes, wakeUp, BUSY_KEYS), undefined, seed),
   )
 })

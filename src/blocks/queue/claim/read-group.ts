@@ -73,6 +73,8 @@ interface GroupQuery {
   readonly holdsBack: (job: StoredJob) => boolean
   readonly dismissalOf: (job: StoredJob) => Promise<Requeue | undefined>
   readonly order: CommitOrder
+  /** A slot that counts as free, because the caller's commit completes its job. */
+  readonly freedSlot?: number | undefined
 }
 
 type DueJob = StoredJob & { readonly sizeBytes: number }
@@ -171,7 +173,9 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
         continue
       }
       if (rest[0] === Section.slots) {
-        if (row.value.length === 0) group.slots.add(Number(rest.slice(2)))
+        const slot = Number(rest.slice(2))
+        if (slot === query.freedSlot) continue
+        if (row.value.length === 0) group.slots.add(slot)
         else if (await isMarkValid(context, row)) group.abortedSlots++
         continue
       }
