@@ -10,6 +10,7 @@ import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
+import { busyKeysSetup } from './jobs/generator.ts'
 import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
@@ -47,6 +48,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { sagaEdits },
   SAGA_REPLAY,
   { projectionDeploys },
+  { jobs: { ...jobs, setup: busyKeysSetup } },
 ]
 const MILLION = 1_000_000
 

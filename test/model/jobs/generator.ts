@@ -147,6 +147,26 @@ export const setup = record({
   quota: sometimes(quota, 3),
 }).map((drawn) => ({ ...drawn, quota: drawn.batch ? undefined : drawn.quota }))
 
+/** Short jobs of few ordered keys, on workers with spare slots. Many are handed their key by their predecessor. */
+export const busyKeysSetup: typeof setup = setup.map(({ usual, queue, work }) => ({
+  usual: {
+    ...usual,
+    uniqueKey: undefined,
+    behaviour: { ...usual.behaviour, durationMs: Math.min(usual.behaviour.durationMs ?? 0, 300) },
+  },
+  queue: { key: oneKey, ...queue },
+  perKey: { concurrency: 1 },
+  work: {
+    ...work,
+    concurrency: 5,
+    perSecond: undefined,
+    // `repeatedLastAttempts` misreads an attempt that times out and is snoozed, if a crash later kills its handler.
+    onError: work.onError === snooze ? undefined : work.onError,
+  },
+  batch: undefined,
+  quota: undefined,
+}))
+
 export const operation = fc.oneof(
   variant(14, 'add', {
     producer,
