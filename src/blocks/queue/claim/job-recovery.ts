@@ -6,6 +6,7 @@ import { AFTER_OUTAGE_MS, type ClaimSession } from '../../core/claim/claim-sessi
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { enqueue } from '../job-moves.ts'
 import {
+  claimTimeOf,
   crashesOf,
   decodeJobOrError,
   kindOf,
@@ -56,6 +57,8 @@ export interface Requeue {
 export class JobRecovery {
   /** Whether the last sweep found claims of other processes. */
   hasOtherHolders = false
+  /** Whether one of those claims may be abandoned soon. The lease of a process that has only just claimed still has time. */
+  hasAgingClaims = false
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #queue: string
@@ -88,9 +91,12 @@ export class JobRecovery {
     const { store, runtime } = this.#context
     const startMs = runtime.clock.monotonicMs()
     const claims = new Map<string, Comparison[]>()
+    let hasOldClaims = false
     for (const row of await this.#readLabels()) {
-      const holder = withoutLabel(row).holder.session
+      const label = withoutLabel(row).holder
+      const holder = label.session
       if (holder === session) continue
+      hasOldClaims ||= Math.abs(runtime.clock.wallMs() - (claimTimeOf(label) ?? 0)) > HOLDER_POLL_MS
       if (!claims.has(holder)) claims.set(holder, [])
       claims.get(holder)!.push({ key: row.key, version: row.version })
     }
@@ -114,6 +120,7 @@ export class JobRecovery {
     const intervalMs = Math.max(HOLDER_POLL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
     this.#sweepAtMs = endMs + Math.min(intervalMs, SWEEP_INTERVAL_MS_MAX)
     this.hasOtherHolders = claims.size > 0
+    this.hasAgingClaims = hasOldClaims || ended.length > 0
     return abandoned.length > 0
   }
 
