@@ -8,7 +8,7 @@ import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { ask } from './ask.ts'
 import { hasPooler, startPooler } from './pooler.ts'
-import { connect, createDatabase, openOn } from './postgres-databases.ts'
+import { createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const POLL = { timeout: 60_000, interval: 10 }
@@ -42,20 +42,18 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
   const openMany = (url: string, count: number) =>
     Promise.all(Array.from({ length: count }, () => openOn(url)))
 
-  test('a commit sends a hint for each new row to the newest subscribers, and one to a standby', async () => {
+  test('a commit asks one subscriber for each new row to claim, and the others to stand by', async () => {
     const url = await createDatabase(server.url)
     const { store } = await openOn(url)
     let received: string[] = []
+    const claimers = new Set<number>()
     const subscribe = (name: number) => {
-      const onHint = ({ kind, keys }: Hint) =>
-        received.push(
-          `${kind === 'standby' ? 'any' : name} ${kind} ${keys.map((key) => text(key).slice(4, 6))}`,
-        )
-      const listener = { onHint, onEnd: () => {} }
-      return vi.waitUntil(
-        () => jobHintsOf(store).subscribeToHints!(prefixRange(utf8('q\0a\0')), listener),
-        POLL,
-      )
+      const onHint = ({ kind, keys }: Hint) => {
+        if (kind === 'claim') claimers.add(name)
+        received.push(`${kind} ${keys.map((key) => text(key).slice(4, 6))}`)
+      }
+      const range = prefixRange(utf8('q\0a\0'))
+      return vi.waitUntil(() => jobHintsOf(store).subscribeToHints!(range, { onHint, onEnd: () => {} }), POLL)
     }
     const all = [await subscribe(0), await subscribe(1), await subscribe(2), await subscribe(3)]
     const put = (...names: string[]) =>
@@ -67,23 +65,25 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
       received = []
     }
     await store.put(utf8('q\0b\0x'), utf8(''))
-    await put('x')
-    await expectHints('3 claim x', 'any standby x')
+    // Subscribers whose sessions have ended are never asked first.
+    await ask(
+      url,
+      "insert into dure.watcher select 'dead', id, prefix, from_key, to_key, due from dure.watcher",
+    )
+    for (let i = 0; i < 20; i++) {
+      await put('x')
+      await expectHints('claim x', 'reserve x', 'reserve x', 'standby x')
+    }
+    expect(claimers.size).toBeGreaterThan(1)
     await store.delete(utf8('q\0a\0x'))
     await put('y', 'z')
-    await expectHints('2 claim y,z', '3 claim y,z', 'any standby y,z')
+    await expectHints('claim y,z', 'claim y,z', 'reserve y,z', 'standby y,z')
     all[3]!.end([utf8('q\0a\0x'), utf8('q\0a\0y')])
-    await expectHints('2 claim y', 'any standby y')
+    await expectHints('claim y', 'reserve y', 'standby y')
     await put(...Array.from({ length: 17 }, (_, i) => `${10 + i}`))
-    await expectHints('0 scan 10', '1 scan 10', '2 scan 10')
+    await expectHints('scan 10', 'scan 10', 'scan 10')
     await put(...Array.from({ length: 4 }, (_, i) => `${i}`.repeat(1_020)))
-    await expectHints('0 scan 00', '1 scan 00', '2 scan 00')
-    all[0]!.noticeClaim(false)
-    const newest = () => ask(url, 'select id from dure.watcher order by due desc limit 1')
-    const oldest = await ask(url, 'select max(id) as id from dure.watcher')
-    await expect.poll(newest, POLL).toEqual(oldest)
-    await put('w')
-    await expectHints('0 claim w', 'any standby w')
+    await expectHints('scan 00', 'scan 00', 'scan 00')
   })
 
   test.for([4, 16])('a job costs at most eight statements with %i waiting clients', async (count) => {
@@ -94,8 +94,8 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     onTestFinished(() => query.mockRestore())
     const startMs = performance.now()
     for (let i = 0; i < 50; i++) await run()
-    // Each client also renews its lease, polls for expiry, and checks for dead workers.
-    const periodic = 3 * (1 + count) * Math.ceil((performance.now() - startMs) / 1_000)
+    // Each client also renews its lease, polls for expiry, and checks for dead workers and for unclaimed jobs.
+    const periodic = 4 * (1 + count) * Math.ceil((performance.now() - startMs) / 1_000)
     expect(query.mock.calls.length - periodic).toBeLessThanOrEqual(8 * 50)
   })
 
@@ -122,20 +122,12 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     await expect.poll(() => queue.add(false).then(() => subscriptions(url)), POLL).toBe(0)
   })
 
-  test('jobs start if their hints go to dead clients, or to no one', async () => {
+  test('a job starts if the server has lost all subscriptions, and its worker subscribes again', async () => {
     const url = await createDatabase(server.url)
     const { run, activate } = await startWorkers(await openMany(url, 3))
     await activate(url)
-    const sql = await connect(url)
-    await sql.query(`insert into dure.watcher
-      select 'dead_' || channel, id, prefix, from_key, to_key, now() + interval '3 minutes' from dure.watcher where id < 0`)
-    await run()
-    // The worker that has found the job takes the place of the dead ones.
-    const newest = 'select channel from dure.watcher where id < 0 order by due desc limit 1'
-    await expect.poll(async () => (await sql.query(newest)).rows[0].channel, POLL).toMatch(/^dure_/)
-    await sql.query('delete from dure.watcher')
-    await run()
-    await expect.poll(() => subscriptions(url), POLL).toBeGreaterThan(0)
+    await ask(url, 'delete from dure.watcher')
+    await expect.poll(() => run().then(() => subscriptions(url)), POLL).toBeGreaterThan(0)
   })
 
   test('jobs start while the listening connections are broken, and the workers subscribe again', async () => {

@@ -17,11 +17,15 @@ export interface JobHints {
 export interface Hint {
   /**
    * `claim`: the subscriber should claim these rows. `scan`: the same, but the commit has put more rows than `keys` names.
-   * `standby`: another subscriber should claim them, and this one should check that it does.
+   * `standby`: another subscriber should claim them, and this one should soon check that it does. `reserve`: the same, but
+   * there is a standby, so the check can wait.
    */
-  readonly kind: 'claim' | 'scan' | 'standby'
+  readonly kind: 'claim' | 'scan' | 'standby' | 'reserve'
   readonly keys: readonly Uint8Array[]
 }
+
+/** Whether the receiver of this hint must claim its rows, or pass them on. */
+export const isAssignment = ({ kind }: Hint): boolean => kind === 'claim' || kind === 'scan'
 
 export interface HintListener {
   onHint(hint: Hint): void
@@ -30,10 +34,7 @@ export interface HintListener {
 }
 
 export interface HintSubscription {
-  /**
-   * Reports that the subscriber has claimed a row, so that the store prefers it. If no hint had asked it to, the subscriber
-   * that did get the hint may be dead.
-   */
+  /** Reports that the subscriber has claimed a row. If no hint had asked it to, hints may be getting lost. */
   noticeClaim(wasAsked: boolean): void
   /** Ends the subscription, and sends the keys that it has not dealt with to other subscribers. */
   end(unclaimed: readonly Uint8Array[]): void

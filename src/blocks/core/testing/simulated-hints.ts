@@ -1,5 +1,10 @@
 import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
-import type { Hint, HintListener, JobHints } from '../../../ports/key-value/job-hints.ts'
+import {
+  type Hint,
+  type HintListener,
+  isAssignment,
+  type JobHints,
+} from '../../../ports/key-value/job-hints.ts'
 import type { KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { Processes } from './in-virtual-time.ts'
@@ -17,7 +22,7 @@ export class SimulatedHints {
   readonly #processes: Processes
   readonly #store: KeyValueStore
   readonly #latencyMs: number
-  /** The newest is first. A process that has died stays in the list. */
+  /** A process that has died stays in the list, as one does whose machine has vanished. */
   #subscribers: Subscriber[] = []
 
   constructor(processes: Processes, latencyMs = 1) {
@@ -36,18 +41,17 @@ export class SimulatedHints {
           onHint: (hint: Hint) => {
             if (!isAlive()) return
             if (!subscriber.isEnded) onHint(hint)
-            else if (hint.kind !== 'standby') void this.#send(hint.keys)
+            else if (isAssignment(hint)) void this.#send(hint.keys)
           },
         }
         const subscriber = { range, listener, isEnded: false }
-        const remove = () => (this.#subscribers = this.#subscribers.filter((other) => other !== subscriber))
-        this.#subscribers.unshift(subscriber)
+        this.#subscribers.push(subscriber)
         return {
-          noticeClaim: (wasAsked) => void (!wasAsked && isAlive() && remove().unshift(subscriber)),
+          noticeClaim: () => {},
           end: (unclaimed) => {
             if (!isAlive()) return
             subscriber.isEnded = true
-            remove()
+            this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
             void this.#send(unclaimed)
           },
         }
@@ -81,7 +85,9 @@ export class SimulatedHints {
       if (runtime.random.next() < this.lossRate) return
       void sleep(runtime.random.next() * this.#latencyMs).then(() => listener.onHint({ kind, keys }))
     }
-    for (const subscriber of all.splice(0, keys.length)) send('claim', subscriber)
-    if (all.length > 0) send('standby', all[runtime.random.integer(0, all.length - 1)]!)
+    for (let rank = 0; all.length > 0; rank++) {
+      const [subscriber] = all.splice(runtime.random.integer(0, all.length - 1), 1)
+      send(rank < keys.length ? 'claim' : rank === keys.length ? 'standby' : 'reserve', subscriber!)
+    }
   }
 }

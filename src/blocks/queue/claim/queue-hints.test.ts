@@ -4,7 +4,7 @@ import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-tim
 import { SimulatedHints } from '../../core/testing/simulated-hints.ts'
 import type { AddOptions } from '../queue-options.ts'
 
-const REQUESTS = ['get', 'range', 'commit', 'claim', 'cursor', 'watch'] as const
+const REQUESTS = ['get', 'getMany', 'range', 'commit', 'claim', 'cursor', 'watch'] as const
 /** Below the time after which a standby steps in. */
 const AT_ONCE_MS = 50
 
@@ -69,8 +69,8 @@ test.for([undefined, 'tenant'])('more waiting workers cost no more requests for 
     const { add, requests, workers } = await startWorkers(processes, 16)
     const before = requests()
     for (let i = 0; i < 200; i++) expect((await add(0, { key })).afterMs).toBeLessThan(AT_ONCE_MS)
-    // Each worker may also have scanned the queue once.
-    expect(requests() - before).toBeLessThan(200 * (key ? 8 : 4) + 6 * workers.length)
+    // Each worker also checks the jobs of a second with one request, and may have scanned the queue.
+    expect(requests() - before).toBeLessThan(200 * (key ? 8 : 4) + 10 * workers.length)
   }),
 )
 
@@ -98,12 +98,18 @@ test('a delayed job starts on time, although the workers that knew of it have be
     expect((await delayed).afterMs).toBeLessThan(500 + AT_ONCE_MS)
   }))
 
-test('a standby takes the job of a worker that is dead or frozen, and gets the next hints', () =>
+test('a standby takes the job of a worker that is dead or frozen', () =>
   inVirtualTime(async (processes) => {
-    const { add } = await startWorkers(processes, 4)
-    ;(await add()).worker.isAlive = false
-    expect((await add()).afterMs).toBeLessThan(200 + AT_ONCE_MS)
-    for (let i = 0; i < 10; i++) expect((await add()).afterMs).toBeLessThan(AT_ONCE_MS)
+    const { add, workers } = await startWorkers(processes, 4)
+    workers[0]!.isAlive = false
+    for (let i = 0; i < 20; i++) expect((await add()).afterMs).toBeLessThan(200 + AT_ONCE_MS)
+  }))
+
+test('a job starts in about a second if only one of many workers responds', () =>
+  inVirtualTime(async (processes) => {
+    const { add, workers } = await startWorkers(processes, 8)
+    for (const worker of workers.slice(1)) worker.isAlive = false
+    for (let i = 0; i < 20; i++) expect((await add()).afterMs).toBeLessThan(1_100 + AT_ONCE_MS)
   }))
 
 test('a job whose hints are lost starts within five seconds', () =>

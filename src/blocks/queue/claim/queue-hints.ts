@@ -1,18 +1,26 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import { type Hint, type HintSubscription, jobHintsOf } from '../../../ports/key-value/job-hints.ts'
+import {
+  type Hint,
+  type HintSubscription,
+  isAssignment,
+  jobHintsOf,
+} from '../../../ports/key-value/job-hints.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { kindOf, partRange, positionOf, rowKey } from '../job-rows.ts'
 import { DISTANT_MS } from './job-scanner.ts'
 
 /** How long after its last job a worker keeps its subscription. It then watches the queue, which needs no periodic scans. */
 const ACTIVE_MS = 30_000
-/** A standby gives the chosen worker at least this long, and at most twice as long, to claim a row. */
-const STANDBY_MS = 100
+/** The chosen worker has at least this long to claim a row. */
+const GRACE_MS = 100
+/** The other workers then check it at the next multiple of this interval, together with those of other hints. */
+const CHECK_INTERVAL_MS = { standby: 100, reserve: 1_000 }
 /** The longest interval between two scans of a subscribed worker. Every worker finds a job that is due later than this. */
 export const HINTED_POLL_MS = 5_000
-/** The maximum number of keys that a worker remembers, to pass them on or to check them. */
+/** The maximum number of keys that a worker remembers to pass them on, and to check them. */
 const KEYS_MAX = 16
+const CHECKED_KEYS_MAX = 64
 
 /** Rounds a time up to a multiple of the interval, so that the periodic reads of all queues of a process share a request. */
 export const nextTick = (atMs: number, intervalMs: number): number =>
@@ -23,8 +31,8 @@ export const dueAtOf = (key: Uint8Array): number =>
   kindOf(key) === 'new' ? 0 : (positionOf(key)?.dueAt ?? 0)
 
 /**
- * A worker's subscription to the hints of its queue. Few other workers learn of a hinted row, so this one must claim it
- * or pass it on.
+ * A worker's subscription to the hints of its queue. The others leave a row to the chosen worker for a while, so that one
+ * must claim it or pass it on.
  */
 export class QueueHints {
   readonly #context: BlockContext
@@ -160,12 +168,13 @@ export class QueueHints {
       this.noticeRow(key)
       const dueInMs = Math.max(0, dueAtOf(key) - this.#context.runtime.clock.wallMs())
       if (dueInMs > HINTED_POLL_MS) continue
-      const atMs = nextTick(this.#nowMs + dueInMs + STANDBY_MS, STANDBY_MS)
-      // With more rows than that, the first few are enough to wake the next workers.
-      if (hint.kind !== 'standby' && this.#unclaimed.length < KEYS_MAX) this.#unclaimed.push(key)
-      if (hint.kind === 'standby' && this.#standby.length < KEYS_MAX) this.#standby.push({ key, atMs })
+      // With more rows than can be remembered, the first few are enough to wake the next workers.
+      if (hint.kind === 'standby' || hint.kind === 'reserve') {
+        const atMs = nextTick(this.#nowMs + dueInMs + GRACE_MS, CHECK_INTERVAL_MS[hint.kind])
+        if (this.#standby.length < CHECKED_KEYS_MAX) this.#standby.push({ key, atMs })
+      } else if (this.#unclaimed.length < KEYS_MAX) this.#unclaimed.push(key)
     }
-    if (hint.kind !== 'standby') {
+    if (isAssignment(hint)) {
       this.#onOwnHint()
       this.#unread.push(hint)
       // A worker that does not look at its hints, for example while it waits for a rate limit, is busy too.

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { ASYNCHRONOUS_COMMIT } from '../schema/clients.ts'
+import { listenerLockSql } from '../schema/watchers.ts'
 
 const CALL_MS = 5_000
 const RECONNECT_MS = 1_000
@@ -55,6 +56,7 @@ export class Listener {
         payload === PROBE ? this.#onProbe?.() : this.#events.onNotification(payload),
       )
       if (await this.#hasOwnSession(call, opened)) {
+        await queryOn(call, opened, `select pg_advisory_lock_shared(${listenerLockSql(`'${this.channel}'`)})`)
         await queryOn(call, opened, `listen ${this.channel}`)
         if ((await this.#probe()) && !this.#isClosed) this.#client = opened
       } else retryInMs = POOLED_RECONNECT_MS

@@ -12,6 +12,8 @@ export const REGISTRATION_TTL_MS = 180_000
  * of a watched range that has changed. A hint has the negative id of a subscription, its kind, and keys in hexadecimal.
  */
 export const STAGED_NOTIFICATION = 'staged'
+/** The key of an advisory lock that a client's listening session shares for as long as it lasts. */
+export const listenerLockSql = (channel: string): string => `hashtextextended(${channel}, 0)`
 const HINT_KEYS_MAX = 16
 /** A NOTIFY payload must be shorter than 8,000 bytes. */
 const HINT_KEYS_BYTES_MAX = 7_900
@@ -44,7 +46,8 @@ end $watchers$;
 -- Clients of 0.5.0 call this after a transaction has staged a job. On false, they apply the job, which wakes a worker.
 create or replace function ${schema}.wake_worker(queue_prefix bytea, job_key bytea) returns boolean language sql as 'select false';
 
--- Sends those of a queue's new rows that still exist to its newest subscribers, one for each row, and to a random standby.
+-- Sends those of a queue's new rows that still exist to its subscribers. One for each row is asked to claim, and the next is
+-- their standby. The order is random, except that subscribers whose listening session has ended come last.
 create or replace function ${schema}.send_hints(new_keys bytea[]) returns void language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   keys constant text[] := array(select encode(key, 'hex') from ${schema}.entry where key = any(new_keys[:${HINT_KEYS_MAX}]) order by key);
@@ -59,12 +62,11 @@ begin
   elsif claimers = 0 then
     return;
   end if;
-  perform pg_notify(channel, concat_ws(' ', id, case when rank > claimers then 'standby' else kind end, hint)) from (
-    select channel, id, rank from (
-      select channel, id, row_number() over (order by due desc) as rank from ${schema}.watcher
-      where prefix = ${prefixSql('new_keys[1]')} and due > now() and id < 0
-    ) as ranked order by rank > claimers, random() limit claimers + 1
-  ) as chosen;
+  perform pg_notify(channel, concat_ws(' ', id, case when rank > claimers + 1 then 'reserve' when rank > claimers then 'standby' else kind end, hint))
+  from (
+    select channel, id, row_number() over (order by pg_try_advisory_xact_lock(${listenerLockSql('channel')}), random()) as rank
+    from ${schema}.watcher where prefix = ${prefixSql('new_keys[1]')} and due > now() and id < 0
+  ) as ranked;
 end
 $function$;
 
