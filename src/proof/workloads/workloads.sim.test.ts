@@ -109,7 +109,7 @@ const fewCalls: Readonly<Record<string, number>> = {
   'remote-jobs': 10_000,
   flows: 15_000,
   sagas: 15_000,
-  conversations: 15_000,
+  conversations: 30_000,
   reservations: 15_000,
 }
 
