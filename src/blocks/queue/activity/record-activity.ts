@@ -4,6 +4,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf, type Monitor, monitorOf } from '../../core/monitor.ts'
+import { SharedTimers } from '../../core/shared-timers.ts'
 import { partRange } from '../job-rows.ts'
 import {
   ActivityTally,
@@ -25,6 +26,8 @@ const CLOSE_TIMEOUT_MS = 1_000
 
 /** For each client, the recorders that hold unwritten queue statistics, by queue name. */
 const recorders = new WeakMap<Monitor, Map<string, ActivityRecorder>>()
+/** All queues of a client write at the same time, so that they can share their requests. */
+const nextFlushes = new WeakMap<Monitor, { atMs: number; readonly timers: SharedTimers }>()
 
 /**
  * Counts a job attempt in memory. The counts are stored within 10 seconds, or earlier if `flushActivity` is called or
@@ -116,11 +119,18 @@ class ActivityRecorder {
   }
 
   #schedule(): void {
+    if (this.#timer !== undefined) return
     const { runtime } = this.#context
-    this.#timer ??= runtime.statisticsTimer!(
-      runtime.random.integer(FLUSH_DELAY_MS.min, FLUSH_DELAY_MS.max),
-      () => void this.#flush(FLUSH_DELAY_MS.min),
-    )
+    const monitor = monitorOf(this.#context)
+    const { clock, random, statisticsTimer } = runtime
+    const next = nextFlushes.get(monitor) ?? {
+      atMs: 0,
+      timers: new SharedTimers({ clock, timer: statisticsTimer!.bind(runtime) }),
+    }
+    nextFlushes.set(monitor, next)
+    if (next.atMs <= clock.monotonicMs())
+      next.atMs = clock.monotonicMs() + random.integer(FLUSH_DELAY_MS.min, FLUSH_DELAY_MS.max)
+    this.#timer = next.timers.at(next.atMs, () => void this.#flush(FLUSH_DELAY_MS.min))
   }
 
   #flush(timeoutMs: number): Promise<void> {

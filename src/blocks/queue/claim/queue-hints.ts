@@ -6,7 +6,8 @@ import {
   isAssignment,
   jobHintsOf,
 } from '../../../ports/key-value/job-hints.ts'
-import type { BlockContext } from '../../core/block-context.ts'
+import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
+import { nextTick, SharedTimers } from '../../core/shared-timers.ts'
 import { kindOf, partRange, positionOf, rowKey } from '../job-rows.ts'
 import { DISTANT_MS } from './job-scanner.ts'
 
@@ -22,9 +23,8 @@ export const HINTED_POLL_MS = 5_000
 const KEYS_MAX = 16
 const CHECKED_KEYS_MAX = 64
 
-/** Rounds a time up to a multiple of the interval, so that the periodic reads of all queues of a process share a request. */
-export const nextTick = (atMs: number, intervalMs: number): number =>
-  (Math.floor(atMs / intervalMs) + 1) * intervalMs
+/** The periodic reads of all queues of a client fall on the same ticks, and share a request. */
+const timers = new WeakMap<BlockRuntime, SharedTimers>()
 
 /** The time from which a new row can be claimed, on the wall clock. A notice has no due time. */
 export const dueAtOf = (key: Uint8Array): number =>
@@ -149,6 +149,8 @@ export class QueueHints {
 
   #pause(untilMs: number, signal: AbortSignal): Promise<void> | undefined {
     if (!this.isSubscribed || this.hasUnread || signal.aborted) return undefined
+    const { runtime } = this.#context
+    if (!timers.has(runtime)) timers.set(runtime, new SharedTimers(runtime))
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel()
@@ -156,7 +158,7 @@ export class QueueHints {
         this.#endWait = undefined
         resolve()
       }
-      const timer = this.#context.runtime.timer(Math.max(1, Math.ceil(untilMs - this.#nowMs)), end)
+      const timer = timers.get(runtime)!.at(untilMs, end)
       signal.addEventListener('abort', end)
       this.#endWait = end
     })
