@@ -119,11 +119,12 @@ describe('connections with certificates', () => {
     const create = (to: string) =>
       createCertificates({ directory: join(directory, to), nodes: 1, hosts: [], days: 1 })
     create('used')
-    const used = certificatesIn(join(directory, 'used'), 'node-1')
-    const before = used.current()
     create('next')
+    // The fake clock starts at zero, so the source must never read the real one.
     vi.useFakeTimers({ toFake: ['performance'] })
     try {
+      const used = certificatesIn(join(directory, 'used'), 'node-1')
+      const before = used.current()
       const replace = (file: string) => {
         copyFileSync(join(directory, 'next', file), join(directory, 'used', file))
         vi.advanceTimersByTime(1_000_000)
