@@ -63,10 +63,8 @@ export default defineConfig({
   themeConfig: {
     logo: { src: '/logo.svg', alt: '' },
     nav: [
-      { text: 'Get started', link: linkTo(sections[0]!.entries[0]!.path!) },
-      { text: 'API', link: '/reference/api' },
+      ...sections.map(({ title, entries }) => ({ text: title, link: linkTo(entries[0]!.path!) })),
       { text: 'All pages', link: '/README' },
-      { text: 'Examples', link: linkTo('../examples') },
       { text: `v${version}`, link: linkTo('../CHANGELOG.md') },
     ],
     sidebar: sections.map(({ title, entries }, index) => ({

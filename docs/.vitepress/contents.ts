@@ -14,7 +14,8 @@ export interface Section {
   readonly entries: Entry[]
 }
 
-const ITEM = /^(?<indent> *)- (?:\[(?<label>.+?)\]\((?<path>[^)]+)\)(?:: (?<description>.+))?|(?<group>.+))$/
+const ITEM =
+  /^(?<indent> *)(?:-|(?<chapter>\d+\.)) (?:\[(?<label>.+?)\]\((?<path>[^)]+)\)(?:: (?<description>.+))?|(?<group>.+))$/
 
 export function readContents(): Section[] {
   const sections: Section[] = []
@@ -27,8 +28,13 @@ export function readContents(): Section[] {
     if (siblings === undefined) {
       throw new Error(`docs/README.md: "${line}" has no section or item above it; move it below one`)
     }
-    const { label, group, path, description } = item
-    siblings.push({ label: (label ?? group)!, path, description, children: [] })
+    const { chapter, label = item.group!, path, description } = item
+    siblings.push({
+      label: chapter === undefined ? label : `${chapter} ${label}`,
+      path,
+      description,
+      children: [],
+    })
   }
   return sections
 }

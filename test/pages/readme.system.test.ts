@@ -5,9 +5,9 @@ const english = await readPage('README.md')
 const korean = await readPage('README.ko.md')
 const program = codeBlocks(english).find(({ language }) => language === 'js')!.code
 
-/** The links of a page, except those between the two READMEs. */
+/** The links of a page, except those within it and between the two READMEs. */
 const links = (page: string): string[] =>
-  [...page.matchAll(/\]\(([^)]+)\)/g)].map(([, link]) => link!).filter((link) => !link.startsWith('README'))
+  [...page.matchAll(/\]\(([^)]+)\)/g)].map(([, link]) => link!).filter((link) => !/^(README|#)/.test(link))
 
 test("README's first program prints what it says", async () => {
   expect(toldOutput(program)).not.toBe('')
@@ -28,7 +28,7 @@ test('README.ko.md has the same sections and tables, and refers to the same page
   const shape = (page: string) => page.match(/^(#+|\|)(?= )/gm)
   expect(shape(korean)).toEqual(shape(english))
   // A translation may order the words of a sentence differently.
-  const originals = links(korean).map((link) => link.replace('.ko.md', '.md'))
+  const originals = links(korean).map((link) => link.replace('.ko.', '.'))
   expect(originals.toSorted()).toEqual(links(english).toSorted())
 })
 

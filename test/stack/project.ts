@@ -8,6 +8,13 @@ import { codeBlocks, readPage } from '../pages/page.ts'
 
 export type Environment = Readonly<Record<string, string>>
 
+export interface Guide {
+  /** Relative to the root. */
+  readonly page: string
+  /** The title of a `##` section; the whole page by default. */
+  readonly section?: string
+}
+
 const WAIT_MS_MAX = 600_000
 
 const NO_TELEMETRY: Environment = {
@@ -40,9 +47,12 @@ export class Project implements AsyncDisposable {
   readonly #commands: readonly string[]
   readonly #cleanup = new AsyncDisposableStack()
 
-  static async create(guide: string): Promise<Project> {
-    const page = await readPage(`docs/guides/frameworks/${guide}.md`)
-    return new Project(await mkdtemp(join(tmpdir(), 'dure-stack-')), page)
+  static async create({ page, section }: Guide): Promise<Project> {
+    // A reader follows the page's introduction, and then one section.
+    const [introduction, ...sections] = (await readPage(page)).split(/^## /m)
+    const followed = sections.filter((text) => section === undefined || text.startsWith(`${section}\n`))
+    expect(followed, `the section ${section} of ${page}`).not.toEqual([])
+    return new Project(await mkdtemp(join(tmpdir(), 'dure-stack-')), [introduction, ...followed].join('\n'))
   }
 
   private constructor(directory: string, page: string) {

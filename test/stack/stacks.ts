@@ -1,3 +1,4 @@
+import type { Guide } from './project.ts'
 import {
   esbuildBundles,
   nestServer,
@@ -15,8 +16,7 @@ export interface Stack {
   readonly version: string
   /** Distinguishes several scenarios of one version. */
   readonly variant?: string
-  /** A page in docs/guides/frameworks, without its extension. */
-  readonly guide: string
+  readonly guide: Guide
   /** Installed beside Dure and pg. Versions are exact, so that a release elsewhere does not change what is tested. */
   readonly packages: readonly string[]
   /** The `type` in package.json, if the project has one. */
@@ -28,10 +28,12 @@ export interface Stack {
 
 const NODE_TYPES = '@types/node@24.19.5'
 
+const frameworkGuide = (section: string): Guide => ({ page: 'docs/guides/web-frameworks.md', section })
+
 const web = (name: string, version: string, ...more: readonly string[]): Stack => ({
   name,
   version,
-  guide: name.toLowerCase(),
+  guide: frameworkGuide(name),
   packages: [`${name.toLowerCase()}@${version}`, NODE_TYPES, ...more],
   type: 'module',
   scenario: webServer(name.toLowerCase()),
@@ -46,7 +48,7 @@ const next = (version: string, variant: string, scenario: Scenario): Stack => ({
   name: 'Next.js',
   version,
   variant,
-  guide: 'nextjs',
+  guide: frameworkGuide('Next.js'),
   packages: [
     `next@${version}`,
     'react@19.3.1',
@@ -61,7 +63,7 @@ const next = (version: string, variant: string, scenario: Scenario): Stack => ({
 const nest = (version: string, jest: string, ...more: readonly string[]): Stack => ({
   name: 'NestJS',
   version,
-  guide: 'nestjs',
+  guide: frameworkGuide('NestJS'),
   packages: [
     ...['common', 'core', 'platform-express', 'testing'].map((name) => `@nestjs/${name}@${version}`),
     'jest@30.5.2',
@@ -76,7 +78,7 @@ const nest = (version: string, jest: string, ...more: readonly string[]): Stack 
 const tool = (name: string, version: string, scenario: Scenario): Stack => ({
   name,
   version,
-  guide: 'runtimes',
+  guide: { page: 'docs/guides/runtimes.md' },
   packages: [`${name.toLowerCase()}@${version}`],
   type: 'module',
   scenario,
