@@ -20,10 +20,11 @@ import { resolvedId } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
+import type { WorkerSetup } from '../core/worker-setup.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 import { checkWorkLimits } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
-import { checkKeyOptions, type KeyOptions, storeLimits } from '../queue/keys/key-limits.ts'
+import { checkKeyOptions, type KeyOptions, setUpLimits } from '../queue/keys/key-limits.ts'
 import type { PurgeOptions } from '../queue/purge-jobs.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
@@ -359,14 +360,15 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     checkOnTrouble(options.onTrouble)
     if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
     const queues = [queueOf(this.name, this.#code.version), endedQueueOf(this.name)]
-    await checkWriteAccess(this.#context, [
+    const isStoreUp = await checkWriteAccess(this.#context, [
       rowKey(this.name, 'run'),
       ...queues.map((queue) => queueKey(queue, 'end')),
     ])
     const { perKey } = this.#type.keys
-    if (perKey !== undefined)
-      await storeLimits(this.#context, { queue: queues[0]!, where: `saga ${this.name}` }, perKey)
-    return closable(this.#context, `saga ${this.name}`, this.#startWorker(options))
+    const where = `saga ${this.name}`
+    const setup =
+      perKey && (await setUpLimits(this.#context, { queue: queues[0]!, where }, { perKey, isStoreUp }))
+    return closable(this.#context, where, this.#startWorker(options, { setup }))
   }
 
   get [internal](): SagaHandle<Input> {
@@ -381,7 +383,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       // Disposing this worker stops it. `dure.close` does not wait for it, because Dure started it internally and not
       // at the application's request.
       workInBackground: (concurrency, keepMsOf) => {
-        const worker = this.#startWorker({ concurrency }, { keepMsOf })
+        const worker = this.#startWorker({ concurrency }, { background: { keepMsOf } })
         return { [Symbol.asyncDispose]: () => worker.stop() }
       },
     }
@@ -394,7 +396,10 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       onTrouble,
       replayEachStep = false,
     }: SagaWorkOptions,
-    background?: Pick<SagaDefinition, 'keepMsOf'>,
+    {
+      background,
+      setup,
+    }: { readonly background?: Pick<SagaDefinition, 'keepMsOf'>; readonly setup?: WorkerSetup | undefined },
   ): SagaWorker {
     checkWorkLimits({ concurrency })
     const definition: SagaDefinition = {
@@ -408,7 +413,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       graceMs,
       onTrouble,
     }
-    const worker = detached(() => new SagaWorker(this.#context, this.#session, definition))
+    const worker = detached(() => new SagaWorker(this.#context, this.#session, definition, setup))
     this.#workers.add(worker)
     worker.loop.closing.addEventListener('abort', () => this.#workers.delete(worker))
     return worker

@@ -9,7 +9,7 @@ import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { copyHeaders } from '../../ports/event-log/headers.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import { after, later, leaderless, positionToText } from '../../ports/event-log/position.ts'
+import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -19,7 +19,6 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { checkWriteAccess } from '../core/check-write-access.ts'
 import {
   checkDelay,
   checkFailureOptions,
@@ -45,9 +44,7 @@ import {
   warnIfReserved,
 } from './event-store-topic.ts'
 import { GroupMember } from './group/group-member.ts'
-import { GroupSessions } from './group/membership/group-sessions.ts'
 import { type GroupMove, type MoveOptions, moveGroup } from './group/move/move-group.ts'
-import { createGroup } from './group/storage/create-group.ts'
 import { type DeadEvent, deadLetters } from './group/storage/dead-letters.ts'
 import { forgetGroup } from './group/storage/forget-group.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
@@ -65,11 +62,12 @@ import { Publisher, type PublishOptions } from './publisher.ts'
 import { removeTopic } from './remove-topic.ts'
 import { Retention } from './retention.ts'
 import { warnOfRetentionConflict } from './retention-conflict.ts'
+import { setUpGroup } from './set-up-group.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { type SubscribeOptions, subscribeNames } from './subscribe-options.ts'
 import { TopicCodec } from './topic-codec.ts'
 import type { TopicContext } from './topic-context.ts'
-import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
+import { compareLocation } from './topic-location.ts'
 import { type TopicOptions, topicNames } from './topic-options.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
@@ -212,7 +210,8 @@ export class Topic<Data, SchemaInput = never> {
   /**
    * Joins a consumer group, and calls `handler` for each event that is assigned to this member. The members of a group
    * divide its events by key. The consumer runs until the subscription is disposed, which waits for the handlers in
-   * flight. Rejects with `forbidden` if the user lacks the required role.
+   * flight. Rejects with `forbidden` if the user lacks the required role. During an outage of the store it resolves, and
+   * the member joins when the store returns, except with `from: 'now'`, which rejects.
    */
   subscribe(
     group: string,
@@ -264,22 +263,7 @@ export class Topic<Data, SchemaInput = never> {
     const rows = new GroupRows(this.name, group)
     const limits = { attempts: options.attempts, retryForMs, crashes, outageMs, backoffMs, onError }
     const policy = new FailurePolicy<Event<Data>>(context, { kind: 'event', where: rows.where }, limits)
-    const { subscribing } = GroupSessions.of(context, context.session)
-    await subscribing.run(async () => {
-      const extent = await context.log.extent(this.name, { allowPartial: true })
-      warnIfEventsAreStored(context, this.name, extent.end)
-      const isExternal = !(context.log instanceof StoredEventLog)
-      const start = async (): Promise<LogPosition> => {
-        // Only a new group needs the offsets of every partition.
-        const whole = leaderless(extent.end).length === 0 ? extent : await context.log.extent(this.name)
-        return from === 'start' ? whole.start : whole.end
-      }
-      const isNew = await createGroup(context.store, rows, start, isExternal)
-      if (!isNew)
-        await Promise.all([checkWriteAccess(context, [rows.accessProbe]), checkGroupLocation(context, rows)])
-      if (isExternal) compareLocation(context, this.name)
-      else if (isNew) await compareWithOtherGroup(context, rows)
-    })
+    const setup = await setUpGroup(context, rows, from)
     this.#checkRetention()
     return detached(
       () =>
@@ -289,6 +273,7 @@ export class Topic<Data, SchemaInput = never> {
           decode: this.#codec.read,
           handler,
           policy,
+          setup,
           onTrouble,
           ifExpired,
           retryForMs,

@@ -9,6 +9,7 @@ import { asHandler } from '../../core/graceful-close.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
+import type { WorkerSetup } from '../../core/worker-setup.ts'
 import type { BatchMember } from '../job-handler.ts'
 import { unclaim } from '../job-moves.ts'
 import type { MalformedRow } from '../job-rows.ts'
@@ -53,6 +54,8 @@ interface ClaimLoopOptions
   /** The runner's limits (none by default). A job that another crash would take over them is a suspect. */
   readonly limits?: CrashLimits
   readonly outageMs?: number | undefined
+  /** No job is claimed until this is complete. */
+  readonly setup?: WorkerSetup | undefined
   /** Whether the runner can afford a probe of the circuit breaker now. */
   readonly mayProbe?: () => boolean
 }
@@ -271,6 +274,8 @@ export class ClaimLoop {
   }
 
   async #claim(): Promise<void> {
+    const { setup } = this.#options
+    if (setup?.isComplete === false) return setup.complete()
     if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#claimer.waitForSlot()
     // Let the other handlers that finish in this tick free their slots and send their outcomes first. A single claim
     // can then refill all those slots.

@@ -5,7 +5,9 @@ import { described } from '../../../foundation/text/described.ts'
 import type { Comparison, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { isTransient } from '../../core/classify-error.ts'
 import { logOf } from '../../core/monitor.ts'
+import { WorkerSetup } from '../../core/worker-setup.ts'
 import { partRange, rowKey } from '../job-rows.ts'
 import { putNotice, Section } from './group-rows.ts'
 import { KEY_CHARACTERS_MAX } from './long-keys.ts'
@@ -129,23 +131,58 @@ export async function readLimits(
   }
 }
 
-/** Stores the limits of a starting worker, and warns if they replace different ones. */
-export async function storeLimits(
+interface LimitedQueue {
+  readonly queue: string
+  readonly where: string
+}
+
+/**
+ * Stores the limits of a starting worker. If the store is down, it resolves with an incomplete setup, which the worker
+ * completes before it claims a job. `isStoreUp` is false if an outage has just been seen.
+ */
+export async function setUpLimits(
   context: BlockContext,
-  { queue, where }: { readonly queue: string; readonly where: string },
+  queue: LimitedQueue,
+  { perKey, isStoreUp }: { readonly perKey: PerKey; readonly isStoreUp: boolean },
+): Promise<WorkerSetup> {
+  const setup = new WorkerSetup(limitsWriter(context, queue, perKey))
+  try {
+    if (isStoreUp) await setup.complete()
+  } catch (error) {
+    // The worker retries, and reports the outage.
+    if (!isTransient(error)) throw error
+  }
+  return setup
+}
+
+/** Stores the limits, and warns if they replace different ones. */
+export const storeLimits = (context: BlockContext, queue: LimitedQueue, perKey: PerKey): Promise<void> =>
+  limitsWriter(context, queue, perKey)()
+
+/** Returns a function that stores the limits. It can be retried after a failure at any point. */
+function limitsWriter(
+  context: BlockContext,
+  { queue, where }: LimitedQueue,
   perKey: PerKey,
-): Promise<void> {
+): () => Promise<void> {
   const key = rowKey(queue, 'limits')
-  const { value } = await context.store.get(key)
-  const [before, after] = [value && text(value), describeLimits(perKey)]
-  if (before === after) return
-  await context.store.put(key, utf8(after))
-  if (before === undefined) return
-  logOf(context).warn(
-    { event: 'limits-changed', where },
-    `${where}: perKey changed from ${before} to ${after} for all workers, because the worker that starts last decides`,
-  )
-  await wakeKeys(context, queue)
+  const after = describeLimits(perKey)
+  // A retry may find the limits that a failed attempt has written, and must still wake the keys.
+  let before: string | undefined
+  return async () => {
+    const { value } = await context.store.get(key)
+    const found = value && text(value)
+    if (found !== after) {
+      before = found
+      await context.store.put(key, utf8(after))
+    }
+    if (before === undefined) return
+    logOf(context).warn(
+      { event: 'limits-changed', where },
+      `${where}: perKey changed from ${before} to ${after} for all workers, because the worker that starts last decides`,
+    )
+    await wakeKeys(context, queue)
+  }
 }
 
 /** Has the workers look at each key that occupies a slot. Otherwise it would wait until one of its jobs has ended. */

@@ -9,6 +9,7 @@ import { hasCode, isTransient } from '../../core/classify-error.ts'
 import type { Shutdown } from '../../core/graceful-close.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import { retry } from '../../core/retry.ts'
+import type { WorkerSetup } from '../../core/worker-setup.ts'
 import { ClaimLoop, type ClaimRunner, type Slot } from '../../queue/claim/claim-loop.ts'
 import type { ClaimedJob } from '../../queue/claim/claim-writer.ts'
 import type { MalformedRow } from '../../queue/job-rows.ts'
@@ -50,7 +51,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
   /** Aborts when a request to stop a saga may have been stored. */
   #stops = new AbortController()
 
-  constructor(context: BlockContext, session: ClaimSession, definition: SagaDefinition) {
+  constructor(context: BlockContext, session: ClaimSession, definition: SagaDefinition, setup?: WorkerSetup) {
     const { name, version, concurrency, perKey, onTrouble } = definition
     this.#context = context
     this.#definition = definition
@@ -61,6 +62,7 @@ export class SagaWorker implements ClaimRunner, Shutdown {
       block: { kind: 'saga', name },
       concurrency,
       perKey,
+      setup,
       onTrouble,
     })
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')

@@ -12,6 +12,7 @@ import { errorText } from '../../core/error-text.ts'
 import { asHandler, type Closable, type CloseOptions, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import type { WorkerSetup } from '../../core/worker-setup.ts'
 import { groupState } from '../inspect.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { recordLogId } from '../topic-location.ts'
@@ -42,6 +43,8 @@ export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
   readonly topic: string
   readonly group: string
   readonly concurrency: number
+  /** Creates or checks the group. The member joins once this is complete. */
+  readonly setup: WorkerSetup
   /** Called each time the member has polled the group's membership rows. */
   readonly onPoll: () => void
   /**
@@ -71,6 +74,7 @@ export class GroupMember<Data> implements Closable {
   readonly #sessions: GroupSessions
   readonly #session: ClaimSession
   readonly #membership: Membership
+  readonly #setup: WorkerSetup
   readonly #slots = new Map<number, Slot>()
   /** The delivery state of each event, from its first attempt on. */
   readonly #deliveries = new WeakMap<Entry, Delivery<Data>>()
@@ -92,8 +96,9 @@ export class GroupMember<Data> implements Closable {
   #hasStopped = false
 
   constructor(context: TopicContext, options: GroupMemberOptions<Data>) {
-    const { topic, concurrency } = options
+    const { topic, concurrency, setup } = options
     this.#context = context
+    this.#setup = setup
     this.#limits = context.groupLimits ?? GROUP_LIMITS
     this.ended = this.#end.promise
     const rows = (this.#rows = new GroupRows(topic, options.group))
@@ -158,7 +163,7 @@ export class GroupMember<Data> implements Closable {
           options.onPoll()
         },
       },
-      { health, kept, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
+      { health, kept, setup, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
     )
     this.#closable = closable(context, rows.where, {
       owner: this,
@@ -197,7 +202,7 @@ export class GroupMember<Data> implements Closable {
   async #ifIdle(): Promise<string | undefined> {
     const { store, log } = this.#context
     if (this.#hasStopped) return 'stopped'
-    if (this.#options.runs.size > 0) return undefined
+    if (this.#options.runs.size > 0 || !this.#setup.isComplete) return undefined
     await this.#committer.flush()
     const extent = await log.extent(this.#rows.topic)
     const { events } = await groupState(store, log, this.#rows, extent, {})

@@ -12,6 +12,7 @@ import { absent } from '../../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../../core/block-context.ts'
 import type { ClaimSession, Session } from '../../../core/claim/claim-session.ts'
 import { waitForChange } from '../../../core/rows/wait-for-change.ts'
+import type { WorkerSetup } from '../../../core/worker-setup.ts'
 import { GroupHealth } from '../group-health.ts'
 import type { KeptOutcomes } from '../kept-outcomes.ts'
 import { type GroupRows, partsOf, SLOTS } from '../storage/group-rows.ts'
@@ -79,6 +80,7 @@ interface MembershipOptions {
   readonly health?: GroupHealth
   readonly sessions?: GroupSessions
   readonly kept?: KeptOutcomes
+  readonly setup?: WorkerSetup
   /** An upper limit for the polling interval, which grows while the group is not rebalancing. */
   readonly stablePollMsMax?: number | undefined
 }
@@ -135,6 +137,7 @@ export class Membership {
       health = new GroupHealth(context, rows),
       sessions = GroupSessions.of(context, session),
       kept,
+      setup,
       stablePollMsMax = Number.POSITIVE_INFINITY,
     }: MembershipOptions = {},
   ) {
@@ -149,6 +152,7 @@ export class Membership {
     this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
+      if (setup?.isComplete === false) await setup.complete()
       // Do not return after each poll, because `loop` would record that as a success in the member's health.
       // `#pollAndWait` records success itself, and only when a poll finds nothing left to change.
       while (!signal.aborted) await this.#pollAndWait()
