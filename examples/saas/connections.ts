@@ -20,6 +20,8 @@ export const logger = pino()
 
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL })
 pool.on('error', (err) => logger.warn({ err }, 'an idle database connection failed'))
+// Without a listener, a connection that breaks during a transaction would end the process. Its next query rejects instead.
+pool.on('connect', (client) => client.on('error', () => {}))
 
 export const db = drizzle(pool)
 export const dure = await open({ engine: postgres({ pool }), logger })

@@ -28,7 +28,7 @@ export async function onPostgres(dure: Dure) {
   return {
     servers,
     bare(connectionString: string) {
-      const pool = new pg.Pool({ connectionString })
+      const pool = createPool(connectionString)
       return { dialect: new PostgresDialect({ pool }), end: () => pool.end() }
     },
     routed() {
@@ -41,7 +41,7 @@ export async function onPostgres(dure: Dure) {
       await servers.start('1')
     },
     async sharded(names: readonly string[]): Promise<Shards> {
-      const admin = new pg.Pool({ connectionString: servers.urls[1]! })
+      const admin = createPool(servers.urls[1]!)
       for (const name of names) await admin.query(`create database ${name}`)
       await admin.end()
       const shards = dure.databases({ shards: addresses(names, servers.urls[1]!) })
@@ -94,4 +94,13 @@ export async function onMariadb(dure: Dure) {
       }
     },
   }
+}
+
+/** The example stops servers. Without error listeners, a broken connection would end the process. */
+function createPool(connectionString: string): pg.Pool {
+  const pool = new pg.Pool({ connectionString })
+  pool.on('error', console.error)
+  // The next query of a checked-out client rejects, so its error is not lost.
+  pool.on('connect', (client) => client.on('error', () => {}))
+  return pool
 }

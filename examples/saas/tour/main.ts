@@ -13,6 +13,7 @@ console.log('Starting PostgreSQL, the API and two workers.')
 await using cleanup = new AsyncDisposableStack()
 const databaseUrl = cleanup.use(await testPostgres()).urls[0]!
 const sql = cleanup.adopt(new pg.Client(databaseUrl), (client) => client.end())
+sql.on('error', console.error)
 await sql.connect()
 await sql.query(await readFile(new URL('../schema.sql', import.meta.url), 'utf8'))
 
