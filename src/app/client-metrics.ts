@@ -16,10 +16,13 @@ import type { Components } from './components.ts'
 const TIMEOUT_MS = 5_000
 
 /** Implements `dure.metrics()`. */
-export async function clientMetrics(
+export const clientMetrics = async (components: Components, options?: CallOptions): Promise<string> =>
+  renderPrometheus(await collectMetrics(components, options))
+
+export async function collectMetrics(
   components: Components,
   { signal, timeoutMs = TIMEOUT_MS }: CallOptions = {},
-): Promise<string> {
+): Promise<Metric[]> {
   const { context } = components
   const health = await checkHealth(context, { signal, timeoutMs: Math.min(timeoutMs, PROBE_TIMEOUT_MS) })
   const { state, latencyMs } = health.connection
@@ -31,7 +34,7 @@ export async function clientMetrics(
       : []
   // An abort says nothing about the store, so it must not be reported as an outage.
   if (signal?.aborted) throw aborted(signal)
-  return renderPrometheus([...healthMetrics(health), ...processCounters(components), ...stored])
+  return [...healthMetrics(health), ...processCounters(components), ...stored]
 }
 
 async function storedMetrics(

@@ -4,6 +4,9 @@ import { described } from '../foundation/text/described.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 import { validateCloseOptions } from '../ports/key-value/validation.ts'
 
+/** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
+export const CLOSE_TIMEOUT_MS = 2_000
+
 export interface DureCloseOptions {
   /** The time limit of the whole call. The default is 2,000, which with `whenIdle` starts once the workers are idle. */
   readonly timeoutMs?: number | undefined

@@ -24,10 +24,8 @@ import { fingerprintOf } from '../runtime/node/network/fingerprint.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
 import { apiMismatch } from '../tracing/api-mismatch.ts'
 import { flushSpans } from '../tracing/flush-spans.ts'
-import { checkCloseOptions, type DureCloseOptions } from './close-options.ts'
+import { CLOSE_TIMEOUT_MS, checkCloseOptions, type DureCloseOptions } from './close-options.ts'
 
-/** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
-const CLOSE_TIMEOUT_MS = 2_000
 /** The time that the outbox has to drain, even if handlers and calls have used up the timeout. */
 const OUTBOX_MS_MIN = 500
 

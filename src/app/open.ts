@@ -209,7 +209,7 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
   return options
 }
 
-function checkWorkerOptions({ logger, livenessTimeoutMs: ms, around }: OpenWorkers): void {
+export function checkWorkerOptions({ logger, livenessTimeoutMs: ms, around }: OpenWorkers): void {
   checkAround(around)
   if (logger !== undefined && (typeof logger?.warn !== 'function' || typeof logger.error !== 'function')) {
     refuseArgument(

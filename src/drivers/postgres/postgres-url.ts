@@ -40,6 +40,20 @@ export function withoutSecrets(url: string): string {
   return `${start.replace(/(\/\/[^:]*):.*@$/s, '$1@')}${authority}${path}`
 }
 
+/** Prepares a single-host URL for a program such as `psql`. The password is separate, because other users can read a command line. */
+export function forLibpq(url: string): { readonly url: string; readonly password: string | undefined } {
+  const [, start = ''] = PARTS.exec(url) ?? []
+  const inUserInfo = /\/\/[^:]*:(.*)@$/s.exec(start)?.[1]
+  const rest = url.slice(start.length)
+  return {
+    url: withParameters(`${withoutSecrets(start)}${rest}`, {
+      password: undefined,
+      uselibpqcompat: undefined,
+    }),
+    password: parameterOf(url, 'password') ?? (inUserInfo && decodeURIComponent(inUserInfo)),
+  }
+}
+
 export const parameterOf = (url: string, name: string): string | undefined =>
   new URLSearchParams(PARTS.exec(url)?.[4]).getAll(name).at(-1) || undefined
 

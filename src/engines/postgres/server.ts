@@ -6,7 +6,7 @@ import {
   clonePool,
 } from '../../drivers/postgres/check-out.ts'
 import { splitHosts } from '../../drivers/postgres/postgres-url.ts'
-import { urlPool } from '../../drivers/postgres/url-pool.ts'
+import { type Driver, urlPool } from '../../drivers/postgres/url-pool.ts'
 import { driverError } from '../../foundation/driver-error.ts'
 import { columnTypes } from './column-types.ts'
 import type { EngineOptions } from './options.ts'
@@ -26,15 +26,30 @@ export interface Server {
   checkOut(): Promise<CheckedOutClient>
   /** Opens a dedicated connection. The caller ends it. */
   connect(): Promise<Client>
+  /** Like `connect`, for notifications. Other stores may share the connection, and any of them may end it. */
+  connectShared?(): Promise<Client>
+  /** Called after a failure, because the store may now be elsewhere. */
+  relocate?(): void
   close(): Promise<void>
 }
+
+/** A `Server` cannot tell where its store is, and has sent nothing. The SQLSTATE makes it a transient error. */
+export class NoServerError extends Error {
+  readonly code = '08001'
+}
+
+export const loadDriver = (): Promise<Driver> =>
+  import('pg').then(
+    ({ default: pg }) => pg,
+    (cause: unknown) => {
+      throw driverError('pg', cause, 'the PostgreSQL engine needs the package pg: npm install pg')
+    },
+  )
 
 /** One `Server` for each host that the options name. Nothing is connected yet. */
 export async function openServers(options: EngineOptions): Promise<readonly Server[]> {
   if (options.pool !== undefined) return [borrowedServer(options.pool as Pool)]
-  const { default: pg } = await import('pg').catch((cause: unknown) => {
-    throw driverError('pg', cause, 'the PostgreSQL engine needs the package pg: npm install pg')
-  })
+  const pg = await loadDriver()
   const settings = { application_name: 'dure', keepAlive: true, types: columnTypes, max: CONNECTIONS_MAX }
   return [options.url, ...(options.replicas ?? [])].flatMap(splitHosts).map((url) => {
     const { pool, connect } = urlPool(pg, url, settings, CONNECT_MS)

@@ -7,6 +7,7 @@ const CODES = {
   'store-restored': 'DURE_STORE_RESTORED',
   'commits-lost': 'DURE_COMMITS_LOST',
   'staged-write-failed': 'DURE_STAGED_WRITE_FAILED',
+  'store-copy-left': 'DURE_STORE_COPY_LEFT',
   'pooler-full': 'DURE_POOLER_FULL',
   'transaction-of-other-store': 'DURE_TRANSACTION_OF_OTHER_STORE',
   'background-statement-failed': 'DURE_BACKGROUND_STATEMENT_FAILED',

@@ -50,16 +50,19 @@ export class Listener {
     let retryInMs = RECONNECT_MS
     try {
       const call = new Call(CALL_MS)
-      const opened = (client = await this.#connections.connect(call))
-      opened.once('end', () => this.#drop(opened))
-      opened.on('notification', ({ payload = '' }) =>
-        payload === PROBE ? this.#onProbe?.() : this.#events.onNotification(payload),
-      )
-      if (await this.#hasOwnSession(call, opened)) {
-        await queryOn(call, opened, `select pg_advisory_lock_shared(${listenerLockSql(`'${this.channel}'`)})`)
-        await queryOn(call, opened, `listen ${this.channel}`)
-        if ((await this.#probe()) && !this.#isClosed) this.#client = opened
-      } else retryInMs = POOLED_RECONNECT_MS
+      const opened = (client = await this.#connections.connect(call, { mayShare: true }))
+      let hasEnded = false
+      opened.once('end', () => {
+        hasEnded = true
+        this.#drop(opened)
+      })
+      opened.on('notification', ({ channel, payload = '' }) => {
+        if (channel !== this.channel) return
+        if (payload === PROBE) this.#onProbe?.()
+        else this.#events.onNotification(payload)
+      })
+      if (!(await inTurn(opened, () => this.#listen(call, opened)))) retryInMs = POOLED_RECONNECT_MS
+      else if ((await this.#probe()) && !this.#isClosed && !hasEnded) this.#client = opened
     } catch {
       // Ignore the failure to listen. Watches poll until a later attempt succeeds, and their reads report any problem
       // with the server.
@@ -85,6 +88,14 @@ export class Listener {
     const client = this.#client
     this.#client = undefined
     await end(client)
+  }
+
+  /** Returns false if a connection pooler blocks notifications. */
+  async #listen(call: Call, client: Client): Promise<boolean> {
+    if (!(await this.#hasOwnSession(call, client))) return false
+    await queryOn(call, client, `select pg_advisory_lock_shared(${listenerLockSql(`'${this.channel}'`)})`)
+    await queryOn(call, client, `listen ${this.channel}`)
+    return true
   }
 
   #drop(client: Client): void {
@@ -125,6 +136,15 @@ export class Listener {
     }
     return true
   }
+}
+
+const lastTurns = new WeakMap<Client, Promise<unknown>>()
+
+/** Lets the stores that share a connection use it one after the other. */
+function inTurn<Result>(client: Client, use: () => Promise<Result>): Promise<Result> {
+  const turn = (lastTurns.get(client) ?? Promise.resolve()).then(use, use)
+  lastTurns.set(client, turn)
+  return turn
 }
 
 async function queryOn(

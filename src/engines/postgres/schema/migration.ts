@@ -1,5 +1,6 @@
 import { codeOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { catalogNameOf } from '../stores/schema-names.ts'
 import { grantsSql } from './grants.ts'
 import { isRenamedSql } from './origin.ts'
 import { REVISION, schemaSql } from './schema-sql.ts'
@@ -68,6 +69,7 @@ export async function migrate(run: RunSql, name: string): Promise<number> {
       `${problem}: open it once with the newer release of Dure that created it`,
     )
   }
+  if (found === 0) await refuseStoreOfCatalog(run, name)
   // The revision is read again under the lock, because another process may have migrated in the meantime.
   const text = `set transaction isolation level read committed; ${lockSql(name, 1_500, 100)}
     do $migration$ begin
@@ -93,6 +95,16 @@ export async function migrate(run: RunSql, name: string): Promise<number> {
   }
 }
 
+/** Only `openStores` and its moves create its stores. An empty one on the wrong server would accept jobs that nobody runs. */
+async function refuseStoreOfCatalog(run: RunSql, name: string): Promise<void> {
+  const [, prefix, number] = /^(.+)_(\d+)$/.exec(name) ?? []
+  if (prefix === undefined) return
+  const text = `select from pg_class join pg_namespace on pg_namespace.oid = relnamespace where nspname = $1 and relname = 'store_layout'`
+  if ((await run(text, [catalogNameOf(prefix)])).length === 0) return
+  const problem = `the schema "${name}" belongs to store ${number} of openStores, which is not on this server`
+  throw new DureError('invalid', `${problem}: dure stores status shows where it is`)
+}
+
 /**
  * Adds advice about the required privileges to a "permission denied" error from opening a schema. Other errors are
  * returned unchanged.
@@ -112,16 +124,17 @@ const READER_ADVICE =
 const adviceFor = (name: string): string =>
   `have its owner apply the output of dure migrate --sql${name === 'dure' ? '' : ` --schema ${name}`} --role ROLE`
 
-/** Describes the oldest transaction that holds the commit lock or a lock on one of the schema's tables. */
-async function findBlocker(run: RunSql, name: string): Promise<string> {
+/** Describes the oldest transaction that holds the commit lock, or a lock on a table of either schema. */
+export async function findBlocker(run: RunSql, name: string, otherName = name): Promise<string> {
   const [row] = await run(`
     select pid, application_name, state, round(extract(epoch from now() - xact_start)) as seconds
     from pg_locks left join pg_stat_activity using (pid)
-    where granted and pid <> pg_backend_pid() and database = (select oid from pg_database where datname = current_database())
-      and (relation in (select oid from pg_class where relnamespace = to_regnamespace('"${name}"'))
+    where granted and pid is distinct from pg_backend_pid() and database = (select oid from pg_database where datname = current_database())
+      and (relation in (select oid from pg_class where relnamespace in (to_regnamespace('"${name}"'), to_regnamespace('"${otherName}"')))
         or (locktype = 'advisory' and (classid::bigint << 32 | objid::bigint) = ${lockKey(name)}))
     order by locktype = 'advisory' desc, xact_start nulls first limit 1`)
   if (row === undefined) return 'a lock that another session held'
+  if (row.pid === null) return 'a prepared transaction (see pg_prepared_xacts)'
   // PostgreSQL hides the state and the age of another role's session, so they may be missing.
   const details = [row.application_name, row.state, row.seconds && `open for ${row.seconds} s`].filter(
     Boolean,

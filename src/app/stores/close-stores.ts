@@ -1,0 +1,50 @@
+import { awaitIdle } from '../../blocks/core/await-idle.ts'
+import { monitorOf } from '../../blocks/core/monitor.ts'
+import { Call } from '../../engines/core/call.ts'
+import type { StoreDirectory } from '../../engines/postgres/stores/store-directory.ts'
+import type { StoreAccess } from '../../engines/postgres/stores/store-transaction.ts'
+import { internal } from '../../foundation/internal.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { CLOSE_TIMEOUT_MS, type DureCloseOptions } from '../close-options.ts'
+import type { Store } from './store.ts'
+
+/** A store needs this time to release its lease, even if the workers have used up the timeout. */
+const RELEASE_MS = 1_000
+
+export interface Member {
+  readonly store: Store
+  readonly access: StoreAccess
+}
+
+/** Takes each step in all stores before the next, because a handler of one store may still use another. */
+export async function closeStores(
+  members: readonly Member[],
+  directory: StoreDirectory,
+  { timeoutMs, whenIdle }: DureCloseOptions = {},
+): Promise<void> {
+  const { clock } = nodeTime
+  const startMs = clock.monotonicMs()
+  const contexts = members.map(({ store }) => store.dure[internal].context)
+  const idleMs =
+    timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs - Math.min(CLOSE_TIMEOUT_MS, timeoutMs / 2)
+  const areIdle = whenIdle ? await Promise.all(contexts.map((context) => awaitIdle(context, idleMs))) : []
+
+  const endMs = timeoutMs === undefined ? clock.monotonicMs() + CLOSE_TIMEOUT_MS : startMs + timeoutMs
+  const leftMs = (): number => Math.max(0, Math.ceil(endMs - clock.monotonicMs()))
+  const workers = timeoutMs === 0 ? [] : contexts.flatMap((context) => [...monitorOf(context).closables])
+  await Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() })))
+  await Promise.all(members.map(({ access }) => access.calls.close(leftMs())))
+
+  const lastMs = Math.max(leftMs(), Math.min(timeoutMs ?? RELEASE_MS, RELEASE_MS))
+  const closed = await Promise.allSettled(
+    members.map(async ({ store: { dure } }, number) => {
+      // Work that is left over is normal, but a call that could not reach a store must not look successful.
+      const check =
+        areIdle[number] === false ? dure.cursor({ timeoutMs: CLOSE_TIMEOUT_MS }) : Promise.resolve()
+      await check.finally(() => dure.close({ timeoutMs: lastMs }))
+    }),
+  )
+  // A connection that hangs, or a transaction that never ends, must not hold up the exit.
+  await new Call(RELEASE_MS).waitForShared(directory.close())
+  for (const result of closed) if (result.status === 'rejected') throw result.reason
+}

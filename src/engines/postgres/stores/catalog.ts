@@ -1,0 +1,96 @@
+// Each server has a catalog of the stores that it holds or has held. No catalog is central.
+
+import type { RunSql } from '../schema/migration.ts'
+import { schemaSql } from '../schema/schema-sql.ts'
+import { catalogNameOf, schemasOf } from './schema-names.ts'
+
+export interface Layout {
+  /** Tells these stores from those of another application. */
+  readonly id: string
+  readonly count: number
+  /** The name of the server that has this catalog. */
+  readonly server: string
+  /** The server of each store. Only the first server has it, and only until all stores exist. */
+  readonly plan: readonly string[] | null
+}
+
+/** What one server knows of one store. DESIGN.md describes the states. */
+export interface Place {
+  readonly store: number
+  readonly state: 'open' | 'sealed' | 'left' | 'arriving'
+  /** How often the store had moved when this was written. */
+  readonly generation: number
+  /** The other server of the move. */
+  readonly peer: string | null
+  /** The id of a move whose work on this server is unfinished. */
+  readonly move: string | null
+}
+
+export interface Catalog {
+  readonly layout?: Layout
+  readonly places: readonly Place[]
+}
+
+const catalogOf = (prefix: string): string => `"${catalogNameOf(prefix)}"`
+
+/** Returns undefined on a replica, whose catalog may be outdated. */
+export async function readCatalog(run: RunSql, prefix: string): Promise<Catalog | undefined> {
+  const [found] = await run(
+    `select pg_is_in_recovery() as is_replica, ${hasCatalogSql(prefix)} as has_catalog`,
+  )
+  if (found!.is_replica) return undefined
+  if (!found!.has_catalog) return { places: [] }
+  const catalog = catalogOf(prefix)
+  const [row] = await run(`select json_build_object(
+    'layout', (select store_layout from ${catalog}.store_layout),
+    'places', array(select place from ${catalog}.place order by store))::text as catalog`)
+  return JSON.parse(row!.catalog as string)
+}
+
+// It reads the system tables, because a session may have cached a failed lookup by name.
+const hasCatalogSql = (prefix: string): string =>
+  `exists (select from pg_class join pg_namespace on pg_namespace.oid = relnamespace
+    where nspname = '${catalogNameOf(prefix)}' and relname = 'store_layout')`
+
+/** Runs `script` unless `isDone`, which is evaluated while concurrent processes wait. */
+const onceSql = (prefix: string, isDone: string, script: string): string =>
+  `set transaction isolation level read committed; set local statement_timeout = 0;
+  select pg_advisory_xact_lock(hashtextextended('dure catalog ${prefix}', 0));
+  do $once$ begin if not ${isDone} then execute $script$${script}$script$; end if; end $once$`
+
+/** Creates the catalog, unless it exists. Server names need no escaping, because the options were checked. */
+export function createCatalogSql(prefix: string, { id, count, server, plan }: Layout): string {
+  const catalog = catalogOf(prefix)
+  const script = `create schema ${catalog};
+    create table ${catalog}.store_layout (id uuid primary key, count int not null, server text not null, plan json);
+    create table ${catalog}.place (store int primary key, state text not null, generation int not null, peer text, move uuid);
+    insert into ${catalog}.store_layout values ('${id}', ${count}, '${server}', ${literal(plan && JSON.stringify(plan))});
+    -- Every role that uses a store must find it first.
+    grant usage on schema ${catalog} to public;
+    grant select on all tables in schema ${catalog} to public`
+  return onceSql(prefix, hasCatalogSql(prefix), script)
+}
+
+/** Creates an empty store, unless this server has ever had it. */
+export function createStoreSql(prefix: string, store: number): string {
+  const { schema, applicationSchema } = schemasOf(prefix, store)
+  const script = `create schema "${schema}"; create schema "${applicationSchema}";
+    ${schemaSql(`"${schema}"`, `'${schema}'`)}
+    ${putPlaceSql(prefix, { store, state: 'open', generation: 0, peer: null, move: null })}`
+  return onceSql(prefix, `exists (select from ${catalogOf(prefix)}.place where store = ${store})`, script)
+}
+
+export const removePlanSql = (prefix: string): string =>
+  `update ${catalogOf(prefix)}.store_layout set plan = null`
+
+export const putPlaceSql = (prefix: string, { store, state, generation, peer, move }: Place): string =>
+  `insert into ${catalogOf(prefix)}.place values (${store}, '${state}', ${generation}, ${literal(peer)}, ${literal(move)})
+    on conflict (store) do update set (state, generation, peer, move) = (excluded.state, excluded.generation, excluded.peer, excluded.move)`
+
+/** Fails unless the store is still arriving with this move, and keeps it so until the transaction ends. */
+export const requireArrivingSql = (prefix: string, { store, move }: Place): string => `do $arriving$ begin
+    perform from ${catalogOf(prefix)}.place where store = ${store} and state = 'arriving' and move = '${move}' for update;
+    if not found then raise 'another process has undone this move'; end if;
+  end $arriving$`
+
+const literal = (text: string | null): string => (text === null ? 'null' : `'${text}'`)

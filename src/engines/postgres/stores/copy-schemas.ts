@@ -1,0 +1,116 @@
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { text } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { forLibpq } from '../../../drivers/postgres/postgres-url.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { StoreSchemas } from './schema-names.ts'
+import type { StoreSession } from './store-session.ts'
+
+const DROP_LOCK_MS = 5_000
+
+export interface CopyOptions extends StoreSchemas {
+  readonly source: StoreSession
+  readonly target: StoreSession
+  readonly signal: AbortSignal | undefined
+}
+
+/** Creates the store's objects on the target, without rows, and rolls that back. It finds missing roles, extensions and programs. */
+export async function rehearseCopy(options: CopyOptions): Promise<void> {
+  await dumpAndRestore(options, ['--schema-only'], { first: '', last: 'rollback' })
+}
+
+/** Replaces the two schemas on the target in one transaction, which begins with `firstSql`. */
+export async function copySchemas(
+  options: CopyOptions,
+  firstSql: string,
+  onBytes: (count: number) => void,
+): Promise<void> {
+  // Dure's unlogged tables hold only hints about the clients of one server.
+  const hints = await options.source.query(
+    `select relname from pg_class where relnamespace = $1::regnamespace and relkind = 'r' and relpersistence = 'u'`,
+    [options.schema],
+  )
+  const flags = hints.map(({ relname }) => `--exclude-table-data=${options.schema}."${relname}"`)
+  await dumpAndRestore(options, flags, { first: firstSql, last: 'commit' }, onBytes)
+}
+
+async function dumpAndRestore(
+  { source, target, schema, applicationSchema, signal }: CopyOptions,
+  flags: readonly string[],
+  { first, last }: { readonly first: string; readonly last: string },
+  onBytes: (count: number) => void = () => {},
+): Promise<void> {
+  const dump = start(
+    'pg_dump',
+    [`--schema=${schema}`, `--schema=${applicationSchema}`, `--lock-wait-timeout=${DROP_LOCK_MS}`, ...flags],
+    source,
+  )
+  const psql = start('psql', ['--no-psqlrc', '--quiet', '--set=ON_ERROR_STOP=1', '--file=-'], target)
+  psql.child.stdout.resume()
+  // With --single-transaction, psql would commit a dump that was cut short.
+  async function* script(): AsyncGenerator<string | Buffer> {
+    yield `begin; set statement_timeout = 0; set lock_timeout = ${DROP_LOCK_MS}; set client_min_messages = error; ${first};
+      drop schema if exists "${schema}", "${applicationSchema}" cascade;\n`
+    for await (const chunk of dump.child.stdout as AsyncIterable<Buffer>) {
+      onBytes(chunk.length)
+      yield chunk
+    }
+    if ((await dump.failure) === undefined) yield `${last};\n`
+  }
+  let isDumpStopped = false
+  const stop = (): void => {
+    isDumpStopped = dump.child.kill()
+    dump.child.stdout.destroy()
+    psql.child.kill()
+  }
+  signal?.addEventListener('abort', stop)
+  const piped = pipeline(script, psql.child.stdin).then(
+    () => undefined,
+    (error: unknown) => error,
+  )
+  const psqlFailure = await psql.failure
+  if (psqlFailure !== undefined) stop()
+  const [dumpFailure, pipeFailure] = await Promise.all([dump.failure, piped])
+  signal?.removeEventListener('abort', stop)
+  signal?.throwIfAborted()
+  // The failure of either program breaks the other, and the pipe.
+  const failure =
+    (isDumpStopped || pipeFailure !== undefined ? psqlFailure : undefined) ??
+    dumpFailure ??
+    psqlFailure ??
+    pipeFailure
+  if (failure !== undefined) throw failure
+}
+
+interface Program {
+  readonly child: ChildProcessWithoutNullStreams
+  /** Resolves when the program has ended. */
+  readonly failure: Promise<DureError | undefined>
+}
+
+function start(name: string, flags: readonly string[], { host }: StoreSession): Program {
+  const { url, password } = forLibpq(host.url)
+  const env = { ...process.env, PGCONNECT_TIMEOUT: '10', ...(password && { PGPASSWORD: password }) }
+  const child = spawn(name, [...flags, '--no-password', `--dbname=${url}`], { env })
+  const failure = new Promise<DureError | undefined>((resolve) => {
+    // An error of this stream only shortens the message.
+    const stderr = text(child.stderr).catch(() => '')
+    child.once('error', (cause) => {
+      const advice = "install PostgreSQL's client programs, in the version of the servers"
+      resolve(
+        new DureError('unsupported', `a move needs ${name} on the PATH (${cause.message}): ${advice}`, {
+          cause,
+        }),
+      )
+    })
+    child.once('close', async (code, endedBy) => {
+      const reason = (await stderr).trim() || `it ended with ${code ?? endedBy}`
+      resolve(
+        code === 0
+          ? undefined
+          : new DureError('unavailable', `${name} failed on the server ${host.server}: ${reason}`),
+      )
+    })
+  })
+  return { child, failure }
+}

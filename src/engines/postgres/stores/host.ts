@@ -1,0 +1,107 @@
+import type { Client } from 'pg'
+import { type CheckedOutClient, checkOut } from '../../../drivers/postgres/check-out.ts'
+import { type Driver, type UrlPool, urlPool } from '../../../drivers/postgres/url-pool.ts'
+import { columnTypes } from '../column-types.ts'
+import type { RunSql } from '../schema/migration.ts'
+import { CONNECT_MS, runStatement } from '../server.ts'
+import { type Catalog, readCatalog } from './catalog.ts'
+import { FrugalPool } from './frugal-pool.ts'
+
+const ENGINE_CONNECTIONS_MAX = 20
+const CATALOG_MS = 5_000
+
+export interface HostOptions {
+  /** The name of the server, of which this host is the primary or a standby. */
+  readonly server: string
+  readonly url: string
+  readonly prefix: string
+  readonly poolSize: number
+}
+
+/** A process's connections to one host, which all stores there share. */
+export class Host {
+  readonly server: string
+  readonly url: string
+  readonly #options: HostOptions
+  readonly #engine: UrlPool
+  readonly #statements: FrugalPool
+  /** Transactions have their own pool, because they wait for Dure's statements, and use pg's usual column types. */
+  readonly #application: UrlPool
+  #listening: Promise<Client> | undefined
+  #reading: Promise<Catalog | undefined> | undefined
+
+  constructor(pg: Driver, options: HostOptions) {
+    const { server, url, poolSize } = options
+    this.server = server
+    this.url = url
+    this.#options = options
+    const settings = { application_name: 'dure', keepAlive: true }
+    this.#engine = urlPool(
+      pg,
+      url,
+      { ...settings, types: columnTypes, max: ENGINE_CONNECTIONS_MAX },
+      CONNECT_MS,
+    )
+    this.#statements = new FrugalPool(this.#engine.pool)
+    this.#application = urlPool(pg, url, { ...settings, max: poolSize }, CONNECT_MS)
+  }
+
+  checkOut(): Promise<CheckedOutClient> {
+    return this.#statements.checkOut()
+  }
+
+  checkOutForTransaction(): Promise<CheckedOutClient> {
+    return checkOut(this.#application.pool)
+  }
+
+  /** Whether a further transaction has to wait for a connection. */
+  get isPoolFull(): boolean {
+    const { totalCount, idleCount } = this.#application.pool
+    return totalCount - idleCount >= this.#options.poolSize
+  }
+
+  connect(): Promise<Client> {
+    return this.#engine.connect()
+  }
+
+  /** Opens a connection with pg's usual column types. */
+  connectPlain(): Promise<Client> {
+    return this.#application.connect()
+  }
+
+  /** Returns the connection on which all stores of this host listen. Once it has ended, the next call opens another. */
+  connectShared(): Promise<Client> {
+    if (this.#listening !== undefined) return this.#listening
+    const listening = (this.#listening = this.connect())
+    const forget = (): void => {
+      if (this.#listening === listening) this.#listening = undefined
+    }
+    // The callers get the error.
+    listening.then((client) => client.setMaxListeners(0).once('end', forget), forget)
+    return listening
+  }
+
+  /** Makes the stores of this host listen again, each where it is now. */
+  endShared(): void {
+    // An error means that the connection has already ended.
+    this.#listening?.then((client) => client.end()).catch(() => undefined)
+    this.#listening = undefined
+  }
+
+  runner(timeoutMs: number): RunSql {
+    return (text, values = []) => runStatement(this, text, values, timeoutMs)
+  }
+
+  /** Concurrent callers share one read. Returns undefined on a replica. */
+  readCatalog(): Promise<Catalog | undefined> {
+    this.#reading ??= readCatalog(this.runner(CATALOG_MS), this.#options.prefix).finally(() => {
+      this.#reading = undefined
+    })
+    return this.#reading
+  }
+
+  async close(): Promise<void> {
+    this.endShared()
+    await Promise.all([this.#engine.pool.end(), this.#application.pool.end()])
+  }
+}

@@ -1,0 +1,146 @@
+import { messageOf } from '../../../foundation/error-details.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { seal, sealSql, unsealSql } from '../seal.ts'
+import { type Catalog, type Place, putPlaceSql, readCatalog } from './catalog.ts'
+import { type StoreSchemas, schemasOf } from './schema-names.ts'
+import type { StoreDirectory } from './store-directory.ts'
+import { StoreSession } from './store-session.ts'
+import { type PlaceOn, Survey } from './survey.ts'
+
+/** The session of a killed mover keeps its lock until its statement ends. */
+const LOCK_MS = 10_000
+const REMOVAL_LOCK_MS = 2_000
+
+/**
+ * One store, locked on every server that responds. Only the holder of these locks changes the store's places, each on
+ * the session that has the lock, so a mover that has lost a lock can change nothing there.
+ */
+export class LockedStore implements AsyncDisposable {
+  readonly number: number
+  readonly schemas: StoreSchemas
+  /** It stays current, because every change passes through this object. */
+  readonly survey: Survey
+  readonly #prefix: string
+  readonly #sessions = new Map<string, StoreSession>()
+
+  private constructor({ prefix, servers }: StoreDirectory, number: number) {
+    this.number = number
+    this.#prefix = prefix
+    this.schemas = schemasOf(prefix, number)
+    this.survey = new Survey(servers)
+  }
+
+  static async lock(directory: StoreDirectory, number: number): Promise<LockedStore> {
+    const { answers, errors } = await directory.survey()
+    const store = new LockedStore(directory, number)
+    // All processes lock in the same order.
+    for (const server of directory.servers) {
+      const host = answers.get(server)?.host
+      store.survey.errors.set(server, errors.get(server))
+      if (host === undefined) continue
+      try {
+        const session = await StoreSession.open(host, store.schemas.schema)
+        store.#sessions.set(server, session)
+        await session.lock(LOCK_MS)
+        const catalog = await readCatalog(session.run, directory.prefix)
+        if (catalog !== undefined) store.survey.answers.set(server, { host, catalog })
+      } catch (error) {
+        store.survey.errors.set(server, error)
+        if (!(error instanceof DureError)) continue
+        await store[Symbol.asyncDispose]()
+        throw error
+      }
+    }
+    return store
+  }
+
+  /** Errors: `unavailable` if the server did not respond. */
+  sessionOn(server: string): StoreSession {
+    if (this.survey.answers.has(server)) return this.#sessions.get(server)!
+    throw new DureError('unavailable', this.survey.problemOf(server), { retryable: true })
+  }
+
+  catalogOf(server: string): Catalog {
+    return this.survey.answers.get(server)!.catalog
+  }
+
+  /** Writes a place, in one transaction with the statements `firstSql`. */
+  async put(place: PlaceOn, firstSql = ''): Promise<void> {
+    await this.sessionOn(place.server).query(`${firstSql}; ${putPlaceSql(this.#prefix, place)}`)
+    this.#remember(place)
+  }
+
+  async seal(place: PlaceOn, signal: AbortSignal | undefined): Promise<void> {
+    const session = this.sessionOn(place.server)
+    await seal(session.run, this.#sealing, putPlaceSql(this.#prefix, place), signal).catch(
+      (cause: unknown) => {
+        throw signal?.aborted ? cause : session.errorOf(cause)
+      },
+    )
+    this.#remember(place)
+  }
+
+  /** Finishes a move that was decided, and undoes one that was not. Returns the place of the open store, if there is one. */
+  async settle(): Promise<PlaceOn | undefined> {
+    const places = this.survey.placesOf(this.number)
+    const [newest] = places
+    const opened = { state: 'open', peer: null, move: null } as const
+    const { schema } = this.schemas
+    if (newest?.state === 'sealed') await this.put({ ...newest, ...opened }, unsealSql(schema))
+    const arriving = places.find(({ state, move }) => state === 'arriving' && move === newest!.move)
+    if (newest?.state === 'left' && arriving !== undefined) {
+      // The store keeps its identity, so it does not take itself for a restored backup.
+      const adopt = `select "${schema}".record_origin((select id from "${schema}".origin))`
+      await this.put(
+        { ...arriving, ...opened, generation: newest.generation },
+        `${unsealSql(schema)}; ${adopt}`,
+      )
+    }
+    const [current] = this.survey.placesOf(this.number)
+    return current?.state === 'open' ? current : undefined
+  }
+
+  /** Removes the data that moves have left on other servers than that of `open`. Returns what it could not remove. */
+  async removeLeftovers(open: PlaceOn): Promise<string[]> {
+    const problems: string[] = []
+    for (const place of this.survey.placesOf(this.number)) {
+      if (place.move === null) continue
+      const emptied = { ...place, state: 'left', peer: open.server, move: null } as const
+      await this.put(emptied, this.#emptySql()).catch((error: unknown) => {
+        problems.push(
+          `store ${this.number} has left a sealed copy on ${place.server} (${messageOf(error)}): the next rebalance removes it`,
+        )
+      })
+    }
+    return problems
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#sessions.values()].map((session) => session[Symbol.asyncDispose]()))
+  }
+
+  get #sealing() {
+    return {
+      ...this.schemas,
+      message: `store ${this.number} is moving or has moved: dure stores status shows where it is`,
+    }
+  }
+
+  /** The store's own schema stays, sealed and empty, so that no client takes it for a new store. */
+  #emptySql(): string {
+    const { schema, applicationSchema } = this.schemas
+    const script = `drop schema if exists "${applicationSchema}" cascade; drop function if exists "${schema}".sealed cascade;
+      do $truncate$ begin
+        execute (select 'truncate ' || string_agg(oid::regclass::text, ', ') from pg_class where relnamespace = '"${schema}"'::regnamespace and relkind = 'r');
+      end $truncate$;
+      ${sealSql(this.#sealing, REMOVAL_LOCK_MS)}`
+    return `set local lock_timeout = ${REMOVAL_LOCK_MS};
+      do $empty$ begin if to_regnamespace('"${schema}"') is not null then execute $script$${script}$script$; end if; end $empty$`
+  }
+
+  #remember({ server, ...place }: PlaceOn): void {
+    const { host, catalog } = this.survey.answers.get(server)!
+    const places: Place[] = [...catalog.places.filter(({ store }) => store !== place.store), place]
+    this.survey.answers.set(server, { host, catalog: { ...catalog, places } })
+  }
+}

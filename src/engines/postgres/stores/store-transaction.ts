@@ -1,0 +1,130 @@
+import type { PoolClient } from 'pg'
+import type { CheckedOutClient } from '../../../drivers/postgres/check-out.ts'
+import { isTransactionAborted } from '../../../drivers/postgres/server-errors.ts'
+import { checkNames } from '../../../foundation/check-names.ts'
+import { messageOf } from '../../../foundation/error-details.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { described } from '../../../foundation/text/described.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { validateCallOptions } from '../../../ports/key-value/validation.ts'
+import { Call, type Calls } from '../../core/call.ts'
+import type { Connections } from '../connections.ts'
+import { holdOffSealSql } from '../seal.ts'
+import type { StoreSchemas } from './schema-names.ts'
+import type { StoreHome } from './store-home.ts'
+
+const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable'] as const
+const BEGIN_MS = 30_000
+const ROLLBACK_MS = 2_000
+
+export interface StoreTransactionOptions {
+  /** By default, that of the server. */
+  readonly isolation?: (typeof ISOLATION_LEVELS)[number] | undefined
+  /** How long to wait for the transaction to begin: for a free connection, a move or an outage. The default is 30,000. */
+  readonly timeoutMs?: number | undefined
+  /** Aborts that wait. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** How this process reaches one store. */
+export interface StoreAccess extends StoreSchemas {
+  readonly number: number
+  readonly connections: Connections
+  readonly home: StoreHome
+  readonly calls: Calls
+}
+
+/** An SQL expression that lets unqualified names mean the store's tables. */
+export const searchPathSql = ({ applicationSchema }: StoreSchemas, isLocal: boolean): string =>
+  `set_config('search_path', concat_ws(', ', '"${applicationSchema}"', nullif(current_setting('search_path'), '')), ${isLocal})`
+
+/** Runs `work` once, in a transaction on the server that has the store. The store cannot move meanwhile. */
+export async function inStoreTransaction<Result>(
+  store: StoreAccess,
+  work: (tx: PoolClient) => Result | Promise<Result>,
+  options: StoreTransactionOptions = {},
+): Promise<Result> {
+  const { isolation, timeoutMs = BEGIN_MS, signal } = checked(options)
+  return store.calls.run({ timeoutMs, signal }, async (call) => {
+    // Closing the connection rolls back.
+    const begun = await store.connections.acquire(
+      call,
+      () => begin(store, call, isolation),
+      (late) => late.release(true),
+    )
+    return complete(begun, work, store.number)
+  })
+}
+
+async function complete<Result>(
+  { client, release }: CheckedOutClient,
+  work: (tx: PoolClient) => Result | Promise<Result>,
+  store: number,
+): Promise<Result> {
+  let isReusable = true
+  try {
+    const result = await work(client)
+    await commit(client, store)
+    return result
+  } catch (error) {
+    // If this fails, the connection is closed, and the caller gets the first error.
+    const ended = await new Call(ROLLBACK_MS).waitForShared(client.query('rollback'))
+    isReusable = ended !== undefined && 'value' in ended
+    throw error
+  } finally {
+    release(!isReusable)
+  }
+}
+
+async function begin(
+  store: StoreAccess,
+  call: Call,
+  isolation: string | undefined,
+): Promise<CheckedOutClient> {
+  const host = await store.home.host()
+  if (host.isPoolFull)
+    call.problem = `all connections to the server ${host.server} are in transactions: raise poolSize, or lower the concurrency of handlers`
+  const checkedOut = await host.checkOutForTransaction()
+  // A server that has gone silently would otherwise keep the connection from the pool.
+  const ended = await new Call(call.remainingMs).waitForShared(
+    checkedOut.client.query(`begin${isolation === undefined ? '' : ` isolation level ${isolation}`};
+      ${holdOffSealSql(store.schema)}; select "${store.schema}".leads(), ${searchPathSql(store, true)}`),
+  )
+  if (ended !== undefined && 'value' in ended) return checkedOut
+  checkedOut.release(true)
+  throw ended?.error ?? call.timeoutError()
+}
+
+async function commit(client: PoolClient, store: number): Promise<void> {
+  if (client.getTransactionStatus() === 'I') {
+    const problem = `the function has ended the transaction of store ${store}, so its later statements may have missed the store's tables`
+    throw new DureError(
+      'invalid',
+      `${problem}: run no BEGIN, COMMIT or ROLLBACK in it, and use savepoints to nest`,
+      { outcome: 'unknown' },
+    )
+  }
+  const { command } = await client.query('commit').catch((cause: unknown) => {
+    if (isTransactionAborted(cause)) throw cause
+    const message = `the transaction of store ${store} may or may not have committed (${messageOf(cause)}): check before you repeat it`
+    throw new DureError('unavailable', message, { cause, outcome: 'unknown', retryable: true })
+  })
+  if (command === 'ROLLBACK') {
+    const problem = `the transaction of store ${store} was rolled back, because the function went on after a failed statement`
+    throw new DureError('invalid', `${problem}: rethrow the error, or use a savepoint`)
+  }
+}
+
+function checked(options: StoreTransactionOptions): StoreTransactionOptions {
+  checkNames(
+    'the options of transaction',
+    options,
+    { isolation: true, timeoutMs: true, signal: true },
+    { isolationLevel: { meant: 'isolation' } },
+  )
+  const { isolation, timeoutMs, signal } = options
+  validateCallOptions({ timeoutMs, signal })
+  if (isolation !== undefined && !ISOLATION_LEVELS.includes(isolation))
+    refuseArgument(`isolation is ${described(isolation)}`, `use one of: ${ISOLATION_LEVELS.join(', ')}`)
+  return options
+}
