@@ -56,7 +56,7 @@ keyspaces, so [their workloads](../internals/proof.md) have no row.
 - The split keyspace stands for all [ways to split](partitions.md). Its watches keep the order of each key, and \`--by\` allows appends.
 - For kinds in which a single node acknowledges a write, the simulation does not destroy disks.
 - A [link](links.md) joins two clusters of three nodes, which are partitioned from each other a third of the time. No disk is destroyed, and members do not change. Each client stays with one cluster.
-  A cluster accepts comparisons and transactions without asking the other one, so they are violated instead of refused.
+  Each cluster checks a comparison or a transaction only against its own data, so both clusters may accept conflicting ones. Their workloads therefore show ✗, not "refused".
 `
 }
 

@@ -91,7 +91,7 @@ const runSummary = runName.extend({
   awaits_repair: z
     .boolean()
     .optional()
-    .meta({ description: 'True if it is stuck because `undoOn` or `onError` held it.' }),
+    .meta({ description: 'True if it is stuck because `undoOn` or `onError` prevented its compensation.' }),
   is_retrying: z.boolean().optional().meta({
     description:
       'True if it is stuck because a step with `retryForMs` keeps failing. Its other branches go on.',
@@ -102,7 +102,7 @@ const runSummary = runName.extend({
     .meta({ description: 'When a stuck run retries automatically. Absent if it waits for an operator.' }),
   cleanup_steps: z.array(z.string()).readonly().optional().meta({
     description:
-      'The steps that a held run ran after its failure, as in a `catch` block. Only a retry with `from` passes them.',
+      'The steps that a stuck run ran after its failure, as in a `catch` block. Only a retry with `from` passes them.',
   }),
   is_cancelled: z
     .boolean()
