@@ -44,7 +44,11 @@ test('an unknown command, subcommand or flag is detected', () => {
   expect(lines.flatMap(unknownWords)).toEqual(['split', 'make', '--stale'])
 })
 
-describe.for([...pages, 'docs/start/getting-started.md'])('%s', (path) => {
+const translatedChapters = ['start/getting-started', 'guides/jobs', 'guides/events', 'guides/sagas'].map(
+  (name) => `docs/${name}.md`,
+)
+
+describe.for([...pages, ...translatedChapters])('%s', (path) => {
   test('has a Korean version with the same commands, output, sections and tables', async () => {
     const english = await readPage(path)
     const korean = await readPage(path.replace(/\.md$/, '.ko.md'))
