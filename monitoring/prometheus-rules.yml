@@ -157,6 +157,18 @@ groups:
         annotations:
           summary: "{{ $value }} processes of {{ $labels.job }} cannot reach the store"
           description: They run no jobs or sagas, and report no metrics for them. dure.health() has the error.
+      - alert: DureStoreFilling
+        expr: max without (instance) (dure_store_size_bytes / dure_store_quota_bytes) >= 0.8
+        labels: { severity: warning }
+        annotations:
+          summary: "The etcd of {{ $labels.job }} has used {{ $value | humanizePercentage }} of its storage quota"
+          description: Free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes, before writes are refused.
+      - alert: DureStoreFull
+        expr: max without (instance) (dure_store_full) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The etcd of {{ $labels.job }} is full, and refuses new data"
+          description: Free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes. Then run etcdctl alarm disarm.
       - alert: DureWorkerFailed
         expr: sum by (kind, name) (dure_workers{state="failed"}) > 0
         for: 1m

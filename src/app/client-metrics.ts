@@ -10,6 +10,7 @@ import { blockMetrics } from '../metrics/block-metrics.ts'
 import { counter, gauge, type Metric } from '../metrics/metric.ts'
 import { renderPrometheus } from '../metrics/prometheus.ts'
 import type { CallOptions } from '../ports/key-value/key-value-store.ts'
+import type { StoreSpace } from '../ports/key-value/store-space.ts'
 import type { Components } from './components.ts'
 
 /** Half of Prometheus' default scrape timeout. */
@@ -61,14 +62,26 @@ async function storedMetrics(
   )
 }
 
-const healthMetrics = ({ connection: { state, latencyMs }, workers }: Health): Metric[] => [
+const healthMetrics = ({ connection: { state, latencyMs }, workers, space }: Health): Metric[] => [
   gauge('dure_store_up', '1 if the store responded to a read from this process.', Number(state === 'up')),
   gauge('dure_store_latency_seconds', 'How long a read took to succeed or fail.', latencyMs / 1_000),
+  ...(space === undefined ? [] : spaceMetrics(space)),
   ...[...groupBy(workers, ({ kind, name, state }) => `${kind} ${state} ${name}`).values()].map((same) => {
     const { kind, name, state } = same[0]!
     return gauge('dure_workers', 'Background workers of this process.', same.length, { kind, name, state })
   }),
 ]
+
+function spaceMetrics({ isFull, sizeBytes, quotaBytes }: StoreSpace): Metric[] {
+  const metrics = [
+    gauge('dure_store_full', '1 if the store refuses new data for lack of space.', Number(isFull)),
+  ]
+  if (sizeBytes !== undefined)
+    metrics.push(gauge('dure_store_size_bytes', 'The size of the store.', sizeBytes))
+  if (quotaBytes !== undefined)
+    metrics.push(gauge('dure_store_quota_bytes', 'The size at which the store is full.', quotaBytes))
+  return metrics
+}
 
 /** What only this process knows. Queries add these up over all processes. */
 const processCounters = ({ transactions: { counts }, locks, caches }: Components): Metric[] => [

@@ -513,7 +513,7 @@ export class Dure implements AsyncDisposable {
    * app.get('/readyz', async (c) => c.body(null, (await dure.health()).isHealthy ? 200 : 503))
    * ```
    *
-   * It sends one read to the store, and waits `timeoutMs` (default 2,000) for the response. An outage is part of the result, not an error.
+   * It sends one read to the store (and a status request to etcd), and waits `timeoutMs` (default 2,000) for the response. An outage is part of the result, not an error.
    */
   async health(options?: CallOptions): Promise<Health> {
     validateCallOptions(options)

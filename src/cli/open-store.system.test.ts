@@ -26,7 +26,7 @@ test.for<[readonly string[], NodeJS.ProcessEnv, string]>([
   [['get', 'a', '--connect', '127.0.0.1:1'], {}, 'use only one of them'],
   [['get', 'a', '--node', '1'], {}, 'this is etcd: omit it'],
   [['get', 'a'], { DURE_ETCD_PASSWORD: 'p' }, 'DURE_ETCD_PASSWORD is set and DURE_ETCD_USERNAME is not'],
-  [['status'], {}, 'use --connect or --directory instead of --etcd'],
+  [['member', 'list'], {}, 'use --connect or --directory instead of --etcd'],
 ])('%j on etcd is refused', async ([args, env, message]) => {
   const { code, stderr } = await runInProcess(['--etcd', '127.0.0.1:1', ...args], { env })
   expect([code, stderr]).toEqual([64, expect.stringContaining(message)])

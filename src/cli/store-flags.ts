@@ -134,7 +134,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     does: 'starts a cluster on this machine, without certificates',
   },
   node: { uses: ['directory', 'certificates'], harmless: [], does: 'runs one member of a cluster' },
-  status: { ...cluster, uses: [...LOCAL, 'connect', 'certificates'], harmless: ['kafka', 'node'] },
+  status: { ...cluster, uses: [...LOCAL, 'connect', 'certificates', 'etcd'], harmless: ['kafka', 'node'] },
   recover: {
     uses: ['directory', 'node'],
     harmless: ['kafka', 'certificates', 'base-port'],
@@ -227,7 +227,7 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   }
   // If the command can open either an embedded store or a local cluster, reject a directory that holds both. Other
   // commands, such as `down`, always mean the local cluster.
-  const opensEither = rule.uses.includes('etcd') || rule === backup
+  const opensEither = (rule.uses.includes('etcd') && rule.uses.includes('postgres')) || rule === backup
   if (opensEither && other === undefined) requireOneStore(program.opts().directory)
 }
 

@@ -1,12 +1,16 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { utf8 } from '../../src/foundation/bytes.ts'
+import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { reportsSpace } from '../../src/ports/key-value/store-space.ts'
 import { Certificates } from './certificates.ts'
 import { EtcdAdmin } from './etcd-admin.ts'
 import { EtcdCluster, etcdPrograms, eventually, openStore, requireEtcd } from './etcd-cluster.ts'
 
 const one = utf8('1')
 const key = utf8('a')
+const spaceOf = (store: KeyValueStore) => reportsSpace(store) && store.reportSpace({ timeoutMs: 30_000 })
+const defaultSpace = { space: { isFull: false, sizeBytes: expect.any(Number), quotaBytes: 2 ** 31 } }
 
 describe.runIf(requireEtcd())('an etcd that requires credentials', { timeout: 60_000 }, () => {
   // Makes etcd commit every change to its backend immediately. Otherwise it would replay logins from its log on
@@ -57,6 +61,11 @@ describe.runIf(requireEtcd())('an etcd that requires credentials', { timeout: 60
     const began = await watch.ready
     await store.put(key, one)
     await eventually('the cursor moves', () => watch.cursor !== began)
+  })
+
+  test('reports its space to a user without the root role', async () => {
+    await using store = await openStore(cluster, tenant)
+    expect(await spaceOf(store)).toEqual(defaultSpace)
   })
 
   test('refuses the same user outside of its prefix', async () => {
@@ -136,6 +145,11 @@ describe.runIf(requireEtcd())(
         expect(change.version).toBe(version)
         break
       }
+    })
+
+    test('reports its space to a client that has a certificate', async () => {
+      await using store = await openStore(cluster, { tls: client })
+      expect(await spaceOf(store)).toEqual(defaultSpace)
     })
 
     test.each([

@@ -23,6 +23,24 @@ export class EtcdAdmin {
     await this.#call('/etcdserverpb.KV/Compact', new MessageWriter(0).number(2, 1).number(1, revision))
   }
 
+  /** Shrinks the member's database file to the data that is in use. */
+  async defragment(): Promise<void> {
+    await this.#call('/etcdserverpb.Maintenance/Defragment', new MessageWriter(0))
+  }
+
+  /** Disarms the alarms that etcd has raised itself. */
+  async disarm(): Promise<void> {
+    const path = '/etcdserverpb.Maintenance/Alarm'
+    // AlarmResponse { alarms = 2 } with AlarmMember { memberID = 1, alarm = 2 }
+    const alarms = new FieldReader(await this.#call(path, new MessageWriter(0)))
+    while (alarms.next()) {
+      if (alarms.field !== 2) continue
+      const member = new FieldReader(alarms.bytes)
+      member.next()
+      await this.#call(path, new MessageWriter(0).number(3, 1).long(2, member.long).number(1, 2))
+    }
+  }
+
   /** Raises or disarms the NOSPACE alarm. */
   async setFull(isFull: boolean): Promise<void> {
     // AlarmRequest { action = 1, memberID = 2, alarm = 3 }

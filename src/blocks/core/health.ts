@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
+import { reportsSpace, type SpaceReport, type StoreSpace } from '../../ports/key-value/store-space.ts'
 import type { BlockContext } from './block-context.ts'
 import { errorText } from './error-text.ts'
 import { monitorOf } from './monitor.ts'
@@ -8,12 +9,14 @@ import type { WorkerHealth } from './worker-health.ts'
 
 /** The result of `dure.health()`. It is plain JSON. */
 export interface Health {
-  /** True if the store responded and no worker is `retrying` or `failed`. */
+  /** True if the store responded and is not full, and no worker is `retrying` or `failed`. */
   readonly isHealthy: boolean
   readonly connection: ConnectionHealth
   /** The background workers of this client that have not been closed. */
   readonly workers: readonly WorkerHealth[]
-  /** Present while the store waits for an operator, after it has found that it was restored, copied or renamed. */
+  /** How much of its storage quota the store has used. Only etcd reports this. */
+  readonly space?: StoreSpace
+  /** Present while the store needs an operator: it is full or nearly full, or it was restored, copied or renamed. */
   readonly warning?: string
 }
 
@@ -26,7 +29,7 @@ export interface ConnectionHealth {
 
 export const PROBE_TIMEOUT_MS = 2_000
 
-/** Probes the store with one strong read, and collects the state of the workers. */
+/** Probes the store with one strong read, and collects its space and the state of the workers. */
 export async function checkHealth(context: BlockContext, options: CallOptions = {}): Promise<Health> {
   const { clock } = context.runtime
   const { signal, timeoutMs = PROBE_TIMEOUT_MS } = options
@@ -36,6 +39,7 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const refreshed = Promise.allSettled(
     [...monitorOf(context).workers].map((worker) => worker.refresh?.({ signal, timeoutMs })),
   )
+  const readingSpace = readSpace(context, { signal, timeoutMs })
   // Every user may read this key, so the check needs no role.
   const probed = await context.store.get(restoredKey, { signal, timeoutMs }).then(
     ({ exists }) => {
@@ -51,6 +55,17 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   await refreshed
   const workers = [...monitorOf(context).workers].map(({ health }) => health)
   const areWorking = workers.every(({ state }) => state === 'running' || state === 'degraded')
-  const health = { isHealthy: connection.state === 'up' && areWorking, connection, workers }
-  return isRestored ? { ...health, warning: RESTORED_WARNING } : health
+  const isUp = connection.state === 'up'
+  const { space, warning: spaceWarning } = (isUp && (await readingSpace)) || {}
+  const warning = [isRestored && RESTORED_WARNING, spaceWarning].filter(Boolean).join('; ')
+  const isHealthy = isUp && !space?.isFull && areWorking
+  return { isHealthy, connection, workers, ...(space && { space }), ...(warning && { warning }) }
+}
+
+/** Never rejects. A store that serves reads but not its space, as behind some proxies, gets only a warning. */
+function readSpace({ store }: BlockContext, options: CallOptions): Promise<Partial<SpaceReport>> | undefined {
+  if (!reportsSpace(store)) return undefined
+  return store
+    .reportSpace(options)
+    .catch((error: unknown) => ({ warning: `cannot check whether the store is full: ${errorText(error)}` }))
 }

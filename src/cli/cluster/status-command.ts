@@ -29,12 +29,15 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     ['dure status', 'the local cluster; exit code 3 if a keyspace is unavailable'],
     ['dure status --json', 'the full status of each node'],
     ['dure status --connect db1:7001 --certificates ./certificates', 'a remote cluster'],
+    ['dure status --etcd 127.0.0.1:2379', 'the space that etcd has used; exit code 3 if it is full'],
   ])
     .description('show each node, the keyspaces that lack replicas, and warnings')
     .option('--strict', 'exit with code 1 if a keyspace is under-replicated')
-    .action((_own, command) => {
+    .action(async (_own, command) => {
       const options: StatusOptions = command.optsWithGlobals()
       const elsewhere = storeElsewhere(options)
+      // Imported lazily, so that the help does not load the engine.
+      if (elsewhere === '--etcd') return (await import('./etcd-status.ts')).etcdStatus(context, options)
       if (elsewhere !== undefined && elsewhere !== '--connect') {
         const advice = `use --connect or --directory instead of ${elsewhere}`
         throw new DureError('invalid', `status shows the nodes of a Dure cluster: ${advice}`)

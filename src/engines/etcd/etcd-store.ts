@@ -24,6 +24,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { SingleWrites } from '../../ports/key-value/single-write.ts'
+import type { ReportsSpace, SpaceReport } from '../../ports/key-value/store-space.ts'
 import { validateRowCount } from '../../ports/key-value/validate-row-count.ts'
 import {
   validateCallOptions,
@@ -48,6 +49,7 @@ import { TtlLeases } from './lease/ttl-leases.ts'
 import type { EtcdOptions } from './options.ts'
 import { readRange } from './range.ts'
 import { Rpc } from './rpc.ts'
+import { SpaceReader } from './space/space-reader.ts'
 import { syncChangeMarks } from './sync-change-marks.ts'
 import { cursorOf } from './watch/watch-position.ts'
 import { WatchSource } from './watch/watch-source.ts'
@@ -92,7 +94,7 @@ export const etcdGuarantees: Guarantees = {
 }
 
 /** Implements `KeyValueStore` on an etcd cluster. */
-export class EtcdStore implements KeyValueStore {
+export class EtcdStore implements KeyValueStore, ReportsSpace {
   readonly guarantees: Guarantees = etcdGuarantees
   readonly #calls = new Calls('no etcd member responded')
   readonly #keys: Keys
@@ -103,6 +105,7 @@ export class EtcdStore implements KeyValueStore {
   readonly #writes: Writes
   readonly #leases: Leases
   readonly #watches: WatchSource
+  readonly #space: SpaceReader
   #closing: Promise<void> | undefined
   readonly #single = new SingleWrites(
     (transaction, options) =>
@@ -119,6 +122,7 @@ export class EtcdStore implements KeyValueStore {
     this.#writes = new Writes(this.#rpc, this.#keys, this.#slots, new TtlLeases(this.#rpc, this.#keeper))
     this.#leases = new Leases(this.#rpc, this.#calls, this.#keys, this.#keeper)
     this.#watches = new WatchSource(this.#rpc, this.#keys)
+    this.#space = new SpaceReader(this.#rpc)
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
@@ -203,6 +207,10 @@ export class EtcdStore implements KeyValueStore {
     return this.#calls.run(options, async (call) => cursorOf(await this.#watches.now(call)))
   }
 
+  reportSpace(options?: CallOptions): Promise<SpaceReport> {
+    return this.#calls.run(options, (call) => this.#space.read(call))
+  }
+
   async lease(options: LeaseOptions): Promise<Lease> {
     validateLeaseOptions(options)
     return this.#leases.grant(options)
@@ -243,6 +251,7 @@ export class EtcdStore implements KeyValueStore {
       await this.#leases.close(undefined)
     }
     this.#keeper.close()
+    this.#space.close()
     this.#connections.close()
   }
 }

@@ -29,7 +29,7 @@ const HANDSHAKE_TIMEOUT_MS_MAX = 16_000
 export class Connections {
   readonly #options: EtcdOptions
   readonly #endpoints: readonly Endpoint[]
-  readonly #keys: Keys
+  readonly #keys: Keys | undefined
   readonly #open = new Map<Endpoint, Connection>()
   readonly #extra = new Set<Connection>()
   #openingExtra: Promise<void> | undefined
@@ -46,7 +46,8 @@ export class Connections {
   /** Remembered, because a rollback cannot be detected again once other clients have raised the revision. */
   #rolledBack: RolledBack | undefined
 
-  constructor(options: EtcdOptions, keys: Keys) {
+  /** Without `keys`, the cluster's identity is not checked, so connecting reads and writes no key. */
+  constructor(options: EtcdOptions, keys: Keys | undefined) {
     this.#options = options
     this.#endpoints = readEndpoints(options)
     this.#keys = keys
@@ -241,6 +242,7 @@ export class Connections {
       this.#request(connection, timeoutMs, this.#token, path, message)
     if (username !== undefined && this.#token === undefined)
       await this.#authenticate(connection, timeoutMs, username, password!)
+    if (this.#keys === undefined) return
     const known =
       this.#identity === undefined ? undefined : { identity: this.#identity, revision: this.#revision }
     try {

@@ -2,6 +2,10 @@ import { DureError, type Outcome } from '../../../foundation/errors.ts'
 import { markCommitTooLarge } from '../../../ports/key-value/limits.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
+export const SPACE_ADVICE =
+  'free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes'
+export const FULL_ADVICE = `${SPACE_ADVICE}, and then clear its NOSPACE alarm with etcdctl alarm disarm`
+
 /** Translates an etcd error to a `DureError`. `outcome` says whether an attempt of the call may have taken effect. */
 export function toDureError({ status, message }: CallResult, outcome: Outcome = 'failed'): DureError {
   const say = (code: DureError['code'], advice: string, retryable = false): DureError =>
@@ -9,12 +13,8 @@ export function toDureError({ status, message }: CallResult, outcome: Outcome = 
 
   if (/too many requests/.test(message))
     return say('overloaded', 'too many requests are in flight; slow down', true)
-  if (/database space exceeded/.test(message)) {
-    return say(
-      'disk',
-      'its storage quota is exhausted; compact and defragment it, then disarm its NOSPACE alarm',
-    )
-  }
+  if (/database space exceeded/.test(message))
+    return say('disk', `its storage quota is exhausted; ${FULL_ADVICE}`)
   if (/too many operations/.test(message)) {
     return markCommitTooLarge(
       say('unsupported', 'split the commit, or raise its --max-txn-ops (128 by default)'),

@@ -32,6 +32,8 @@ export class FakeEtcd implements AsyncDisposable {
   reportsProgress = false
   /** Whether status requests need the root role, as they do from etcd 3.6.0 and 3.5.28. */
   isStatusForRoot = false
+  /** Whether the fake lists a NOSPACE alarm. */
+  isFull = false
   /** Simulates a network partition, in which reads are refused. */
   isPartitioned = false
   /** The error message with which the fake rejects a watch whose login token it does not know. */
@@ -99,6 +101,12 @@ export class FakeEtcd implements AsyncDisposable {
     if (token === undefined) return refuse(stream, grpc.invalidArgument, 'etcdserver: user name is empty')
     if (path === '/etcdserverpb.Maintenance/Status' && this.isStatusForRoot) {
       return refuse(stream, grpc.permissionDenied, 'etcdserver: permission denied')
+    }
+    if (path === '/etcdserverpb.Maintenance/Alarm') {
+      // AlarmResponse { alarms = 2 } with AlarmMember { memberID = 1, alarm = 2 }
+      const alarms = new MessageWriter(0)
+      if (this.isFull) alarms.message(2, (member) => member.number(2, 1).number(1, 9))
+      return succeed(stream, header(alarms, this.revision))
     }
     if (path !== '/etcdserverpb.KV/Range') return refuse(stream, grpc.unimplemented, `${path} is not there`)
     this.reads++

@@ -23,6 +23,45 @@ export function decodeServerVersion(message: Uint8Array): string {
   throw new Error('a StatusResponse without a version')
 }
 
+export interface Status {
+  /** The size of the member's database file, which is what counts against the quota. */
+  readonly sizeBytes: number
+  /** Absent before etcd 3.6, and negative if the quota is disabled. */
+  readonly quotaBytes: number | undefined
+  /** The alarms of the whole cluster, and whether the member lacks a leader. */
+  readonly errors: readonly string[]
+}
+
+/** Decodes the protobuf message `StatusResponse { dbSize = 3, errors = 8, dbSizeQuota = 12, … }`. */
+export function decodeStatus(message: Uint8Array): Status {
+  const reader = new FieldReader(message)
+  const errors: string[] = []
+  let sizeBytes = 0
+  let quotaBytes: number | undefined
+  while (reader.next()) {
+    if (reader.field === 3) sizeBytes = reader.number
+    else if (reader.field === 8) errors.push(reader.text)
+    else if (reader.field === 12) quotaBytes = Number(reader.long)
+  }
+  return { sizeBytes, quotaBytes, errors }
+}
+
+/** Encodes the protobuf message `AlarmRequest`, whose default action lists the alarms. */
+export const encodeGetAlarms = (): Buffer => new MessageWriter(0).finish()
+
+const NOSPACE = 1
+
+/** Looks for NOSPACE in the protobuf message `AlarmResponse { alarms = 2 }`, with `AlarmMember { alarm = 2 }`. */
+export function decodeHasSpaceAlarm(message: Uint8Array): boolean {
+  const reader = new FieldReader(message)
+  while (reader.next()) {
+    if (reader.field !== 2) continue
+    const member = new FieldReader(reader.bytes)
+    while (member.next()) if (member.field === 2 && member.number === NOSPACE) return true
+  }
+  return false
+}
+
 /** Encodes the protobuf message `LeaseGrantRequest { TTL = 1, ID = 2 }`. */
 export const encodeLeaseGrant = (id: number, ttlSeconds: number): Buffer =>
   new MessageWriter(0).number(2, id).number(1, ttlSeconds).finish()
