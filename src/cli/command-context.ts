@@ -10,6 +10,8 @@ export interface CommandContext {
   readonly styles: Styles
   /** The exit code if the command does not throw. A command may change it. */
   exitCode: number
+  /** A command sets this if its error is worth printing even after Ctrl-C, because it says what state is left. */
+  reportsInterruption?: boolean
 }
 
 /** Writes to stdout, and waits for `drain` so that a slow reader applies backpressure. */

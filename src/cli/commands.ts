@@ -42,6 +42,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
   'Operations:': [
     async () => (await import('./dashboard/dashboard-command.ts')).addDashboardCommand,
     async () => (await import('./migrate/migrate-command.ts')).addMigrateCommand,
+    async () => (await import('./stores/stores-commands.ts')).addStoresCommands,
     async () => (await import('./backup/backup-command.ts')).addBackupCommand,
     async () => (await import('./backup/restore-command.ts')).addRestoreCommand,
     async () => (await import('./copy/copy-command.ts')).addCopyCommand,

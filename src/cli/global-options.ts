@@ -1,7 +1,8 @@
 import { type Command, Option } from 'commander'
 import { NODE_NUMBER_MAX } from '../cluster/local/layout.ts'
+import { messageOf } from '../foundation/error-details.ts'
 import type { GlobalOptions } from './options.ts'
-import { addressList, wholeNumber } from './parse/arguments.ts'
+import { addressList, storeNumber, wholeNumber } from './parse/arguments.ts'
 
 /** The default for `--timeout-ms`. It is short, because a user is waiting at the terminal. */
 const TIMEOUT_MS = 5_000
@@ -28,6 +29,13 @@ export function addGlobalOptions(program: Command): void {
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
     .option('--postgres <url>', 'PostgreSQL URL; also reads PGPASSWORD and DURE_POSTGRES_SCHEMA')
+    .option(
+      '--server <name=url>',
+      'a server of openStores; repeat it, or set DURE_POSTGRES_SERVERS',
+      (text, earlier: readonly string[] = []) => [...earlier, text],
+    )
+    .addOption(new StoreOption('--store <number>', 'one of the stores on those servers'))
+    .hook('preAction', readStoreOption)
     .addOption(
       new Option(
         '--kafka <host:port,...>',
@@ -64,6 +72,29 @@ export function addGlobalOptions(program: Command): void {
       const allowed = `Allowed choices are ${readLevels.join(', ')}.`
       command.error(`error: option '--consistency <level>' argument '${level}' is invalid. ${allowed}`)
     })
+}
+
+/** Its value has another name, because `dure test` and `dure maelstrom test` have a `--store` of their own. */
+class StoreOption extends Option {
+  override attributeName(): string {
+    return 'storeNumber'
+  }
+}
+
+/** Commander gives every `--store` to the program. This passes it on to a command that has its own, or parses it. */
+function readStoreOption(program: Command, command: Command): void {
+  const text: string | undefined = program.getOptionValue('storeNumber')
+  if (text === undefined) return
+  if (command.options.some(({ long }) => long === '--store')) {
+    command.setOptionValueWithSource('store', text, 'cli')
+    program.setOptionValueWithSource('storeNumber', undefined, 'default')
+    return
+  }
+  try {
+    program.setOptionValueWithSource('storeNumber', storeNumber(text), 'cli')
+  } catch (error) {
+    command.error(`error: option '--store <number>' argument '${text}' is invalid. ${messageOf(error)}`)
+  }
 }
 
 const readLevels: readonly string[] = ['strong', 'causal', 'eventual']

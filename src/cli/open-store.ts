@@ -8,7 +8,7 @@ import { requireRunning } from './cluster/require-running.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 import type { Shell } from './shell.ts'
 
-/** Opens the store that the options select: a Dure cluster, etcd, PostgreSQL, or the directory of an embedded store. */
+/** Opens the store that the options select: a Dure cluster, etcd, PostgreSQL, one of the stores of `openStores`, or the directory of an embedded store. */
 export async function openStore(
   shell: Shell,
   options: GlobalOptions,
@@ -18,6 +18,12 @@ export async function openStore(
   if (given.length > 1) {
     const names = given.map((name) => `--${name}`).join(' and ')
     throw new DureError('invalid', `${names} select different stores: use only one of them`)
+  }
+  if (options.storeNumber !== undefined) {
+    refuseNode(options, 'PostgreSQL')
+    const { serversOf } = await import('./stores/servers.ts')
+    const { openNumberedStore } = await import('./stores/open-numbered-store.ts')
+    return openNumberedStore(serversOf(shell.env, options, '--store'), options.storeNumber)
   }
   if (options.etcd !== undefined) return openEtcd(shell.env, options.etcd, options)
   if (options.postgres !== undefined) {

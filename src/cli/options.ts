@@ -13,6 +13,10 @@ export interface GlobalOptions {
   readonly certificates?: string
   readonly etcd?: string[]
   readonly postgres?: string
+  /** The servers of `openStores`, each as `NAME=URL`. */
+  readonly server?: readonly string[]
+  /** The value of `--store`: one of the stores on those servers. */
+  readonly storeNumber?: number
   /** Kafka brokers, if the topics are not in the store. */
   readonly kafka?: string[]
   readonly node?: number
@@ -24,7 +28,8 @@ export interface GlobalOptions {
 }
 
 /** The option that selects a store other than a local cluster, if one was given. */
-export function storeElsewhere({ connect, etcd, postgres }: GlobalOptions): string | undefined {
+export function storeElsewhere({ connect, etcd, postgres, storeNumber }: GlobalOptions): string | undefined {
+  if (storeNumber !== undefined) return '--store'
   if (etcd !== undefined) return '--etcd'
   if (postgres !== undefined) return '--postgres'
   return connect === undefined ? undefined : '--connect'
@@ -51,7 +56,7 @@ export function localCluster(options: GlobalOptions, command: string): LocalClus
   const file = readClusterFile(directory)
   if (file === undefined && options.basePort === undefined) {
     const advice =
-      'start one with `dure up`, or select a store with --directory, --connect, --postgres or --etcd'
+      'start one with `dure up`, or select a store with --directory, --connect, --postgres, --store or --etcd'
     throw new DureError(
       'unavailable',
       `no cluster was started in ${redactArgument(options.directory)}: ${advice}`,

@@ -38,10 +38,10 @@ export async function runCommandLine(
     return context.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.fine : exitCodes.usage
-    // An error after Ctrl-C is expected, so it is not reported.
-    if (shell.interrupted.aborted) return exitCodes.interrupted
-    reportError(context, args, error, isWrite)
-    return exitCodeOf(error)
+    const isInterrupted = shell.interrupted.aborted
+    // An error after Ctrl-C is expected, so it is usually not reported.
+    if (!isInterrupted || context.reportsInterruption) reportError(context, args, error, isWrite)
+    return isInterrupted ? exitCodes.interrupted : exitCodeOf(error)
   }
 }
 

@@ -66,8 +66,30 @@ test.each([
   ['get --kafka db:1', 'warning  --kafka is ignored'],
   ['get --connect db:1 --directory there', 'warning  --directory is ignored: --connect selects the store'],
   ['role list --connect db:1', 'warning'],
+  ['job list --server a=postgres://db --store 3', 'used'],
+  ['job list --server a=postgres://db', 'refused: job list works on one store: add --store'],
+  ['job list --postgres postgres://db --store 3', 'refused: --postgres and --store select different stores'],
+  ['topic list --store 3 --kafka db:1', 'refused'],
+  ['dashboard --server a=postgres://db', 'used'],
+  ['stores status --store 3', 'refused'],
+  ['backup --store 3', 'refused'],
 ])('dure %s: %s', async (line, verdict) => {
   expect(await verdictOf(line)).toContain(verdict)
+})
+
+test.each(['test', 'maelstrom test'])('dure %s keeps its own --store', async (path) => {
+  const args = [...path.split(' '), '--store', 'results']
+  const own = await createProgram(
+    contextOf(() => {}),
+    '0.0.0',
+    args,
+  )
+  const command = runnable(own).find((each) => pathOf(each) === path)!
+  for (const option of command.options) option.mandatory = false
+  command.action(() => {})
+  await own.parseAsync(args, { from: 'user' })
+  expect(command.opts().store).toBe('results')
+  expect(command.optsWithGlobals().storeNumber).toBeUndefined()
 })
 
 test('a refusal comes before the command does anything', async () => {

@@ -6,6 +6,8 @@ import { type CommandContext, say } from './command-context.ts'
 /** The global flags that select a store. `--engine postgres://…` has already been rewritten to `--postgres`. */
 export const storeFlags = [
   'postgres',
+  'server',
+  'store',
   'etcd',
   'connect',
   'kafka',
@@ -33,11 +35,17 @@ const instead = (flag: string): string => `use --directory or --base-port instea
 const useLocal = { postgres: instead('postgres'), etcd: instead('etcd'), connect: instead('connect') }
 
 const anyStore: Rule = {
-  uses: [...CLUSTER, 'postgres', 'etcd'],
+  uses: [...CLUSTER, 'postgres', 'server', 'store', 'etcd'],
   harmless: ['kafka'],
   does: 'works on a store',
 }
 const topics: Rule = { ...anyStore, uses: storeFlags }
+const allStores: Rule = {
+  uses: ['server'],
+  harmless: ['kafka'],
+  does: 'works on all stores of openStores',
+  advice: { postgres: 'name each server with --server NAME=URL instead of --postgres' },
+}
 const cluster: Rule = {
   uses: CLUSTER,
   harmless: ['kafka'],
@@ -122,6 +130,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     `member list, member add, member promote, member drain, member remove, member replace, member maintenance,
     keyspace split, keyspace move, keyspace place, keyspace rebalance, keyspace where, keyspace distribution, keyspace repair, keyspace recover`,
   ),
+  ...all(allStores, 'stores status, stores move, stores rebalance'),
   ...all(wholeLocal, 'down, restart, partition, heal, pacelc'),
   ...all(localNodes, 'trace list, trace show, service graph'),
   ...all(oneNode, 'kill, start, pause, resume'),
@@ -196,7 +205,7 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   const ruleOf = rules[path]
   if (ruleOf === undefined) return
   const rule = typeof ruleOf === 'function' ? ruleOf(command.opts(), command.args) : ruleOf
-  const given = storeFlags.filter((flag) => program.getOptionValueSource(flag.replace('-p', 'P')) === 'cli')
+  const given = storeFlags.filter((flag) => isGiven(program, flag))
   for (const flag of given) {
     if (rule.uses.includes(flag) || rule.harmless.includes(flag)) continue
     throw new DureError('invalid', `${path} ${rule.does}: ${rule.advice?.[flag] ?? `omit --${flag}`}`)
@@ -204,12 +213,18 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   // `dure node` has its own parser, which sees only the arguments after `node`, so its flags must come there.
   if (path === 'node') return requireAfterName(given, args)
   const used = given.filter((flag) => rule.uses.includes(flag))
-  const elsewhere = used.filter((flag) => ['connect', 'etcd', 'postgres'].includes(flag)).toSorted()
+  const selectors = ['connect', 'etcd', 'postgres', used.includes('store') ? 'store' : 'server']
+  const elsewhere = used.filter((flag) => selectors.includes(flag)).toSorted()
   if (elsewhere.length > 1) {
     const names = elsewhere.map((flag) => `--${flag}`).join(' and ')
     throw new DureError('invalid', `${names} select different stores: use only one of them`)
   }
   const [other] = elsewhere
+  // The dashboard shows all stores, or one.
+  if (other === 'server' && rule.uses.includes('store') && path !== 'dashboard')
+    throw new DureError('invalid', `${path} works on one store: add --store with its number`)
+  if ((other === 'server' || other === 'store') && used.includes('kafka'))
+    throw new DureError('invalid', 'each store of openStores keeps its own topics: omit --kafka')
   if (other !== undefined && other !== 'connect' && used.includes('certificates')) {
     const found = `--certificates is for a Dure cluster, and does not secure the connection of --${other}`
     throw new DureError('invalid', `${found}: omit it`)
@@ -230,6 +245,11 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   const opensEither = (rule.uses.includes('etcd') && rule.uses.includes('postgres')) || rule === backup
   if (opensEither && other === undefined) requireOneStore(program.opts().directory)
 }
+
+const isGiven = (program: Command, flag: StoreFlag): boolean =>
+  program.options.some(
+    (option) => option.name() === flag && program.getOptionValueSource(option.attributeName()) === 'cli',
+  )
 
 function requireAfterName(given: readonly StoreFlag[], args: readonly string[]): void {
   const before = args.slice(0, args.indexOf('node')).map((word) => word.split('=')[0])

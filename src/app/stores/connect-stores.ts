@@ -21,10 +21,14 @@ import type { StoresOptions } from './stores-options.ts'
 
 const POOL_SIZE = 10
 
-export async function connectStores<Blocks>(options: StoresOptions<Blocks>): Promise<Stores<Blocks>> {
+/** The stores close their directory, also if the caller has `opened` it. */
+export async function connectStores<Blocks>(
+  options: StoresOptions<Blocks>,
+  opened?: StoreDirectory,
+): Promise<Stores<Blocks>> {
   checkWorkerOptions(options)
   const { servers, count, setup, schema: prefix = 'dure', poolSize = POOL_SIZE, logger } = options
-  const directory = await StoreDirectory.open({ servers, prefix, count, poolSize })
+  const directory = opened ?? (await StoreDirectory.open({ servers, prefix, count, poolSize }))
   const members: Member[] = []
   try {
     const survey = await firstSurvey(directory, new Log(logger ?? nodeTime.logger))

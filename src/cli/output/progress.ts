@@ -20,10 +20,11 @@ export class Progress {
     this.#nowMs = nowMs
   }
 
-  /** Shows the line, unless the last update was too recent. */
-  update(line: () => string): void {
+  /** Shows the line, unless the last update was too recent. A terminal always shows a new step, which may have no updates. */
+  update(line: () => string, { isNewStep = false } = {}): void {
     const nowMs = this.#nowMs()
-    if (nowMs - this.#shownAtMs < (this.#stream.isTTY ? REDRAW_INTERVAL_MS : LINE_INTERVAL_MS)) return
+    const redrawMs = isNewStep ? 0 : REDRAW_INTERVAL_MS
+    if (nowMs - this.#shownAtMs < (this.#stream.isTTY ? redrawMs : LINE_INTERVAL_MS)) return
     // If the output is not a terminal, skip the first update, which would only say that nothing has happened yet.
     if (!this.#stream.isTTY && this.#shownAtMs === Number.NEGATIVE_INFINITY) {
       this.#shownAtMs = nowMs

@@ -10,6 +10,12 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   }
 }
 
+/** Commander parser for the number of one of the stores of `openStores`. Only the servers know how many there are. */
+export function storeNumber(text: string): number {
+  if (/^\d{1,9}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('Use the number of a store, as dure stores status lists it.')
+}
+
 /** Commander parser for a range such as `1-8`, or a single number. */
 export function fromTo(max: number): (text: string) => { readonly least: number; readonly most: number } {
   return (text) => {

@@ -1,0 +1,91 @@
+import type { PlannedMove } from '../../engines/postgres/stores/balance.ts'
+import type { MoveOptions, MoveProgress, StoreMove } from '../../engines/postgres/stores/move-store.ts'
+import type { Warn } from '../../engines/postgres/warnings.ts'
+import { counted } from '../../foundation/text/counted.ts'
+import { redactPasswords } from '../../foundation/text/redact.ts'
+import { formatBytes, formatDuration } from '../../terminal/format.ts'
+import type { Tone } from '../../terminal/style.ts'
+import { renderTable } from '../../terminal/table.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { Progress } from '../output/progress.ts'
+
+const LABEL_COLUMNS = 9
+
+/** The output of `dure stores move` and `rebalance`. With `--json`, it is one line for each move or warning. */
+export class MoveReport implements Disposable {
+  readonly #context: CommandContext
+  readonly #isJson: boolean
+  readonly #progress: Progress
+
+  constructor(context: CommandContext, { json }: GlobalOptions) {
+    this.#context = context
+    this.#isJson = json === true
+    this.#progress = new Progress(context.shell.stderr)
+    // The error of an interrupted move says where the store is now.
+    context.reportsInterruption = true
+  }
+
+  readonly warn: Warn = (_fields, message) => {
+    const warning = redactPasswords(message)
+    if (this.#isJson) void writeJson(this.#context, { warning })
+    else this.#line('warn', 'warning', warning)
+  }
+
+  /** The options of a move that shows its progress, and that Ctrl-C undoes. */
+  moveOptions(position?: string): MoveOptions {
+    let shownStep: MoveProgress['step'] | undefined
+    const onProgress = ({ store, from, to, step, copiedBytes }: MoveProgress): void => {
+      if (this.#isJson) return
+      const line = (): string => {
+        const details = [copiedBytes > 0 && formatBytes(copiedBytes), position].filter(Boolean).join(', ')
+        return `${step.padEnd(LABEL_COLUMNS)} store ${store} from ${from} to ${to}${details && `: ${details}`}`
+      }
+      this.#progress.update(line, { isNewStep: step !== shownStep })
+      shownStep = step
+    }
+    return { onProgress, signal: this.#context.shell.interrupted }
+  }
+
+  async moved(move: StoreMove): Promise<void> {
+    if (this.#isJson) return writeJson(this.#context, { ...move, moved: true })
+    const { store, from, to, rows, copiedBytes, pausedMs } = move
+    const details = `${counted(rows, 'row')}, ${formatBytes(copiedBytes)}, paused for ${formatDuration(pausedMs)}`
+    this.#line('good', 'moved', `store ${store} from ${from} to ${to}: ${details}`)
+  }
+
+  async unchanged(store: number, server: string): Promise<void> {
+    if (this.#isJson) return writeJson(this.#context, { store, from: server, to: server, moved: false })
+    this.#line('good', 'unchanged', `store ${store} is open on ${server}`)
+  }
+
+  reopened(store: number, server: string): void {
+    this.#line('good', 'reopened', `store ${store} on ${server}, after an interrupted move`)
+  }
+
+  balanced(text: string): void {
+    this.#line('good', 'balanced', text)
+  }
+
+  async planned(moves: readonly PlannedMove[]): Promise<void> {
+    const context = this.#context
+    if (this.#isJson) {
+      for (const move of moves) await writeJson(context, { ...move, moved: false })
+      return
+    }
+    const columns = ['STORE', 'FROM', 'TO'].map((title) => ({ title, align: 'left' as const }))
+    const rows = moves.map(({ store, from, to }) => [String(store), from, to].map((text) => ({ text })))
+    await writeData(context, renderTable(columns, rows, context.styles.stdout))
+    const summary = `${counted(moves.length, 'store')} would move; nothing was changed`
+    say(context, `\n${context.styles.stderr('quiet', summary)}`)
+  }
+
+  [Symbol.dispose](): void {
+    this.#progress.abandon()
+  }
+
+  #line(tone: Tone, label: string, text: string): void {
+    if (!this.#isJson)
+      this.#progress.finish(`${this.#context.styles.stderr(tone, label.padEnd(LABEL_COLUMNS))} ${text}`)
+  }
+}

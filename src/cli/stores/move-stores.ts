@@ -1,0 +1,80 @@
+import { movesToBalance } from '../../engines/postgres/stores/balance.ts'
+import { Mover } from '../../engines/postgres/stores/move-store.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { counted } from '../../foundation/text/counted.ts'
+import { described } from '../../foundation/text/described.ts'
+import { redactArgument } from '../../foundation/text/redact.ts'
+import type { CommandContext } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { type FoundStores, findStores, requireStore } from './find-stores.ts'
+import { MoveReport } from './move-report.ts'
+import { type StoreServers, serversOf } from './servers.ts'
+
+interface RebalanceOptions extends GlobalOptions {
+  readonly without?: readonly string[]
+  readonly dryRun?: boolean
+}
+
+/** Implements `dure stores move`. */
+export async function moveStore(
+  context: CommandContext,
+  store: number,
+  server: string,
+  options: GlobalOptions,
+): Promise<void> {
+  const named = serversOf(context.shell.env, options, 'stores move')
+  requireServer(named, server)
+  await using found = await findStores(named)
+  requireStore(found, store)
+  using report = new MoveReport(context, options)
+  const moved = await new Mover(found.directory, report.warn).move(store, server, report.moveOptions())
+  await (moved === undefined ? report.unchanged(store, server) : report.moved(moved))
+}
+
+/** Implements `dure stores rebalance`. Unlike `Stores.rebalance`, it reports each move as soon as that has ended. */
+export async function rebalanceStores(context: CommandContext, options: RebalanceOptions): Promise<void> {
+  const { without = [], dryRun } = options
+  const named = serversOf(context.shell.env, options, 'stores rebalance')
+  for (const server of without) requireServer(named, server)
+  const servers = Object.keys(named.servers)
+    .filter((server) => !without.includes(server))
+    .sort()
+  if (servers.length === 0) throw new DureError('invalid', '--without names every server: leave at least one')
+  await using found = await findStores(named)
+  using report = new MoveReport(context, options)
+  const mover = new Mover(found.directory, report.warn)
+  const homes = dryRun ? currentHomes(found) : await mover.settleAll(found.count)
+  for (const [store, home] of homes.entries())
+    if (!dryRun && found.survey.statusOf(store).state === 'moving') report.reopened(store, home)
+
+  const moves = movesToBalance(homes, servers)
+  // A plan that cannot be completed would pause stores for little gain.
+  const silent = moves.find(({ to }) => found.survey.silentServers.includes(to))?.to
+  if (silent !== undefined) {
+    const advice = `start it, or add --without ${silent}. No store was moved`
+    throw new DureError('unavailable', `${found.survey.problemOf(silent)}: ${advice}`, { retryable: true })
+  }
+  if (dryRun && moves.length > 0) return report.planned(moves)
+  for (const [index, { store, to }] of moves.entries()) {
+    const moved = await mover.move(store, to, report.moveOptions(`move ${index + 1} of ${moves.length}`))
+    if (moved !== undefined) await report.moved(moved)
+  }
+  const result = `${counted(found.count, 'store')} on ${counted(servers.length, 'server')}`
+  report.balanced(
+    `${result}, ${moves.length === 0 ? 'with nothing to move' : `after ${counted(moves.length, 'move')}`}`,
+  )
+}
+
+/** A plan needs the server of every store. That of a store that is moving is not decided yet. */
+function currentHomes({ survey, count }: FoundStores): string[] {
+  return survey.status(count).stores.map(({ server, problem }) => {
+    if (problem === undefined) return server!
+    throw new DureError('unavailable', `the moves cannot be planned, because ${problem}`, { retryable: true })
+  })
+}
+
+function requireServer({ servers }: StoreServers, server: string): void {
+  if (Object.hasOwn(servers, server)) return
+  const advice = `use one of ${Object.keys(servers).sort().join(', ')}, or add it to --server or DURE_POSTGRES_SERVERS`
+  throw new DureError('invalid', `no server is named ${described(redactArgument(server))}: ${advice}`)
+}
