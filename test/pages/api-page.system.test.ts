@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { listOptions } from './options-listing.ts'
 import { compilePrograms, programOf, runProgram, toldOutput } from './page.ts'
 import { programPages, reference } from './program-pages.ts'
 import { type PublicCall, readPublicCalls } from './public-calls.ts'
@@ -77,4 +78,12 @@ test('the reference has code for every function and method of the package', () =
       : `${type}.${name}: ${where}, under a "##" heading that names \`${type}\``
   })
   expect(advice).toEqual([])
+})
+
+test('the listing of options has the types and doc comments of each entry', () => {
+  const listing = listOptions(root)
+  expect(listing).toContain('\n## `dure/engines/postgres`\n')
+  expect(listing).toMatch(/^\| `concurrency` \| `number` \| Maximum number of jobs/m)
+  expect(listing).toMatch(/^### `OpenOptions`\n\n(\|.*\n)*\| `connect` \|/m)
+  expect(listing).toMatch(/^\| `ttlMs` \(required\) \|/m)
 })

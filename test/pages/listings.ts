@@ -1,9 +1,11 @@
+import { join } from 'node:path'
 import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { workloads } from '../../src/proof/workloads/catalogue.ts'
 import { readMutants } from '../mutants/mutant.ts'
 import { listResults } from '../mutants/result.ts'
 import { listCommands } from './cli-listing.ts'
 import { listRoutes } from './http-listing.ts'
+import { listOptions } from './options-listing.ts'
 
 /** The Markdown that the site puts in place of each `<!-- listing: NAME -->`. */
 export const listings: Readonly<Record<string, () => string | Promise<string>>> = {
@@ -11,6 +13,7 @@ export const listings: Readonly<Record<string, () => string | Promise<string>>> 
   'conformance-cases': listCases,
   mutants: listMutants,
   'mutant-results': () => listResults(readMutants()),
+  options: () => listOptions(join(import.meta.dirname, '../..')),
   routes: listRoutes,
   workloads: listWorkloads,
 }

@@ -11,8 +11,15 @@ export interface PublicCall {
   readonly name: string
 }
 
-/** Every function that the package exports, and every method of its classes and interfaces. */
-export function readPublicCalls(root: string): PublicCall[] {
+interface Export {
+  readonly entry: string
+  readonly name: string
+  readonly symbol: Named
+  readonly checker: Checker
+}
+
+/** Calls `read` for everything that the package exports. The symbols are valid only during that call. */
+export function readExports<Item>(root: string, read: (exported: Export) => readonly Item[]): Item[] {
   const api = new API({ cwd: root })
   try {
     const settings = join(root, 'test/promises/surface/tsconfig.json')
@@ -22,14 +29,20 @@ export function readPublicCalls(root: string): PublicCall[] {
       const module = checker.getSymbolAtLocation(program.getSourceFile(source)!)!
       return checker.getExportsOfModule(module).flatMap((exported) => {
         const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
-        const methods = methodsOf(symbol).map((name) => ({ entry, type: exported.name, name }))
-        return isFunction(symbol, checker) ? [{ entry, name: exported.name }, ...methods] : methods
+        return read({ entry, name: exported.name, symbol, checker })
       })
     })
   } finally {
     closeCompiler(api)
   }
 }
+
+/** Every function that the package exports, and every method of its classes and interfaces. */
+export const readPublicCalls = (root: string): PublicCall[] =>
+  readExports<PublicCall>(root, ({ entry, name, symbol, checker }) => {
+    const methods = methodsOf(symbol).map((method) => ({ entry, type: name, name: method }))
+    return isFunction(symbol, checker) ? [{ entry, name }, ...methods] : methods
+  })
 
 function isFunction(symbol: Named, checker: Checker): boolean {
   if (!(symbol.flags & SymbolFlags.Value)) return false
