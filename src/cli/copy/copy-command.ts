@@ -17,12 +17,16 @@ interface CopyCommandOptions extends GlobalOptions, TargetOptions {
   readonly dropTtls?: boolean
   readonly waitMs: number
   readonly allowConnected?: boolean
+  readonly seal?: boolean
+  readonly unseal?: boolean
+  readonly force?: boolean
 }
 
 export function addCopyCommand(program: Command, context: CommandContext): void {
   const command = withExamples(program.command('copy'), [
     ['dure copy --from ./data --to postgres://app@127.0.0.1/shop', 'from one process to PostgreSQL'],
     ['dure copy --from postgres://app@127.0.0.1/shop --to ./new', 'then: dure up --directory ./new'],
+    ['dure copy --from $OLD_URL --to $NEW_URL --seal', 'from PostgreSQL, while programs still run'],
     ['dure copy --from http://10.0.0.5:8080 --to ./data --embedded', 'from a cluster to one process'],
     ['dure copy --from etcd://10.0.0.5:2379 --to ./new --nodes 3', 'from etcd to a cluster'],
     ['dure copy --keyspace carts --to-keyspace carts-2', 'into another kind of keyspace, in the same store'],
@@ -43,12 +47,17 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
       20_000,
     )
     .option('--allow-connected', 'copy although programs are connected; a write still fails the copy')
+    .option('--seal', 'first seal a PostgreSQL source, so that no program can use it any more')
+    .option('--unseal', 'copy nothing, and open the sealed store of --from again')
+    .option('--force', 'with --unseal: also if the copy has finished')
     .action(() =>
       isKeyspaceCopy(command) ? copyKeyspace(context, command) : copy(context, command.optsWithGlobals()),
     )
 }
 
 async function copy(context: CommandContext, options: CopyCommandOptions): Promise<void> {
+  if (options.unseal) return unseal(context, options)
+  if (options.force) throw new DureError('invalid', '--force applies only to --unseal: omit it')
   if (options.from === undefined || options.to === undefined) {
     const example = 'dure copy --from ./data --to postgres://app@127.0.0.1/shop'
     throw new DureError('invalid', `copy needs both --from and --to, for example: ${example}`)
@@ -59,4 +68,13 @@ async function copy(context: CommandContext, options: CopyCommandOptions): Promi
   // Imported lazily, because it loads the storage engines.
   const { runCopy } = await import('./run-transfer.ts')
   await runCopy(context, from, target, options)
+}
+
+async function unseal(context: CommandContext, options: CopyCommandOptions): Promise<void> {
+  if (options.from === undefined || options.to !== undefined || options.seal) {
+    const example = 'dure copy --from postgres://app@127.0.0.1/shop --unseal'
+    throw new DureError('invalid', `--unseal needs --from, without --to and --seal, for example: ${example}`)
+  }
+  const { unsealSource } = await import('./seal-source.ts')
+  await unsealSource(context, parseAddress('--from', options.from), options)
 }

@@ -1,11 +1,15 @@
 import { PASSPHRASE, readBackup, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import { messageOf } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount } from '../../foundation/text/counted.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import type { StoreAddress } from '../../transfer/copy/addresses.ts'
 import { copyStore } from '../../transfer/copy/copy-store.ts'
 import { openDirectoryTarget } from '../../transfer/copy/directory-target.ts'
 import { openPostgresTarget } from '../../transfer/copy/postgres-target.ts'
+import { sealAndCopy } from '../../transfer/copy/sealed-copy.ts'
 import type { Sink, Transferred } from '../../transfer/copy/sink.ts'
+import { destinationOf } from '../../transfer/copy/source-seal.ts'
 import { emptySourceAdvice, openSource, type SourceOptions } from '../../transfer/copy/sources.ts'
 import { Survey } from '../../transfer/copy/survey.ts'
 import type { PostgresTarget, Target } from '../../transfer/copy/target.ts'
@@ -13,6 +17,7 @@ import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { exitCodeOf } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { Progress } from '../output/progress.ts'
+import { openSeal, unsealCommand } from './seal-source.ts'
 import { contentsJson, warnOfMissing } from './show-contents.ts'
 import { resumables, showPaused } from './show-paused.ts'
 import { nextStep } from './target-options.ts'
@@ -20,6 +25,7 @@ import { nextStep } from './target-options.ts'
 interface RunOptions extends GlobalOptions, Pick<SourceOptions, 'fromSchema' | 'fromPrefix' | 'allowNested'> {
   readonly waitMs: number
   readonly allowConnected?: boolean
+  readonly seal?: boolean
 }
 
 export async function runCopy(
@@ -28,13 +34,75 @@ export async function runCopy(
   target: Target,
   options: RunOptions,
 ): Promise<void> {
-  const { env, interrupted: signal } = context.shell
+  if (options.seal) return runSealedCopy(context, from, target, options)
   const report = new Report(context, target, options)
-  const transferred = await report.filling(async (sink) => {
+  const transferred = await transfer(context, from, report, options, copyStore)
+  const advice = [
+    'The source still has all its data. Do not use both stores: each would run the same jobs.',
+    ...(from.kind === 'postgres'
+      ? ['A copy with --seal enforces that: no program can use its source afterwards.']
+      : []),
+  ].join('\n')
+  await report.summary('copied', from.name, transferred, { advice })
+}
+
+async function runSealedCopy(
+  context: CommandContext,
+  from: StoreAddress,
+  target: Target,
+  options: RunOptions,
+): Promise<void> {
+  await using seal = await openSeal('--seal', from, options)
+  const sealNote = (): string => {
+    if (seal.state === undefined) return ''
+    const { destination, hasMoved } = seal.state
+    const next = hasMoved
+      ? `The source stays sealed. If the copy to ${destination} has finished, use that store; otherwise repeat its command.`
+      : `The source stays sealed. To resume the copy to ${destination}, repeat its command.`
+    return `\n${next}\nTo open the source again instead: ${unsealCommand(from, options, hasMoved)}`
+  }
+  const report = new Report(context, target, options, sealNote)
+  const transferred = await transfer(context, from, report, options, (source, sink, copying) =>
+    sealAndCopy(source, sink, {
+      ...copying,
+      seal,
+      destination: destinationOf(target),
+      onSealed: () => report.line('good', 'sealed', `${seal.name}: its programs can no longer read or write`),
+      onLeasesLeft: (leftMs) =>
+        report.line(
+          'warn',
+          'waiting',
+          `${formatDuration(leftMs)} for the leases of those programs to expire`,
+        ),
+    }),
+  ).catch((cause: unknown) => {
+    if (seal.state === undefined) throw cause
+    context.reportsInterruption = true
+    if (!(cause instanceof DureError)) throw new Error(`${messageOf(cause)}${sealNote()}`, { cause })
+    const { code, message, retryable, outcome } = cause
+    throw new DureError(code, `${message}${sealNote()}`, { cause, retryable, outcome })
+  })
+  const advice = [
+    'The source keeps its data, and stays sealed. Restart its programs on the target.',
+    `To go back instead: ${unsealCommand(from, options, true)}`,
+  ].join('\n')
+  await report.summary('copied', from.name, transferred, { advice, json: { sealed: true } })
+}
+
+/** Opens both stores, and calls `copy` with them. */
+function transfer(
+  context: CommandContext,
+  from: StoreAddress,
+  report: Report,
+  options: RunOptions,
+  copy: typeof copyStore,
+): Promise<Transferred> {
+  const { env, interrupted: signal } = context.shell
+  return report.filling(async (sink) => {
     const onProgress = (sizeBytes: number): void => report.show(() => `reading   ${formatBytes(sizeBytes)}`)
     const source = await openSource(from, { ...options, env, signal, onProgress })
     try {
-      return await copyStore(source, sink, {
+      return await copy(source, sink, {
         name: from.name,
         emptyAdvice: emptySourceAdvice(from, options),
         waitMs: options.waitMs,
@@ -52,8 +120,6 @@ export async function runCopy(
       await source.close()
     }
   })
-  const advice = 'The source still has all its data. Do not use both stores: each would run the same jobs.'
-  await report.summary('copied', from.name, transferred, { advice })
 }
 
 /**
@@ -92,9 +158,12 @@ class Report {
   readonly #target: Target
   readonly #isJson: boolean
   readonly #progress: Progress
+  readonly #exitNote: () => string
   readonly #beganMs = performance.now()
 
-  constructor(context: CommandContext, target: Target, { json }: GlobalOptions) {
+  /** `exitNote` is appended to an error that ends the process at once. */
+  constructor(context: CommandContext, target: Target, { json }: GlobalOptions, exitNote = () => '') {
+    this.#exitNote = exitNote
     this.#context = context
     this.#target = target
     this.#isJson = json === true
@@ -107,7 +176,7 @@ class Report {
     const onDiskFailure = (error: Error): void => {
       say(
         this.#context,
-        `${this.#context.styles.stderr('bad', 'error')}  ${error.message}; nothing was left in ${target.name}`,
+        `${this.#context.styles.stderr('bad', 'error')}  ${error.message}; nothing was left in ${target.name}${this.#exitNote()}`,
       )
       process.exit(exitCodeOf(error))
     }

@@ -33,14 +33,12 @@ export class MoveReport implements Disposable {
   }
 
   /** The options of a move that shows its progress, and that Ctrl-C undoes. */
-  moveOptions(position?: string): MoveOptions {
+  moveOptions(position = ''): MoveOptions {
     let shownStep: MoveProgress['step'] | undefined
     const onProgress = ({ store, from, to, step, copiedBytes }: MoveProgress): void => {
       if (this.#isJson) return
-      const line = (): string => {
-        const details = [copiedBytes > 0 && formatBytes(copiedBytes), position].filter(Boolean).join(', ')
-        return `${step.padEnd(LABEL_COLUMNS)} store ${store} from ${from} to ${to}${details && `: ${details}`}`
-      }
+      const line = (): string =>
+        `${step.padEnd(LABEL_COLUMNS)} store ${store} from ${from} to ${to}${position}${copiedBytes > 0 ? `: ${formatBytes(copiedBytes)}` : ''}`
       this.#progress.update(line, { isNewStep: step !== shownStep })
       shownStep = step
     }

@@ -56,7 +56,7 @@ export async function rebalanceStores(context: CommandContext, options: Rebalanc
   }
   if (dryRun && moves.length > 0) return report.planned(moves)
   for (const [index, { store, to }] of moves.entries()) {
-    const moved = await mover.move(store, to, report.moveOptions(`move ${index + 1} of ${moves.length}`))
+    const moved = await mover.move(store, to, report.moveOptions(` (${index + 1} of ${moves.length})`))
     if (moved !== undefined) await report.moved(moved)
   }
   const result = `${counted(found.count, 'store')} on ${counted(servers.length, 'server')}`

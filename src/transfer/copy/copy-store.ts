@@ -20,6 +20,8 @@ export interface CopyOptions {
   readonly signal: AbortSignal
   readonly onWaiting: (activity: string) => void
   readonly onProgress: (step: string, rows: number, total?: number) => void
+  /** Runs last before the target is marked as usable. */
+  readonly beforeFinish?: () => Promise<void>
 }
 
 /**
@@ -34,16 +36,8 @@ export interface CopyOptions {
  */
 export async function copyStore(source: Source, sink: Sink, options: CopyOptions): Promise<Transferred> {
   const { name, signal, onProgress } = options
-  const surveyOf = (snapshot: Snapshot, step: string): Promise<Survey> =>
-    Survey.of(snapshot.chunks(), (rows) => {
-      signal.throwIfAborted()
-      onProgress(step, rows)
-    })
   let snapshot = await idleSnapshot(source, options)
-  let survey = await surveyOf(snapshot, 'reading')
-  if (survey.rows === 0)
-    throw new DureError('invalid', `${name} has no data: ${options.emptyAdvice}. Nothing was copied`)
-  sink.check(survey)
+  let survey = await surveyAccepted(snapshot, sink, options)
 
   const requireUnchanged = async (when: string): Promise<void> => {
     if (source.isLocked) return
@@ -53,7 +47,7 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     // Dure cluster needs the row comparison below: its counter advances even when idle, and does not cover leaderless
     // keyspaces.
     if (snapshot.isConverted && snapshot.header.index === earlier.header.index) return
-    const later = await surveyOf(snapshot, 'checking the source')
+    const later = await surveyOf(snapshot, 'checking the source', options)
     const written = later.writtenSince(survey)
     if (written.length > 0) {
       const where = written
@@ -76,10 +70,28 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     survey,
     signal,
     onProgress: (step, rows) => onProgress(step, rows, total),
-    beforeFinish: () => requireUnchanged('was written during the copy'),
+    async beforeFinish() {
+      await requireUnchanged('was written during the copy')
+      await options.beforeFinish?.()
+    },
   })
   return { ...transferred, leftBehind: [...transferred.leftBehind, ...leftBehind] }
 }
+
+/** Reads a snapshot, and refuses one that is empty or that the target cannot hold. */
+export async function surveyAccepted(snapshot: Snapshot, sink: Sink, options: CopyOptions): Promise<Survey> {
+  const survey = await surveyOf(snapshot, 'reading', options)
+  if (survey.rows === 0)
+    throw new DureError('invalid', `${options.name} has no data: ${options.emptyAdvice}. Nothing was copied`)
+  sink.check(survey)
+  return survey
+}
+
+const surveyOf = (snapshot: Snapshot, step: string, { signal, onProgress }: CopyOptions): Promise<Survey> =>
+  Survey.of(snapshot.chunks(), (rows) => {
+    signal.throwIfAborted()
+    onProgress(step, rows)
+  })
 
 /**
  * Waits until no program is connected to the source (unless `allowConnected` is set), and takes a snapshot. Even an

@@ -1,3 +1,4 @@
+import { accessSync, constants, mkdirSync } from 'node:fs'
 import { belongsToLease, internalSpaceOf } from '../../cluster/node/backup/portable-rows.ts'
 import { restoredPositions, tablesKey } from '../../cluster/node/backup/seed-directory.ts'
 import { keepsReplica, type RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
@@ -6,6 +7,8 @@ import { space, userSpaceEnd } from '../../cluster/node/state-machine/row.ts'
 import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
 import type { Row, TableStore } from '../../cluster/storage/table/table.ts'
+import { messageOf } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { createStore } from '../backup/create-store.ts'
 import { Checksum } from './checksum.ts'
 import type { Sink, Transfer, Transferred } from './sink.ts'
@@ -21,8 +24,19 @@ export function openDirectoryTarget(target: DirectoryTarget, onDiskFailure: (err
   requireAvailable(target)
   return {
     check() {},
+    prepare: async () => requireWritable(target),
     fill: (transfer) => fill(target, transfer, onDiskFailure),
     close: async () => endAttempt(target),
+  }
+}
+
+function requireWritable({ path, name }: DirectoryTarget): void {
+  try {
+    mkdirSync(path, { recursive: true })
+    accessSync(path, constants.W_OK)
+  } catch (cause) {
+    const found = `${name} cannot be written (${messageOf(cause)})`
+    throw new DureError('disk', `${found}: choose a writable directory`, { cause })
   }
 }
 

@@ -42,6 +42,7 @@ export async function openPostgresTarget(target: PostgresTarget): Promise<Sink> 
   const sink = await PostgresSink.open({ url: target.url, schema: target.schema })
   return {
     check: (survey) => check(survey, target),
+    prepare: () => sink.prepare(),
     fill: (transfer) => fill(sink, target, transfer),
     close: () => sink.close(),
   }

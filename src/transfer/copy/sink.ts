@@ -32,6 +32,8 @@ export interface Sink {
    * Checks that the target can hold the source's data. Throws an `unsupported` error that names everything it cannot.
    */
   check(survey: Survey): void
+  /** Finds out early whether the target may be written. It writes no rows, and `fill` does not depend on it. */
+  prepare(): Promise<void>
   /** Writes, verifies and completes the target. */
   fill(transfer: Transfer): Promise<Transferred>
   close(): Promise<void>

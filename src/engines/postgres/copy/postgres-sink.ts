@@ -57,6 +57,17 @@ export class PostgresSink {
     }
   }
 
+  /** Creates or upgrades the schema, and checks that this role may fill it. */
+  async prepare(): Promise<void> {
+    const session = this.#session
+    const { schema } = session
+    await migrate(session.run, this.#schemaName).catch((cause: unknown) => {
+      throw serverError(session.name, cause)
+    })
+    await session.query(`select ${schema}.check_origin()`)
+    await session.query(`insert into ${schema}.entry select * from ${schema}.entry where false`)
+  }
+
   /**
    * Prepares the schema for a copy of the data that `fingerprint` identifies. Rows left by an interrupted copy are kept
    * if they are from the same data, and removed otherwise. Returns the number of rows kept.
@@ -64,10 +75,7 @@ export class PostgresSink {
   async begin(fingerprint: string): Promise<number> {
     const session = this.#session
     const { schema } = session
-    await migrate(session.run, this.#schemaName).catch((cause: unknown) => {
-      throw serverError(session.name, cause)
-    })
-    await session.query(`select ${schema}.check_origin()`)
+    await this.prepare()
     await this.#locked(async () => {
       await this.#requireEmpty()
       const [state] = await session.query(`select history, commits from ${schema}.state`)
