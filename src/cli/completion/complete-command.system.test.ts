@@ -47,7 +47,7 @@ async function offered(...words: readonly string[]): Promise<string[]> {
 
 describe.concurrent('tab completion', () => {
   test('offers commands', async () => {
-    expect(await offered('st')).toEqual(['status', 'start'])
+    expect(await offered('st')).toEqual(['stores', 'status', 'start'])
     expect(await offered('')).toEqual(expect.arrayContaining(['up', 'put', 'get', 'simulate', 'partition']))
   })
 

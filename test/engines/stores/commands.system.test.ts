@@ -88,6 +88,19 @@ describe.runIf(requirePostgres())('the commands for many stores', { timeout: 120
     expect((await dure(broken, 'put greeting 1 --store 0')).code).toBe(exitCodes.fine)
   })
 
+  test('report a move whose mover has died, and rebalance undoes it', async () => {
+    const servers = await createServers(server.url, 'a', 'b')
+    await openTestStores(servers)
+    await ask(
+      servers.a,
+      `update dure_stores.place set state = 'sealed', peer = 'b', move = gen_random_uuid()`,
+    )
+    const { code, stdout } = await dure(servers, 'stores status')
+    expect([code, stdout]).toEqual([exitCodes.unavailable, expect.stringContaining('(moving: 0)')])
+    expect((await dure(servers, 'stores rebalance')).stderr).toMatch(/^reopened +store 0 on a/)
+    expect((await dure(servers, 'stores status')).code).toBe(exitCodes.fine)
+  })
+
   test('Ctrl-C undoes a move, and the command says where the store is', async () => {
     const servers = await createServers(server.url, 'a', 'b')
     const stores = await openTestStores(servers, { count: 1 })
