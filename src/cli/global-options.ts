@@ -36,6 +36,7 @@ export function addGlobalOptions(program: Command): void {
     )
     .addOption(new StoreOption('--store <number>', 'one of the stores on those servers'))
     .hook('preAction', readStoreOption)
+    .option('--cassandra <url>', 'cassandra://host:port,.../keyspace?copies=3; also reads DURE_CASSANDRA_*')
     .addOption(
       new Option(
         '--kafka <host:port,...>',

@@ -8,13 +8,15 @@ import { requireRunning } from './cluster/require-running.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 import type { Shell } from './shell.ts'
 
-/** Opens the store that the options select: a Dure cluster, etcd, PostgreSQL, one of the stores of `openStores`, or the directory of an embedded store. */
+/** Opens the store that the options select: a Dure cluster, etcd, PostgreSQL, Cassandra, one of the stores of `openStores`, or the directory of an embedded store. */
 export async function openStore(
   shell: Shell,
   options: GlobalOptions,
   command: string,
 ): Promise<KeyValueStore> {
-  const given = (['connect', 'etcd', 'postgres'] as const).filter((name) => options[name] !== undefined)
+  const given = (['connect', 'etcd', 'postgres', 'cassandra'] as const).filter(
+    (name) => options[name] !== undefined,
+  )
   if (given.length > 1) {
     const names = given.map((name) => `--${name}`).join(' and ')
     throw new DureError('invalid', `${names} select different stores: use only one of them`)
@@ -26,6 +28,10 @@ export async function openStore(
     return openNumberedStore(serversOf(shell.env, options, '--store'), options.storeNumber)
   }
   if (options.etcd !== undefined) return openEtcd(shell.env, options.etcd, options)
+  if (options.cassandra !== undefined) {
+    refuseNode(options, 'Cassandra')
+    return openCassandra(shell.env, options.cassandra)
+  }
   if (options.postgres !== undefined) {
     refuseNode(options, 'PostgreSQL')
     const { postgres } = await import('../engines/postgres/postgres.ts')
@@ -51,6 +57,12 @@ async function openEtcd(
   const login = etcdLogin(env)
   const { etcd } = await import('../engines/etcd/etcd.ts')
   return etcd({ endpoints, ...login }).open()
+}
+
+export async function openCassandra(env: NodeJS.ProcessEnv, address: string): Promise<KeyValueStore> {
+  const { parseCassandraAddress } = await import('../engines/cassandra/address.ts')
+  const { cassandra } = await import('../engines/cassandra/cassandra.ts')
+  return cassandra(parseCassandraAddress(address, env)).open()
 }
 
 function refuseNode({ node }: GlobalOptions, what: string): void {

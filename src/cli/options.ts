@@ -17,6 +17,7 @@ export interface GlobalOptions {
   readonly server?: readonly string[]
   /** The value of `--store`: one of the stores on those servers. */
   readonly storeNumber?: number
+  readonly cassandra?: string
   /** Kafka brokers, if the topics are not in the store. */
   readonly kafka?: string[]
   readonly node?: number
@@ -28,10 +29,17 @@ export interface GlobalOptions {
 }
 
 /** The option that selects a store other than a local cluster, if one was given. */
-export function storeElsewhere({ connect, etcd, postgres, storeNumber }: GlobalOptions): string | undefined {
+export function storeElsewhere({
+  connect,
+  etcd,
+  postgres,
+  cassandra,
+  storeNumber,
+}: GlobalOptions): string | undefined {
   if (storeNumber !== undefined) return '--store'
   if (etcd !== undefined) return '--etcd'
   if (postgres !== undefined) return '--postgres'
+  if (cassandra !== undefined) return '--cassandra'
   return connect === undefined ? undefined : '--connect'
 }
 

@@ -9,6 +9,7 @@ export const storeFlags = [
   'server',
   'store',
   'etcd',
+  'cassandra',
   'connect',
   'kafka',
   'node',
@@ -38,8 +39,10 @@ const anyStore: Rule = {
   uses: [...CLUSTER, 'postgres', 'server', 'store', 'etcd'],
   harmless: ['kafka'],
   does: 'works on a store',
+  advice: { cassandra: 'Cassandra supports only the commands for keys and keyspaces; use another store' },
 }
-const topics: Rule = { ...anyStore, uses: storeFlags }
+const keys: Rule = { ...anyStore, uses: [...anyStore.uses, 'cassandra'] }
+const topics: Rule = { ...anyStore, uses: [...anyStore.uses, 'kafka'] }
 const allStores: Rule = {
   uses: ['server'],
   harmless: ['kafka'],
@@ -108,11 +111,15 @@ const all = (rule: Rule, names: string): Record<string, Rule> =>
 /** Maps each command to the rule for its store-selecting flags. A test checks that every command has an entry. */
 export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(
+    keys,
+    'put, get, delete, list, query, import, export, keyspace list, keyspace copy, keyspace clear, keyspace delete',
+  ),
+  ...all(
     anyStore,
-    `put, get, delete, list, query, watch, import, export, lock, lock list, elect, election list, audit, chaos, link list,
+    `watch, lock, lock list, elect, election list, audit, chaos, link list,
     blob put, blob get, blob list, blob delete, blob prune,
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
-    keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost, keyspace clear, keyspace delete,
+    keyspace create, keyspace add, keyspace take, keyspace lost,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
     schedule pause, schedule resume, schedule run-now, limiter list, limiter reset, index list, index drop,
     cache delete, cache invalidate, cache clear,
@@ -160,7 +167,9 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     },
   },
   migrate: ({ sql }) =>
-    sql ? noStore : { uses: ['postgres'], harmless: ['kafka'], does: 'works on PostgreSQL' },
+    sql
+      ? { ...noStore, uses: ['cassandra'] }
+      : { uses: ['postgres', 'cassandra'], harmless: ['kafka'], does: 'works on PostgreSQL or Cassandra' },
   'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),
   backup: ({ verify, http }) => {
     if (verify) return noStore
@@ -173,7 +182,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   },
   copy: ({ from, to }) =>
     from === undefined && to === undefined
-      ? anyStore
+      ? keys
       : {
           uses: ['base-port', 'certificates'],
           harmless: [],
@@ -213,7 +222,7 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   // `dure node` has its own parser, which sees only the arguments after `node`, so its flags must come there.
   if (path === 'node') return requireAfterName(given, args)
   const used = given.filter((flag) => rule.uses.includes(flag))
-  const selectors = ['connect', 'etcd', 'postgres', used.includes('store') ? 'store' : 'server']
+  const selectors = ['connect', 'etcd', 'postgres', 'cassandra', used.includes('store') ? 'store' : 'server']
   const elsewhere = used.filter((flag) => selectors.includes(flag)).toSorted()
   if (elsewhere.length > 1) {
     const names = elsewhere.map((flag) => `--${flag}`).join(' and ')

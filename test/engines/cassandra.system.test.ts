@@ -40,8 +40,8 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   afterAll(() => cluster?.[Symbol.asyncDispose]())
 
   test.for([
-    ['lightweight transactions', {}, 35],
-    ['write 2, read 2', newest(2), 28],
+    ['lightweight transactions', {}, 39],
+    ['write 2, read 2', newest(2), 32],
   ] as const)('with %s the conformance cases of that level pass', async ([, options, passed]) => {
     const context = {
       open: engineWith(options).open,
@@ -59,6 +59,17 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     expect((await runInProcess([...words, '--only', 'ifVersion', '--timeout-ms', '60000'])).stderr).toContain(
       '4 of 4 cases passed',
     )
+  })
+
+  test('first clients that start together, each on another node, share one table', async () => {
+    const options = { ...newest(2), keyspace: 'together' }
+    const putOn = async (endpoint: string) => {
+      await using dure = await client({ ...options, endpoints: [endpoint] })
+      await dure.keyspace('rows', eventual).put(endpoint, 1, call)
+    }
+    await Promise.all(cluster.endpoints.map(putOn))
+    await using dure = await client(options)
+    expect(await Array.fromAsync(dure.keyspace('rows', eventual).list(call))).toHaveLength(3)
   })
 
   test('a list merges many pages of many buckets, in both directions', async () => {
@@ -143,7 +154,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   test.for([
     [{ write: 1 }, 'was created as "dure 1: 4 buckets, strong"'],
     [{ buckets: 8 }, 'was created as "dure 1: 4 buckets, strong"'],
-    [{ copies: 2 }, 'pass copies: 3'],
+    [{ copies: 4 }, 'pass copies: 3'],
     [{ dataCenter: 'seoul' }, 'datacenter1'],
   ] as const)('the options %j are refused because they do not match the cluster', async ([options, says]) => {
     await expect(readWith(options)).rejects.toMatchObject({

@@ -123,6 +123,8 @@ test.for([
   'list --postgres ADDRESS --json',
   'list --engine ADDRESS',
   'list --etcd ADDRESS',
+  'list --cassandra ADDRESS',
+  'keyspace copy rows --to ADDRESS',
   'list --directory ADDRESS',
   'topic list --kafka ADDRESS',
   'database status ADDRESS',

@@ -33,6 +33,8 @@ const DELETE_SOME = 'select keys with keyspace.list(), and delete each'
  * indexes as out of date.
  */
 const BATCH_KEYS = 100
+/** On an engine that commits one key at a time. They may run one after another, and each has the call's timeout. */
+const CONCURRENT_DELETES = 16
 const PAGE_KEYS = 1_000
 const POLL_MS = 50
 /** How long the removal of a keyspace waits for a node that does not respond, unless `timeoutMs` is longer. */
@@ -158,13 +160,14 @@ async function* batchesOf(
   store: KeyValueStore,
   prefix: Uint8Array,
   call: CallOptions,
+  batchKeys = BATCH_KEYS,
 ): AsyncIterable<Uint8Array[]> {
   const { to } = prefixRange(prefix)
   for (let from = prefix; ; ) {
     const keys: Uint8Array[] = []
     for await (const { key } of store.range({ from, to }, { ...call, limit: PAGE_KEYS, valueBytesMax: 0 }))
       keys.push(key)
-    for (let i = 0; i < keys.length; i += BATCH_KEYS) yield keys.slice(i, i + BATCH_KEYS)
+    for (let i = 0; i < keys.length; i += batchKeys) yield keys.slice(i, i + batchKeys)
     if (keys.length < PAGE_KEYS) return
     // The caller has deleted the last key of this page, so it can serve as the inclusive start of the next page.
     from = keys.at(-1)!
@@ -179,10 +182,14 @@ async function deleteRows(
   settings: AnyKeyspaceSettings | undefined,
   call: CallOptions,
 ): Promise<void> {
-  for await (const keys of batchesOf(store, keyspacePrefix(name), call)) {
+  if (store.eraseRange !== undefined) return store.eraseRange(prefixRange(keyspacePrefix(name)), call)
+  const commitsOneKey = store.guarantees.commit === 'key'
+  const batchKeys = commitsOneKey ? CONCURRENT_DELETES : BATCH_KEYS
+  for await (const keys of batchesOf(store, keyspacePrefix(name), call, batchKeys)) {
     // In a partitioned keyspace (`copy: 'consensus'`), delete keys individually. A batch that spans partitions would
     // need a two-phase commit, which locks the keys.
-    if (settings?.copy === 'consensus') await Promise.all(keys.map((key) => store.delete(key, call)))
+    if (commitsOneKey || settings?.copy === 'consensus')
+      await Promise.all(keys.map((key) => store.delete(key, call)))
     else await store.commit({ operations: deletions(keys) }, call)
   }
 }

@@ -94,7 +94,10 @@ async function writeLines(
   // `read` is the read quorum for fetching each key's siblings (concurrent values). Require all replicas, so that the
   // siblings are as current as the range scan, which queries all nodes of a leaderless keyspace.
   const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
-  const isSnapshot = !isLeaderless && !(settings?.copy === 'consensus' && consistency === 'eventual')
+  const isSnapshot =
+    store.guarantees.commit !== 'key' &&
+    !isLeaderless &&
+    !(settings?.copy === 'consensus' && consistency === 'eventual')
   const progress = new Progress(context.shell.stderr)
   let withExpiry = true
   for (let attempt = 1; ; attempt++) {

@@ -12,10 +12,12 @@ import { runImport } from './run-import.ts'
 
 /** Default number of records in flight: enough to keep the disks of a majority busy. */
 export const IMPORT_CONCURRENCY = 1_024
+/** Cassandra takes one record per request, and serves the lightweight transactions of a bucket one after another. */
+const CASSANDRA_CONCURRENCY = 32
 
 interface ImportFlags extends FileOptions {
   readonly key?: string
-  readonly concurrency: number
+  readonly concurrency?: number
   readonly ttl?: number
   readonly dropTtls?: boolean
   readonly dropSiblings?: boolean
@@ -50,9 +52,8 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option('--drop-siblings', 'import only the first of the concurrent values of an exported key')
     .option(
       '--concurrency <records>',
-      'maximum number of records in flight',
+      `maximum number of records in flight (default: ${IMPORT_CONCURRENCY}; on Cassandra, ${CASSANDRA_CONCURRENCY})`,
       wholeNumber(1, 65_536),
-      IMPORT_CONCURRENCY,
     )
     .optionsGroup('CSV options:')
     .option('--types <column=type,...>', 'convert columns to number, boolean or json', columnTypes)
@@ -72,7 +73,8 @@ async function importFile(
   options: GlobalOptions,
 ): Promise<void> {
   if (key !== undefined) parseKeyTemplate(key)
-  const source = { ...flags, file, template: key, keyspace: options.keyspace, ttlMs: ttl }
+  const { concurrency = options.cassandra === undefined ? IMPORT_CONCURRENCY : CASSANDRA_CONCURRENCY } = flags
+  const source = { ...flags, concurrency, file, template: key, keyspace: options.keyspace, ttlMs: ttl }
   const result = await withStore(context, options, 'import', (store) => runImport(context, store, source))
   if (!options.json) return
   const { records, keys, isExact, tookMs } = result

@@ -17,6 +17,7 @@ import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { sayWarning } from '../removal.ts'
 import { changeValue } from './change-value.ts'
+import { addCopyKeyspaceCommand } from './copy-keyspace.ts'
 import { describeGuarantee, weakenedFields } from './describe-settings.ts'
 import { repair, showDistribution, showPlacement } from './inspect-keyspace.ts'
 import { listKeyspaces } from './list-keyspaces.ts'
@@ -39,6 +40,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     ['dure keyspace list', 'show settings and guarantees'],
     ['dure keyspace where features user-7', 'show the replicas of a key'],
     ['dure keyspace repair features', 'run anti-entropy now'],
+    ['dure keyspace copy carts --to cassandra://10.0.0.5:9042/shop', 'copy into Cassandra, and verify'],
     ['dure keyspace delete features', 'delete its keys and settings, after confirmation'],
   ]).description('create, shard, repair and delete keyspaces')
   keyspace
@@ -126,6 +128,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     )
     .action((name, own, command) => splitFurther(context, name, own, command.optsWithGlobals()))
   addMoveCommands(keyspace, context)
+  addCopyKeyspaceCommand(keyspace, context)
   addRemoveCommands(keyspace, context)
   addRecoverCommand(keyspace, context)
   keyspace

@@ -42,9 +42,15 @@ export interface Entry {
   readonly parts: readonly Uint8Array[]
 }
 
-/** The keys of a keyspace with their values or siblings, in key order. Each page is a new read. */
+/** The keys of a keyspace with their values or siblings, in key order. Each page is a new read, so that no snapshot expires. */
 export async function* entriesOf({ store, name, shape, call }: Side): AsyncGenerator<Entry, undefined> {
   const [prefix, to] = [keyspacePrefix(name), keyspaceEnd(name)]
+  if (store.guarantees.commit === 'key') {
+    // Such an engine reads no snapshot, and on Cassandra each new read queries every bucket.
+    for await (const { key, value } of store.range({ from: prefix, to }, call))
+      yield { key: key.subarray(prefix.length), parts: [value] }
+    return
+  }
   for (let from = prefix; ; ) {
     const rows: StoredRow[] = []
     for await (const row of store.range({ from, to }, { ...call, limit: PAGE_KEYS })) rows.push(row)

@@ -3,6 +3,7 @@ import { pendingRemovals } from '../../blocks/keyspace/admin.ts'
 import { createdKeyspaces, underReplicationOf } from '../../blocks/keyspace/create-keyspace.ts'
 import { keyspacesWithKeys } from '../../blocks/keyspace/inspect.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
+import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { describeRemoval } from '../../ports/key-value/keyspace-removal.ts'
 import { printable } from '../../terminal/style.ts'
@@ -23,7 +24,7 @@ const ORDINARY_MAX = 1_000
 export async function listKeyspaces(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const reading = { timeoutMs, consistency: 'eventual' } as const
-  const { created, ordinary, removals } = await withStore(
+  const { created, ordinary, removals, guarantees } = await withStore(
     context,
     options,
     'keyspace list',
@@ -38,7 +39,12 @@ export async function listKeyspaces(context: CommandContext, options: GlobalOpti
         })),
       )
       const names = await namesWithKeys(context, store, reading)
-      return { created, removals, ordinary: names.filter((name) => !made.has(name) && !removals.has(name)) }
+      return {
+        created,
+        removals,
+        guarantees: store.guarantees,
+        ordinary: names.filter((name) => !made.has(name) && !removals.has(name)),
+      }
     },
   )
   if (options.json) {
@@ -66,7 +72,7 @@ export async function listKeyspaces(context: CommandContext, options: GlobalOpti
     ...ordinary.map((name): Cell[] => [
       { text: printable(name) },
       { text: 'ordinary' },
-      { text: 'reads are never stale; transactions are atomic' },
+      { text: describeOrdinary(guarantees) },
     ]),
   ]
   if (rows.length === 0)
@@ -74,6 +80,11 @@ export async function listKeyspaces(context: CommandContext, options: GlobalOpti
   const columns = ['KEYSPACE', 'SETTINGS', 'GUARANTEE'].map((title) => ({ title, align: 'left' as const }))
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
   for (const { weakened } of created) if (weakened !== undefined) sayWarning(context, weakened.warning)
+}
+
+function describeOrdinary({ read, commit }: Guarantees): string {
+  if (read === 'eventual') return 'reads may be stale; the last write wins'
+  return `reads are never stale; transactions ${commit === 'key' ? 'cover one key' : 'are atomic'}`
 }
 
 /**

@@ -42,7 +42,9 @@ function remove(
   const call = { timeoutMs: options.timeoutMs, signal: context.shell.interrupted }
   return withStore(context, options, `keyspace ${action}`, async (store) => {
     await checkRemovable(store, name, action, call)
-    if (!(await keyspaceExists(store, name, call))) {
+    // `eraseRange` is the remedy for a keyspace with too many tombstones to be read, so `clear` must not read it first.
+    const isBlind = action === 'clear' && store.eraseRange !== undefined
+    if (!isBlind && !(await keyspaceExists(store, name, call))) {
       // A missing keyspace is a failure only for `delete`. For `clear`, it counts as already empty.
       if (action === 'delete') context.exitCode = exitCodes.no
       if (options.json) return writeJson(context, { name, [result]: false })

@@ -1,21 +1,16 @@
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
-import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
-
-interface MigrateOptions extends GlobalOptions {
-  readonly sql?: true
-  readonly schema?: string
-  readonly role?: string
-}
+import type { MigrateOptions } from './migrate-cassandra.ts'
 
 export function addMigrateCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('migrate'), [
     ['dure migrate --engine postgres://owner@127.0.0.1/shop', 'create or upgrade the schema'],
     ['dure migrate --sql --role app > dure.sql', 'for your own migration tool'],
+    ['dure migrate --sql --cassandra cassandra://10.0.0.5:9042/shop', 'the CQL for Cassandra'],
   ])
-    .description("create or upgrade Dure's schema in PostgreSQL")
+    .description("create or upgrade Dure's schema in PostgreSQL or Cassandra")
     .option('--sql', 'print the SQL instead of running it')
     .option('--schema <name>', 'the name of the schema (default: DURE_POSTGRES_SCHEMA, or dure)')
     .option('--role <name>', 'also grant this role the privileges to use the store')
@@ -23,6 +18,10 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
 }
 
 async function migrate(context: CommandContext, options: MigrateOptions): Promise<void> {
+  if (options.cassandra !== undefined) {
+    const { migrateCassandra } = await import('./migrate-cassandra.ts')
+    return migrateCassandra(context, options.cassandra, options)
+  }
   const { postgres: url, role, timeoutMs, json } = options
   const schema = options.schema ?? (context.shell.env.DURE_POSTGRES_SCHEMA || 'dure')
   const { applyMigration, migrationSql } = await import('../../engines/postgres/migrate.ts')

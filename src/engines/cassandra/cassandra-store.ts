@@ -31,10 +31,10 @@ import {
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type Call, Calls } from '../core/call.ts'
 import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
-import { readRange } from './range.ts'
+import { BUCKET_CONCURRENCY, readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'
-import type { Session } from './session.ts'
-import { type Write, writeConditionally, writeLastWins } from './writes.ts'
+import type { Session, Statement } from './session.ts'
+import { rangeDeletions, type Write, writeConditionally, writeLastWins } from './writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
 /** The first byte of the keys that queues, sagas and Dure's other building blocks use for their own rows. */
@@ -44,6 +44,8 @@ const isOwnLease = (): boolean => false
 /** Implements `KeyValueStore` on Cassandra, with single-key operations only. */
 export class CassandraStore implements KeyValueStore {
   readonly guarantees: Guarantees
+  /** Only in last-write-wins mode: a plain delete would bypass Paxos, and let versions repeat. */
+  readonly eraseRange?: (range: KeyRange, options?: CallOptions) => Promise<void>
   readonly #session: Session
   readonly #levels: Settings['levels']
   readonly #calls = new Calls('no Cassandra node responded')
@@ -62,6 +64,8 @@ export class CassandraStore implements KeyValueStore {
       watch: false,
       leases: false,
     }
+    const level = this.#levels?.write
+    if (level !== undefined) this.eraseRange = (range, options) => this.#eraseRange(range, level, options)
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
@@ -96,9 +100,8 @@ export class CassandraStore implements KeyValueStore {
   async *range(range: KeyRange, options: RangeOptions = {}): AsyncIterable<StoredRow> {
     validateRange(range, options)
     const level = this.#readLevel(options)
-    const ask = (text: string, values: unknown[]) =>
-      this.#calls.run(options, (call) => this.#session.execute(call, { text, values, level }))
-    yield* readRange(ask, this.#session.settings, range, options)
+    const execute = (statement: Statement) => this.#execute(statement, options)
+    yield* readRange({ execute, settings: this.#session.settings, level, options }, range)
   }
 
   async commit(transaction: Transaction, options?: CallOptions): Promise<CommitResult> {
@@ -145,12 +148,35 @@ export class CassandraStore implements KeyValueStore {
     return this.close()
   }
 
+  #execute(statement: Statement, options: CallOptions | undefined) {
+    return this.#calls.run(options, (call) => this.#session.execute(call, statement))
+  }
+
+  async #eraseRange(range: KeyRange, level: ConsistencyLevel, options: CallOptions = {}): Promise<void> {
+    validateRange(range, options)
+    const statements = rangeDeletions(this.#session.settings, range, level)
+    try {
+      while (statements.length > 0)
+        await Promise.all(
+          statements.splice(0, BUCKET_CONCURRENCY).map((each) => this.#execute(each, options)),
+        )
+    } catch (cause) {
+      if (!(cause instanceof DureError)) throw cause
+      // Even if this bucket's deletion failed, those of other buckets may have taken effect.
+      throw new DureError(cause.code, cause.message, {
+        cause,
+        retryable: cause.retryable,
+        outcome: 'unknown',
+      })
+    }
+  }
+
   #readLevel(options: ReadOptions = {}): ConsistencyLevel {
     if (this.#levels === undefined) return allowsStaleRead(options) ? 'one' : 'serial'
     const { consistency = 'eventual', session, read } = options
     if (consistency !== 'eventual') refuseIfLastWriteWins(`a ${consistency} read`)
     if (session !== undefined) refuseIfLastWriteWins('a read in a session')
-    if (read !== undefined) return levelOf('read', read, this.#session.settings.copies)
+    if (read !== undefined) return levelOf('read', read, this.#session.settings)
     return this.#levels.read
   }
 

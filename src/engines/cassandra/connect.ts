@@ -6,10 +6,16 @@ import { prepareSchema } from './schema.ts'
 
 export type Driver = Pick<typeof import('cassandra-driver'), 'Client' | 'errors' | 'policies' | 'types'>
 
+export interface Connection {
+  readonly client: Client
+  /** The number of replicas from which quorums were formed when the client connected. At least `copies`. */
+  readonly replicas: number
+}
+
 const RECONNECT_MS = 1_000
 
 /** Connects a new client, and prepares the schema. If that fails, nothing is left that keeps the process alive. */
-export async function connect(driver: Driver, settings: Settings): Promise<Client> {
+export async function connect(driver: Driver, settings: Settings): Promise<Connection> {
   const { endpoints, dataCenter, username, password, tls } = settings
   const client = new driver.Client({
     contactPoints: [...endpoints],
@@ -26,8 +32,7 @@ export async function connect(driver: Driver, settings: Settings): Promise<Clien
   })
   try {
     await client.connect()
-    await prepareSchema(client, settings)
-    return client
+    return { client, replicas: await prepareSchema(client, settings) }
   } catch (error) {
     await client.shutdown()
     throw error

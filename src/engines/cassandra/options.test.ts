@@ -15,6 +15,7 @@ test.for([
 
 test.for([
   [{ copies: 5, read: 4 }, 'Cassandra has no consistency level'],
+  [{ localQuorum: true, write: 3 }, 'no local consistency level'],
   [{ write: 4 }, 'from 1 to 3'],
   [{ buckets: 0 }, 'buckets is 0'],
   [{ keyspace: 'my "shop"' }, 'keyspace is'],

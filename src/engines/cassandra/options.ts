@@ -10,8 +10,17 @@ export interface CassandraOptions {
   readonly dataCenter?: string
   /** The Cassandra keyspace that holds all data (default `dure`). */
   readonly keyspace?: string
-  /** N, the replication factor; 3 by default. Pass 1 for a single node. */
+  /**
+   * N, the replication factor of a new keyspace, and the least that an existing one must have; 3 by default. Pass 1 for a
+   * single node.
+   */
   readonly copies?: number
+  /**
+   * Forms quorums from the replicas in `dataCenter` alone, so that no call waits for another data center (default
+   * false). `copies`, `write` and `read` then count those replicas. Without `write` and `read`, all clients of the
+   * table must set this option, with the same `dataCenter`.
+   */
+  readonly localQuorum?: boolean
   /**
    * W, the number of replicas that must store a write before it is acknowledged. Setting this or `read`
    * selects last-write-wins, and the other option then defaults to a majority.
@@ -37,6 +46,7 @@ export interface Settings extends CassandraOptions {
   readonly dataCenter: string
   readonly keyspace: string
   readonly copies: number
+  readonly localQuorum: boolean
   readonly buckets: number
   /** The table name, as written in a statement. */
   readonly table: string
@@ -52,6 +62,7 @@ const names: Names<CassandraOptions> = {
   dataCenter: true,
   keyspace: true,
   copies: true,
+  localQuorum: true,
   write: true,
   read: true,
   buckets: true,
@@ -70,6 +81,7 @@ export function settingsOf(options: CassandraOptions): Settings {
     keyspace = 'dure',
     copies = 3,
     buckets = 256,
+    localQuorum = false,
     write,
     read,
   } = options
@@ -87,14 +99,19 @@ export function settingsOf(options: CassandraOptions): Settings {
   }
   if (typeof options.username !== typeof options.password)
     refuseArgument('only one of username and password is given', 'give both')
+  if (typeof localQuorum !== 'boolean')
+    refuseArgument(`localQuorum is ${described(localQuorum)}`, 'pass true or false')
   checkCount('copies', copies, REPLICATION_FACTOR_MAX)
   checkCount('buckets', buckets, BUCKETS_MAX)
+  const replication = { copies, localQuorum }
   const levels =
     write === undefined && read === undefined
       ? undefined
-      : { write: levelOf('write', write, copies), read: levelOf('read', read, copies) }
-  return { ...options, dataCenter, keyspace, copies, buckets, levels, table: `"${keyspace}".items` }
+      : { write: levelOf('write', write, replication), read: levelOf('read', read, replication) }
+  return { ...options, dataCenter, keyspace, ...replication, buckets, levels, table: `"${keyspace}".items` }
 }
+
+export const majorityOf = (replicas: number): number => Math.floor(replicas / 2) + 1
 
 export const portOf = (endpoint: string): number => Number(/^[^\s/@]+:(\d+)$/.exec(endpoint)?.[1])
 
@@ -106,10 +123,20 @@ function checkCount(name: string, count: number, most: number): void {
   refuseArgument(`${name} is ${described(count)}`, `use a whole number from 1 to ${most}`)
 }
 
-export function levelOf(name: string, count: number | undefined, copies: number): ConsistencyLevel {
-  const majority = Math.floor(copies / 2) + 1
+export function levelOf(
+  name: string,
+  count: number | undefined,
+  { copies, localQuorum }: Pick<Settings, 'copies' | 'localQuorum'>,
+): ConsistencyLevel {
+  const majority = majorityOf(copies)
   if (count === undefined || count === majority) return 'quorum'
   checkCount(name, count, copies)
+  if (localQuorum && count !== 1) {
+    refuseArgument(
+      `${name} is ${count} of ${copies} replicas, for which Cassandra has no local consistency level`,
+      `use 1 or a majority (${majority}), or omit localQuorum`,
+    )
+  }
   if (count === copies) return 'all'
   const level = (['one', 'two', 'three'] as const)[count - 1]
   return (

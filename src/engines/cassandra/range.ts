@@ -2,60 +2,48 @@ import type { types } from 'cassandra-driver'
 import { compareBytes } from '../../foundation/bytes.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
+import { versionFromNumber } from '../../ports/key-value/version.ts'
 import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
-import { storedOf } from './rows.ts'
+import { versionOf, WHERE_KEY } from './rows.ts'
+import type { Statement } from './session.ts'
 
-type RunQuery = (text: string, values: unknown[]) => Promise<readonly types.Row[]>
+export interface Scan {
+  readonly execute: (statement: Statement) => Promise<readonly types.Row[]>
+  readonly settings: Settings
+  readonly level: Statement['level']
+  readonly options: RangeOptions
+}
 
+/** The next row of a bucket. */
 interface Head {
+  readonly bucket: number
   readonly row: StoredRow
-  readonly rest: AsyncIterator<StoredRow>
+  /** The bucket's further rows. Undefined while `row` lacks the value that the caller needs. */
+  readonly rest: AsyncIterator<StoredRow> | undefined
 }
 
 const PAGE_SIZE = 1_000
-const BUCKET_CONCURRENCY = 32
+export const BUCKET_CONCURRENCY = 32
 /**
  * A range read fetches each bucket (Cassandra partition) in pages, and doubles the page size until a page has this many
  * bytes. It holds one page of every bucket in memory.
  */
 const PAGE_BYTES = 32 << 10
+const NO_VALUE = new Uint8Array(0)
 
-/** Merges the rows of all buckets in key order. The result is not a snapshot. */
-export async function* readRange(
-  ask: RunQuery,
-  { table, buckets }: Settings,
-  range: KeyRange,
-  options: RangeOptions,
-): AsyncGenerator<StoredRow> {
-  const { limit = Number.POSITIVE_INFINITY, pageSize = PAGE_SIZE, reverse = false, signal } = options
-
-  async function* rowsOf(bucket: number): AsyncGenerator<StoredRow> {
-    let { from, to } = range
-    let size = Math.min(2, limit, pageSize)
-    while (to === undefined || compareBytes(from, to) < 0) {
-      const [before, end] = to === undefined ? ['', []] : ['and key < ?', [Buffer.from(to)]]
-      const rows = await ask(
-        `select key, value, version, ttl(value) as seconds from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`,
-        [bucket, Buffer.from(from), ...end, size],
-      )
-      let sizeBytes = 0
-      for (const row of rows) {
-        const { value, version } = storedOf(row)
-        sizeBytes += row.key.length + (value?.length ?? 0)
-        const expiry = options.withExpiry && row.seconds !== null && remainingTtl(row.seconds * 1_000)
-        if (value !== undefined) yield { key: new Uint8Array(row.key), value, version, ...expiry }
-      }
-      if (rows.length < size) return
-      if (reverse) to = rows.at(-1)!.key
-      else from = Uint8Array.of(...rows.at(-1)!.key, 0)
-      if (sizeBytes < PAGE_BYTES) size = Math.min(2 * size, pageSize)
-    }
-  }
-
-  /** The next row of each bucket, sorted so that the row to yield next is last. */
+/**
+ * Merges the rows of all buckets in key order. The result is not a snapshot.
+ *
+ * It first finds the first key of every bucket, and fetches a bucket's values only when the merge gets near that key.
+ * Otherwise a short list would fetch values from every bucket, and discard most of them.
+ */
+export async function* readRange(scan: Scan, range: KeyRange): AsyncGenerator<StoredRow> {
+  const { limit = Number.POSITIVE_INFINITY, reverse = false, signal, valueBytesMax } = scan.options
+  /** Sorted so that the row to yield next is last. */
   const heads: Head[] = []
-  async function advance(rest: AsyncIterator<StoredRow>): Promise<void> {
+
+  async function advance(bucket: number, rest: AsyncIterator<StoredRow>, isComplete = true): Promise<void> {
     const next = await rest.next()
     if (next.done) return
     let [low, high] = [0, heads.length]
@@ -65,18 +53,78 @@ export async function* readRange(
       if (isLarger === reverse) high = middle
       else low = middle + 1
     }
-    heads.splice(low, 0, { row: next.value, rest })
+    heads.splice(low, 0, { bucket, row: next.value, rest: isComplete ? rest : undefined })
   }
 
-  for (let first = 0; first < buckets; first += BUCKET_CONCURRENCY) {
-    const length = Math.min(BUCKET_CONCURRENCY, buckets - first)
-    await Promise.all(Array.from({ length }, (_, i) => advance(rowsOf(first + i))))
+  function fetchValues({ bucket, row: { key } }: Head): Promise<void> {
+    const remaining = reverse ? { from: range.from, to: after(key) } : { from: key, to: range.to }
+    return advance(bucket, rowsOf(scan, bucket, remaining, 'values'))
   }
-  for (let count = 1; heads.length > 0; count++) {
+
+  const { buckets } = scan.settings
+  for (let first = 0; first < buckets; first += BUCKET_CONCURRENCY) {
+    const some = Array.from({ length: Math.min(BUCKET_CONCURRENCY, buckets - first) }, (_, i) => first + i)
+    await Promise.all(
+      some.map((bucket) => advance(bucket, rowsOf(scan, bucket, range, 'keys'), valueBytesMax === 0)),
+    )
+  }
+  for (let count = 0; heads.length > 0; ) {
     if (signal?.aborted) throw aborted(signal)
-    const { row, rest } = heads.pop()!
+    const { bucket, row, rest } = heads.at(-1)!
+    if (rest === undefined) {
+      const near = heads.splice(-Math.min(BUCKET_CONCURRENCY, limit - count))
+      heads.push(...near.filter((head) => head.rest !== undefined))
+      await Promise.all(near.filter((head) => head.rest === undefined).map(fetchValues))
+      continue
+    }
+    heads.pop()
     yield row
-    if (count === limit) return
-    await advance(rest)
+    if (++count === limit) return
+    await advance(bucket, rest)
+  }
+}
+
+const after = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0)
+
+/** The rows of one bucket that have a value. With `keys`, each value is returned as empty. */
+async function* rowsOf(
+  { execute, settings: { table }, level, options }: Scan,
+  bucket: number,
+  { from, to }: KeyRange,
+  wanted: 'keys' | 'values',
+): AsyncGenerator<StoredRow> {
+  const { limit = Number.POSITIVE_INFINITY, pageSize = PAGE_SIZE, reverse = false } = options
+  // The row of a deleted key may remain. Its value is null, and so is the write time of that value.
+  const columns = `key, ${wanted === 'values' ? 'value' : 'writetime(value) as value'}, version, ttl(value) as seconds`
+  const probe = {
+    text: `select version from ${table} ${WHERE_KEY}`,
+    values: [bucket, Buffer.of(0)],
+    bucket,
+    level,
+  }
+  let size = Math.min(2, limit, pageSize)
+  while (to === undefined || compareBytes(from, to) < 0) {
+    const [before, end] = to === undefined ? ['', []] : ['and key < ?', [Buffer.from(to)]]
+    const text = `select ${columns} from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`
+    const rows = await execute({
+      text,
+      values: [bucket, Buffer.from(from), ...end, size],
+      bucket,
+      level,
+      probe,
+    })
+    let sizeBytes = 0
+    for (const row of rows) {
+      sizeBytes += row.key.length
+      if (row.value === null) continue
+      const value = wanted === 'values' ? new Uint8Array(row.value) : NO_VALUE
+      sizeBytes += value.length
+      const expiry = options.withExpiry && row.seconds !== null && remainingTtl(row.seconds * 1_000)
+      yield { key: new Uint8Array(row.key), value, version: versionFromNumber(versionOf(row)), ...expiry }
+    }
+    if (rows.length < size) return
+    if (reverse) to = rows.at(-1)!.key
+    else from = after(rows.at(-1)!.key)
+    if (sizeBytes < PAGE_BYTES) size = Math.min(2 * size, pageSize)
   }
 }

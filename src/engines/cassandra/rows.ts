@@ -24,7 +24,8 @@ export async function readRow(
   level: ConsistencyLevel,
 ): Promise<types.Row | undefined> {
   const text = `select value, version, writers from ${session.settings.table} ${WHERE_KEY}`
-  return (await session.execute(call, { text, values: primaryKeyOf(session, key), level }))[0]
+  const values = primaryKeyOf(session, key)
+  return (await session.execute(call, { text, values, bucket: values[0], level }))[0]
 }
 
 /**

@@ -1,56 +1,98 @@
-import type { Client } from 'cassandra-driver'
+import type { Client, QueryOptions } from 'cassandra-driver'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { checkNodeCount } from './node-count.ts'
+import { checkNodeCount, localHosts, nodeCount } from './node-count.ts'
 import type { Settings } from './options.ts'
 
+const FIND_KEYSPACE = 'select replication from system_schema.keyspaces where keyspace_name = ?'
+const FIND_TABLE = "select comment from system_schema.tables where keyspace_name = ? and table_name = 'items'"
+
+const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`
+
 /**
- * Creates the keyspace and the table if they are missing, and refuses ones that were created with other
- * settings.
+ * The table's comment, by which a client with other options is rejected. A different bucket count would hide existing
+ * keys, plain writes must not be mixed with lightweight transactions, and the Paxos quorums of all clients must overlap.
  */
-export async function prepareSchema(client: Client, settings: Settings): Promise<void> {
-  const { keyspace, table, dataCenter, copies, buckets, levels } = settings
+function layoutOf({ buckets, levels, localQuorum, dataCenter }: Settings): string {
+  const strong = localQuorum ? `strong in ${dataCenter}` : 'strong'
+  return `dure 1: ${buckets} buckets, ${levels === undefined ? strong : 'newest write stays'}`
+}
+
+const createKeyspace = ({ keyspace, dataCenter, copies }: Settings): string =>
+  `create keyspace if not exists "${keyspace}"
+  with replication = { 'class': 'NetworkTopologyStrategy', ${quoted(dataCenter)}: ${copies} }`
+
+const createTable = (settings: Settings): string =>
+  `create table if not exists ${settings.table}
+  (bucket int, key blob, value blob, version bigint, writers blob, primary key (bucket, key))
+  with comment = ${quoted(layoutOf(settings))}`
+
+/** The statements that `prepareSchema` runs on an empty cluster, as a script. */
+export const schemaCql = (settings: Settings): string =>
+  `${createKeyspace(settings)};\n\n${createTable(settings)};\n`
+
+/**
+ * Routes a statement to the node on which all clients of a data center create the schema. `if not exists` is atomic
+ * only within a node: two nodes would each create the table, under different ids.
+ */
+function onSchemaNode(client: Client, settings: Settings): QueryOptions {
+  const hosts = localHosts(client, settings).filter((host) => host.isUp())
+  const [host] = hosts.sort((a, b) => (a.address < b.address ? -1 : 1))
+  return host === undefined ? {} : { host }
+}
+
+/** Whether the table exists, even if some nodes have not learned of it yet. */
+export async function hasTable(client: Client, settings: Settings): Promise<boolean> {
+  return (await client.execute(FIND_TABLE, [settings.keyspace], onSchemaNode(client, settings))).rowLength > 0
+}
+
+/**
+ * Creates the keyspace and the table if they are missing, and refuses ones that do not fit the settings. Returns the
+ * number of replicas from which quorums are formed.
+ */
+export async function prepareSchema(client: Client, settings: Settings): Promise<number> {
+  const { keyspace, table } = settings
   /** Look the keyspace or table up before creating it, so that a user needs no CREATE permission if it exists. */
   const findOrMake = async (select: string, create: () => string) => {
-    const find = async () => (await client.execute(select, [keyspace])).first()
-    const found = (await find()) ?? (await client.execute(create()).then(find))
+    const find = async (options: QueryOptions) => (await client.execute(select, [keyspace], options)).first()
+    const route = onSchemaNode(client, settings)
+    const found =
+      (await find({})) ??
+      (await find(route)) ??
+      (await client.execute(create(), [], route).then(() => find(route)))
     if (found === null) throw new Error(`the table ${table} has not propagated to all nodes yet`)
     return found
   }
 
-  const hosts = client.hosts.values()
-  const { replication } = await findOrMake(
-    'select replication from system_schema.keyspaces where keyspace_name = ?',
-    () => {
-      // Refuse before creating the keyspace, whose replication factor would then rule out the remedy.
-      checkNodeCount(settings, hosts.filter(({ datacenter }) => datacenter === dataCenter).length)
-      return `create keyspace if not exists "${keyspace}"
-        with replication = { 'class': 'NetworkTopologyStrategy', '${dataCenter.replaceAll("'", "''")}': ${copies} }`
-    },
-  )
-  const { class: _strategy, ...factors } = replication as Record<string, string>
-  const kept = Object.values(factors).reduce((sum, factor) => sum + Number(factor), 0)
-  if (kept !== copies) {
-    refuseArgument(
-      `copies is ${copies}, and the Cassandra keyspace ${keyspace} has the replication factor ${kept}`,
-      `pass copies: ${kept}, or name another keyspace`,
-    )
-  }
-  checkNodeCount(settings, hosts.length)
+  const { replication } = await findOrMake(FIND_KEYSPACE, () => {
+    // Refuse before creating the keyspace, whose replication factor would then rule out the remedy.
+    checkNodeCount(settings, localHosts(client, settings).length)
+    return createKeyspace(settings)
+  })
+  const replicas = countReplicas(replication, settings)
+  checkNodeCount(settings, nodeCount(client, settings))
 
-  // The table's comment records its bucket count and write mode, so that a client with other options can be rejected.
-  // Plain writes must not be mixed with lightweight transactions, and a different bucket count would hide existing
-  // keys.
-  const layout = `dure 1: ${buckets} buckets, ${levels === undefined ? 'strong' : 'newest write stays'}`
-  const { comment } = await findOrMake(
-    "select comment from system_schema.tables where keyspace_name = ? and table_name = 'items'",
-    () => `create table if not exists ${table}
-     (bucket int, key blob, value blob, version bigint, writers blob, primary key (bucket, key))
-     with comment = '${layout}'`,
-  )
+  const layout = layoutOf(settings)
+  const { comment } = await findOrMake(FIND_TABLE, () => createTable(settings))
   if (comment !== layout) {
     refuseArgument(
       `the options specify "${layout}", but the table ${table} was created as "${comment}"`,
-      'pass the original buckets, write and read, or name another keyspace',
+      'pass the original buckets, write, read, localQuorum and dataCenter, or name another keyspace',
     )
   }
+  return replicas
+}
+
+/** Refuses fewer replicas than `copies`. More are fine, so that programs still start after the factor was raised. */
+function countReplicas(replication: Readonly<Record<string, string>>, settings: Settings): number {
+  const { keyspace, copies, dataCenter, localQuorum } = settings
+  const { class: _strategy, ...factors } = replication
+  const counting = localQuorum ? [factors[dataCenter] ?? '0'] : Object.values(factors)
+  const replicas = counting.reduce((sum, factor) => sum + Number(factor), 0)
+  if (replicas >= copies) return replicas
+  const where = localQuorum ? ` in the data center ${dataCenter}` : ''
+  const advice = replicas > 0 ? `pass copies: ${replicas}` : 'use NetworkTopologyStrategy with replicas there'
+  return refuseArgument(
+    `copies is ${copies}, and the Cassandra keyspace ${keyspace} has the replication factor ${replicas}${where}`,
+    `${advice}, raise the replication factor, or name another keyspace`,
+  )
 }

@@ -1,21 +1,30 @@
 import type { Client, types } from 'cassandra-driver'
 import { backoffMs } from '../../foundation/backoff.ts'
-import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
-import { connect, type Driver } from './connect.ts'
-import { tooFewNodes } from './node-count.ts'
+import { type Connection, connect, type Driver } from './connect.ts'
+import { codeOf, mayLackTable, recordFailure, tooManyTombstones } from './failures.ts'
+import { driverLevel, overlappingLevel } from './levels.ts'
+import { nodeCount, tooFewNodes } from './node-count.ts'
 import type { ConsistencyLevel, Settings } from './options.ts'
+import { PaxosQueue } from './paxos-queue.ts'
+import { hasTable } from './schema.ts'
 
 export interface Statement {
   readonly text: string
   readonly values: unknown[]
+  readonly bucket: number
   readonly level: ConsistencyLevel
   /**
    * Whether the statement is a plain write or a lightweight transaction; omitted for a read. Every write is idempotent,
    * so it is safe to resend.
    */
   readonly writes?: 'plainly' | 'conditionally'
+  /** For a scan: a read of a single key of the same bucket, which passes too few tombstones to be aborted. */
+  readonly probe?: Statement
 }
+
+/** The result of one attempt; undefined if the call timed out first. */
+type Attempt = { readonly value: types.ResultSet } | { readonly error: unknown } | undefined
 
 const PAUSE_MS = 16
 const DOUBLINGS_MAX = 4
@@ -24,8 +33,9 @@ const DOUBLINGS_MAX = 4
 export class Session {
   readonly settings: Settings
   readonly #driver: Driver
-  #connecting: Promise<Client> | undefined
-  #client: Client | undefined
+  readonly #paxos = new PaxosQueue<types.ResultSet>()
+  #connecting: Promise<Connection> | undefined
+  #connection: Connection | undefined
 
   constructor(driver: Driver, settings: Settings) {
     this.settings = settings
@@ -35,96 +45,101 @@ export class Session {
   /** Retries a statement until it gets a response or the call times out. */
   async execute(call: Call, statement: Statement): Promise<readonly types.Row[]> {
     let tookMs = 0
+    let isBucketReadable = false
     for (let attempt = 0; ; attempt++) {
       if (call.isInterrupted || attempt > 0) await backOff(call, attempt, tookMs)
       if (call.remainingMs <= 0) throw call.timeoutError()
-      const client = this.#client ?? (await this.#connect(call))
-      if (client === undefined) continue
-      const leftMs = call.remainingMs
-      const rows = await this.#send(client, call, statement)
-      if (rows !== undefined) return rows
+      const connection = this.#connection ?? (await this.#connect(call))
+      if (connection === undefined) continue
+      const [leftMs, wasUnknown] = [call.remainingMs, call.isOutcomeUnknown]
+      const ended = await this.#send(connection, call, statement)
       tookMs = leftMs - call.remainingMs
+      if (ended === undefined) continue
+      if ('value' in ended) return ended.value.rows ?? []
+      const { error } = ended
+      if (this.#provesNoWrite(error, statement)) call.isOutcomeUnknown = wasUnknown
+      await this.#refuseUnfitCluster(connection.client, call, error)
+      recordFailure(this.#driver, call, error)
+
+      // The driver's protocol version does not carry the reason for a read failure. A scan that fails both before and
+      // after its bucket has served a single key is not failing because of an outage.
+      const { probe, bucket } = statement
+      if (probe === undefined || codeOf(error) !== this.#driver.types.responseErrorCodes.readFailure) continue
+      if (isBucketReadable)
+        throw call.error('invalid', tooManyTombstones(this.settings, bucket), { cause: error })
+      await this.execute(call, probe)
+      isBucketReadable = true
     }
   }
 
   async close(): Promise<void> {
-    if (this.#client !== undefined) return this.#client.shutdown()
+    if (this.#connection !== undefined) return this.#connection.client.shutdown()
     // Do not wait for an attempt to connect. If it fails, it cleans up after itself, and no call is left to report to.
-    void this.#connecting?.then((client) => client.shutdown()).catch(() => undefined)
+    void this.#connecting?.then(({ client }) => client.shutdown()).catch(() => undefined)
   }
 
-  async #connect(call: Call): Promise<Client | undefined> {
+  async #connect(call: Call): Promise<Connection | undefined> {
     this.#connecting ??= connect(this.#driver, this.settings)
     const connecting = this.#connecting
     const ended = await call.waitForShared(connecting)
     if (ended === undefined) return undefined
-    if ('value' in ended) this.#client = ended.value
+    if ('value' in ended) this.#connection = ended.value
     else {
       if (this.#connecting === connecting) this.#connecting = undefined
-      this.#recordFailure(call, ended.error)
+      recordFailure(this.#driver, call, ended.error)
     }
-    return this.#client
+    return this.#connection
   }
 
-  async #send(
-    client: Client,
-    call: Call,
-    { text, values, level, writes }: Statement,
-  ): Promise<types.Row[] | undefined> {
-    const { consistencies, responseErrorCodes: codes } = this.#driver.types
-    const wasUnknown = call.isOutcomeUnknown
-    if (writes !== undefined) call.isOutcomeUnknown = true
-    // Every statement has its own LIMIT, so the driver's paging is disabled.
-    const options = { prepare: true, consistency: consistencies[level], fetchSize: 0 }
-    const ended = await call.waitForShared(client.execute(text, values, options))
-    if (ended === undefined) return undefined
-    if ('value' in ended) return ended.value.rows ?? []
-    const { code, required = 0 } = ended.error as { readonly code?: unknown; readonly required?: number }
-    // Only these errors prove that nothing was written. "Unavailable" proves it only for a plain write: a lightweight
-    // transaction has several rounds, and may report too few replicas after an earlier round took effect.
-    const wasNotBegun =
-      code === codes.unauthorized || (writes === 'plainly' && code === codes.unavailableException)
-    if (wasNotBegun) call.isOutcomeUnknown = wasUnknown
-    // The hosts include those that are down, so waiting would not help.
-    if (code === codes.unavailableException && required > client.hosts.length)
-      throw call.error('invalid', tooFewNodes(this.settings, client.hosts.length, required), {
-        cause: ended.error,
-      })
-    this.#recordFailure(call, ended.error)
-    return undefined
+  #send({ client, replicas }: Connection, call: Call, statement: Statement): Promise<Attempt> {
+    const { text, values, bucket, writes } = statement
+    const level = writes ? statement.level : overlappingLevel(this.settings, statement.level, replicas)
+    const { consistencies } = this.#driver.types
+    const options = {
+      prepare: true,
+      consistency: consistencies[driverLevel(this.settings, level)],
+      serialConsistency: consistencies[driverLevel(this.settings, 'serial')],
+      // Every statement has its own LIMIT, so the driver's paging is disabled.
+      fetchSize: 0,
+    }
+    const send = async () => {
+      if (writes !== undefined) call.isOutcomeUnknown = true
+      return client.execute(text, values, options)
+    }
+    if (level !== 'serial' && writes !== 'conditionally') return call.waitForShared(send())
+    const identity = writes ? undefined : JSON.stringify([text, values])
+    return call.wait<Attempt>(call.remainingMs, (settle) =>
+      this.#paxos.add({ bucket, identity, send }, settle),
+    )
   }
 
   /**
-   * Records an attempt's error as the call's latest problem, or throws if the error is permanent, such as a wrong
-   * password.
+   * "Unavailable" proves that nothing was written only for a plain write: a lightweight transaction has several rounds,
+   * and may report too few replicas after an earlier round took effect.
    */
-  #recordFailure(call: Call, error: unknown): void {
-    if (error instanceof DureError) throw error
-    const { errors, types } = this.#driver
-    const ofHosts = error instanceof errors.NoHostAvailableError ? Object.values(error.innerErrors ?? {}) : []
-    if (ofHosts.length > 0 && ofHosts.every(isWrongHostName)) {
-      const advice = 'use the name on the certificate in `endpoints`, or set `tls.servername`'
-      throw call.error('invalid', `${(ofHosts[0] as Error).message}: ${advice}`, { cause: error })
-    }
-    const isWrongOption = (each: unknown): boolean =>
-      each instanceof errors.AuthenticationError || each instanceof errors.ArgumentError
-    const cause = (ofHosts.find(isWrongOption) ?? error) as Error
-    const { syntaxError, unauthorized, invalid, configError } = types.responseErrorCodes
-    const isFinal =
-      isWrongOption(cause) ||
-      (cause instanceof errors.ResponseError &&
-        [syntaxError, unauthorized, invalid, configError].includes(cause.code))
-    if (isFinal) throw call.error('invalid', `Cassandra rejected the request: ${cause.message}`, { cause })
-    call.problem = cause.message
+  #provesNoWrite(error: unknown, { writes }: Statement): boolean {
+    const { unauthorized, unavailableException } = this.#driver.types.responseErrorCodes
+    return codeOf(error) === unauthorized || (writes === 'plainly' && codeOf(error) === unavailableException)
+  }
+
+  /** Throws if an error that is usually transient has a cause that waiting would not remove. */
+  async #refuseUnfitCluster(client: Client, call: Call, cause: unknown): Promise<void> {
+    const { required = 0 } = cause as { readonly required?: number }
+    const nodes = nodeCount(client, this.settings)
+    if (codeOf(cause) === this.#driver.types.responseErrorCodes.unavailableException && required > nodes)
+      throw call.error('invalid', tooFewNodes(this.settings, nodes, required), { cause })
+    if (!mayLackTable(this.#driver, cause)) return
+    // If this lookup fails, the statement is retried, and the call keeps the statement's error as its problem.
+    const found = await call.waitForShared(hasTable(client, this.settings))
+    if (found === undefined || 'error' in found || found.value) return
+    const message = `the table ${this.settings.table} does not exist any more: open the store again to create an empty one`
+    throw call.error('invalid', message, { cause })
   }
 }
 
-const isWrongHostName = (error: unknown): boolean =>
-  (error as NodeJS.ErrnoException | null)?.code === 'ERR_TLS_CERT_ALTNAME_INVALID'
-
 /**
  * Waits before a retry, using exponential backoff with jitter. The base delay is at least as long as the last attempt
- * took. Without backoff, lightweight transactions on one key would keep preempting each other's Paxos rounds.
+ * took. Without backoff, the lightweight transactions of several clients would keep preempting each other.
  */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
   const firstMs = Math.max(PAUSE_MS, tookMs)

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import type { CommitResult } from '../../ports/key-value/key-value-store.ts'
+import type { CommitResult, KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
-import type { ConsistencyLevel } from './options.ts'
+import type { ConsistencyLevel, Settings } from './options.ts'
 import { primaryKeyOf, readRow, storedOf, versionOf, WHERE_KEY } from './rows.ts'
-import { backOff, type Session } from './session.ts'
+import { backOff, type Session, type Statement } from './session.ts'
 
 export interface Write {
   readonly key: Uint8Array
@@ -73,7 +73,13 @@ export async function writeConditionally(
       ...primaryKey,
       row === undefined ? null : before,
     ]
-    const [response] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
+    const [response] = await session.execute(call, {
+      text,
+      values,
+      bucket: primaryKey[0],
+      level: 'quorum',
+      writes: 'conditionally',
+    })
     if (response!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
     // The update was not applied, because the row has changed: its value expired, a competing call wrote it, or an
@@ -102,6 +108,11 @@ export async function writeConditionally(
  */
 let lastMicros = 0
 
+function nextTimestamp(): number {
+  lastMicros = Math.max(lastMicros + 1, Date.now() * 1_000)
+  return lastMicros
+}
+
 /**
  * Performs a last-write-wins write, without reading first. The write's timestamp is its version, and retries reuse it.
  */
@@ -111,8 +122,7 @@ export async function writeLastWins(
   { key, value, ttlMs }: Write,
   level: ConsistencyLevel,
 ): Promise<Version> {
-  lastMicros = Math.max(lastMicros + 1, Date.now() * 1_000)
-  const version = versionFromNumber(lastMicros)
+  const version = versionFromNumber(nextTimestamp())
   const { table } = session.settings
   const place = primaryKeyOf(session, key)
   const statement =
@@ -122,6 +132,27 @@ export async function writeLastWins(
           text: `update ${table} using timestamp ? and ttl ? set value = ?, version = ? ${WHERE_KEY}`,
           values: [version, ttlSeconds(ttlMs), value, version, ...place],
         }
-  await session.execute(call, { ...statement, level, writes: 'plainly' })
+  await session.execute(call, { ...statement, bucket: place[0], level, writes: 'plainly' })
   return version
+}
+
+/**
+ * Returns the last-write-wins statements that delete a range of keys, one for each bucket. A range tombstone also hides
+ * the tombstones of single keys below it, so later scans do not count those.
+ */
+export function rangeDeletions(
+  { table, buckets }: Settings,
+  { from, to }: KeyRange,
+  level: ConsistencyLevel,
+): Statement[] {
+  const [before, end] = to === undefined ? ['', []] : ['and key < ?', [Buffer.from(to)]]
+  const text = `delete from ${table} using timestamp ? where bucket = ? and key >= ? ${before}`
+  const timestamp = nextTimestamp()
+  return Array.from({ length: buckets }, (_, bucket) => ({
+    text,
+    values: [timestamp, bucket, Buffer.from(from), ...end],
+    bucket,
+    level,
+    writes: 'plainly',
+  }))
 }

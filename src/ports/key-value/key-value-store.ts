@@ -126,6 +126,12 @@ export interface KeyValueStore extends AsyncDisposable {
   removeKeyspace?(request: KeyspaceRemovalRequest, options?: CallOptions): Promise<KeyspaceRemovalStatus>
 
   /**
+   * Deletes all keys of a range without reading them. It is not atomic. `dure.clearKeyspace` and `dure.deleteKeyspace`
+   * use it if the engine has it, and otherwise list the keys.
+   */
+  eraseRange?(range: KeyRange, options?: CallOptions): Promise<void>
+
+  /**
    * Whether the store gives each write to a linked keyspace its timestamp in the same commit. A cluster does so once all
    * its members run 0.5.0 or later. Only Dure clusters implement this method.
    */
