@@ -13,6 +13,7 @@ export type {
   AdminOperation,
   AdminOptions,
 } from '../dashboard/api/admin/admin-options.ts'
+export type { AdminStores } from '../dashboard/api/admin/admin-stores.ts'
 export {
   adminApp,
   type FastifyPlugin,

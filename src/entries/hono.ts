@@ -13,5 +13,6 @@ export type {
   AdminOperation,
   AdminOptions,
 } from '../dashboard/api/admin/admin-options.ts'
+export type { AdminStores } from '../dashboard/api/admin/admin-stores.ts'
 export { adminApp, idempotent, participant, rateLimit, sessions } from '../integrations/hono.ts'
 export type { RateLimitOptions } from '../integrations/rate-limit.ts'

@@ -9,6 +9,7 @@ import {
 } from '../blocks/service/incoming/idempotent-options.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
+import type { AdminStores } from '../dashboard/api/admin/admin-stores.ts'
 import { writeResponse } from '../dashboard/api/admin/node-response.ts'
 import { adminHandler } from './admin/admin-handler.ts'
 import { expressBody, nodeRequestParts } from './admin/node-admin-request.ts'
@@ -161,7 +162,7 @@ export function rateLimit<Request extends IncomingMessage = ParsedRequest>(
  * ```
  */
 export function adminApp<Request extends ParsedRequest = ParsedRequest>(
-  dure: Dure,
+  dure: Dure | AdminStores,
   options: AdminOptions<Request>,
 ): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
   const handle = adminHandler(dure, options)

@@ -11,6 +11,7 @@ import type { IncomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { idempotencyKeyOf, type Replacement } from '../blocks/service/incoming/incoming-requests.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
+import type { AdminStores } from '../dashboard/api/admin/admin-stores.ts'
 import { nodeResponseBody } from '../dashboard/api/admin/node-response.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
@@ -290,7 +291,7 @@ interface RoutingApplication {
  * ```
  */
 export function adminApp<Request extends FastifyRequest = FastifyRequest>(
-  dure: Dure,
+  dure: Dure | AdminStores,
   options: AdminOptions<Request>,
 ): FastifyPlugin {
   const handle = adminHandler(dure, options)

@@ -13,6 +13,7 @@ import {
   unreplayableBecause,
 } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
+import type { AdminStores } from '../dashboard/api/admin/admin-stores.ts'
 import { DureError } from '../foundation/errors.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
 import { componentsOf } from './components-of.ts'
@@ -183,9 +184,11 @@ export function rateLimit(limiter: Limiter, options: RateLimitOptions<Context>):
  *
  * `authorize` decides on every request. Cross-site requests are refused, and changes are audited.
  *
+ * With the result of `openStores`, it serves an overview of all stores, and each store's console and API below `stores/N/`.
+ *
  * Errors: `invalid` if `authorize` is missing.
  */
-export function adminApp(dure: Dure, options: AdminOptions<Context>): MiddlewareHandler {
+export function adminApp(dure: Dure | AdminStores, options: AdminOptions<Context>): MiddlewareHandler {
   const handle = adminHandler(dure, options)
   return async (c) => {
     const { raw } = c.req

@@ -212,6 +212,15 @@ export class Stores<Blocks> implements AsyncDisposable {
     return this.close()
   }
 
+  /** What the console shows while a server does not respond. */
+  get [internal](): {
+    readonly servers: readonly string[]
+    readonly lastServers: readonly (string | undefined)[]
+  } {
+    const { directory, members } = this.#parts
+    return { servers: directory.servers, lastServers: members.map(({ access }) => access.home.last?.server) }
+  }
+
   #requireOpen(): void {
     if (this.#closing !== undefined) throw new DureError('closed', 'the stores were closed before this call')
   }

@@ -23,7 +23,7 @@ import {
   isElectionTimeout,
 } from '../../cluster/node/options/node-options.ts'
 import { Supervisor } from '../../cluster/supervisor/supervisor.ts'
-import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
+import type { RunningDashboard } from '../../dashboard/api/serve-on-loopback.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { isZoneName, roundRobinZone, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts'

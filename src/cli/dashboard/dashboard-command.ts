@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import type { Command } from 'commander'
+import type { RunningDashboard } from '../../dashboard/api/serve-on-loopback.ts'
 import { serverNameOf, withoutSecrets } from '../../drivers/postgres/postgres-url.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
@@ -8,12 +9,16 @@ import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { playOnThread } from '../simulate/play-on-thread.ts'
+import { hasServers } from '../stores/servers.ts'
 
 const PORT = 8090
+
+type Options = GlobalOptions & { readonly port: number; readonly readOnly?: boolean }
 
 export function addDashboardCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('dashboard'), [
     ['dure dashboard --postgres postgres://app@127.0.0.1/shop', ''],
+    ['dure dashboard --server a=postgres://one/shop --server b=postgres://two/shop', ''],
     ['dure dashboard --etcd 127.0.0.1:2379', ''],
   ])
     .description('serve the web console and the HTTP API for PostgreSQL or etcd')
@@ -24,13 +29,16 @@ export function addDashboardCommand(program: Command, context: CommandContext): 
       PORT,
     )
     .option('--read-only', 'refuse every change, from the console and from the HTTP API')
-    .action((_own, command: Command) => serve(context, command.optsWithGlobals()))
+    .action((_own, command: Command) => {
+      const options = command.optsWithGlobals<Options>()
+      // `--postgres` and `--etcd` take precedence over the environment.
+      const isSingle = options.postgres !== undefined || options.etcd !== undefined
+      const isSeveral = options.storeNumber !== undefined || hasServers(context.shell.env, options)
+      return isSeveral && !isSingle ? serveStores(context, options) : serve(context, options)
+    })
 }
 
-async function serve(
-  context: CommandContext,
-  options: GlobalOptions & { readonly port: number; readonly readOnly?: boolean },
-): Promise<void> {
+async function serve(context: CommandContext, options: Options): Promise<void> {
   const { where, ...shown } = describeStore(options)
   const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
   const { interrupted } = context.shell
@@ -46,12 +54,42 @@ async function serve(
       playStory: playOnThread,
       commands: { program: 'npx dure', where },
     })
-    const url = `http://127.0.0.1:${dashboard.port}`
-    await (options.json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
-    if (!options.json) say(context, context.styles.stderr('quiet', 'Press Ctrl-C to stop.'))
-    if (!interrupted.aborted) await once(interrupted, 'abort')
-    await dashboard.close()
+    await serveUntilInterrupted(context, options, dashboard)
   })
+}
+
+/** Serves all stores of `openStores`. `--store` only chooses the page whose address is printed. */
+async function serveStores(context: CommandContext, options: Options): Promise<void> {
+  const { port, readOnly, storeNumber, kafka } = options
+  if (kafka !== undefined)
+    throw new DureError('invalid', 'each store of openStores keeps its own topics: omit --kafka')
+  const { startStoresDashboard } = await import('../../dashboard/api/stores-dashboard.ts')
+  const { requireStore } = await import('../stores/find-stores.ts')
+  const { withStores } = await import('../stores/with-stores.ts')
+  await withStores(context, options, 'dashboard', async (stores) => {
+    if (storeNumber !== undefined) requireStore({ count: stores.all.length }, storeNumber)
+    const dashboard = await startStoresDashboard({ stores, port, readOnly })
+    await serveUntilInterrupted(
+      context,
+      options,
+      dashboard,
+      storeNumber === undefined ? '' : `/stores/${storeNumber}`,
+    )
+  })
+}
+
+async function serveUntilInterrupted(
+  context: CommandContext,
+  { json }: Options,
+  dashboard: RunningDashboard,
+  path = '',
+): Promise<void> {
+  const { interrupted } = context.shell
+  const url = `http://127.0.0.1:${dashboard.port}${path}`
+  await (json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
+  if (!json) say(context, context.styles.stderr('quiet', 'Press Ctrl-C to stop.'))
+  if (!interrupted.aborted) await once(interrupted, 'abort')
+  await dashboard.close()
 }
 
 /** Describes the store for the dashboard, without any password from the URL's user info or parameters. */
@@ -61,7 +99,7 @@ function describeStore({ postgres, etcd }: GlobalOptions) {
   if (postgres === undefined) {
     throw new DureError(
       'invalid',
-      'dashboard needs --postgres or --etcd. Dure nodes serve the dashboard themselves, and dure up prints its address',
+      'dashboard needs --postgres, --server or --etcd. Dure nodes serve the dashboard themselves, and dure up prints its address',
     )
   }
   return {

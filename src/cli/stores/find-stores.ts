@@ -49,7 +49,7 @@ function countIn(survey: Survey, prefix: string): number {
   throw new DureError('invalid', `${found}: ${advice}`)
 }
 
-export function requireStore({ count }: FoundStores, store: number): void {
+export function requireStore({ count }: Pick<FoundStores, 'count'>, store: number): void {
   if (store >= count)
     throw new DureError('invalid', `there is no store ${store}: use a number from 0 to ${count - 1}`)
 }

@@ -32,23 +32,30 @@ interface PageOptions {
   /** The CSRF token (base64url) that lets the page act on a local cluster. */
   readonly token?: string
   readonly referrerPolicy?: 'no-referrer' | 'same-origin'
+  /** Which of the stores of `openStores` the page shows. */
+  readonly store?: number | 'all' | undefined
 }
 
 /** Returns the function that serves the console's page. With a state, the headline is visible before any script runs. */
 export const consolePage =
-  ({ token = '', referrerPolicy = 'no-referrer' }: PageOptions = {}): ServePage =>
+  ({ token = '', referrerPolicy = 'no-referrer', store }: PageOptions = {}): ServePage =>
   (c, state) =>
-    c.html(pageHtml(token, languageOf(c.req.header('accept-language') ?? ''), state), 200, {
+    c.html(pageHtml(token, store, languageOf(c.req.header('accept-language') ?? ''), state), 200, {
       'content-security-policy': pagePolicy,
       'x-content-type-options': 'nosniff',
       'referrer-policy': referrerPolicy,
     })
 
-const pageHtml = (token: string, language: Language, state?: DashboardState) => html`<!doctype html>
+const pageHtml = (
+  token: string,
+  store: PageOptions['store'],
+  language: Language,
+  state?: DashboardState,
+) => html`<!doctype html>
 <html lang="${language}"><head><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<meta name="dure-token" content="${token}">
+<meta name="dure-token" content="${token}">${store !== undefined && html`<meta name="dure-store" content="${store}">`}
 <title>Dure</title>
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(ICON)}">
 <style>${raw(pageStyle)}</style></head>

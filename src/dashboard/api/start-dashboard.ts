@@ -1,9 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import type { Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { setTimeout as delay } from 'node:timers/promises'
-import { createAdaptorServer } from '@hono/node-server'
 import { Hono } from 'hono'
 import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -22,13 +17,13 @@ import { ClusterObserver, type ObserverOptions } from '../../server/observer/clu
 import { refuseCrossSiteRequests } from '../../server/transport/cross-site-requests.ts'
 import type { NodeEnv } from '../../server/transport/environment.ts'
 import { respondNotFound, respondWithError } from '../../server/transport/error-responses.ts'
-import { respondToClientError, slowClientLimits } from '../../server/transport/slow-client-limits.ts'
 import type { ClusterAction } from '../action.ts'
 import { actionRoute } from './action-route.ts'
 import { dataRoutes } from './data-routes.ts'
-import { operationGuard } from './operation-guard.ts'
+import { type GuardOptions, operationGuard } from './operation-guard.ts'
 import { consolePage } from './page-html.ts'
 import { requirePageToken } from './require-page-token.ts'
+import { type RunningDashboard, serveOnLoopback } from './serve-on-loopback.ts'
 import { type PlayStory, sharedStories, storyRoute } from './story-route.ts'
 
 export interface DashboardOptions extends ObserverOptions {
@@ -54,13 +49,6 @@ export interface DashboardOptions extends ObserverOptions {
   readonly playStory: PlayStory
 }
 
-export interface RunningDashboard {
-  readonly port: number
-  close(): Promise<void>
-}
-
-const CLOSE_GRACE_MS = 100
-const HOST = '127.0.0.1'
 /**
  * The polling interval while no dashboard is open. Polling continues so that a node's history is still available after
  * the node dies.
@@ -93,12 +81,7 @@ export async function startDashboard(
     ))
   const guard = operationGuard({
     readOnlyReason: readOnly ? 'this dashboard was started with --read-only' : undefined,
-    audit({ operation, details, status }, c) {
-      // Audit only operator actions and writes from a browser (those with an `Origin` header). Workers' writes are too
-      // frequent to log.
-      if (operation.access === 'operate' || c.req.header('origin') !== undefined)
-        log.info('audit', { what: describeChange(operation, details), status })
-    },
+    audit: auditTo(log),
   })
   const token = randomBytes(18).toString('base64url')
   const application = new Hono<NodeEnv>()
@@ -144,25 +127,15 @@ export async function startDashboard(
   )
   application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: the dashboard is at /`))
   application.onError((error, c) => respondWithError(c, error, log))
-  const server = createAdaptorServer({
-    hostname: 'localhost',
-    fetch: application.fetch,
-    serverOptions: slowClientLimits,
-  }) as Server
-  server.on('clientError', respondToClientError)
-  await listen(server, options.port).catch(() => listen(server, 0))
+  const server = await serveOnLoopback(application, options.port)
   const rounds = setInterval(() => void observer.observeUnwatched(), IDLE_ROUND_MS)
   rounds.unref()
   return {
-    port: (server.address() as AddressInfo).port,
+    port: server.port,
     async close() {
       clearInterval(rounds)
       stopping.abort(new DureError('closed', 'the dashboard is stopping', { retryable: true }))
-      const closed = new Promise((resolve) => server.close(resolve))
-      // Before closing the connections, give pending long polls a moment to respond with any jobs that they have
-      // claimed.
-      await Promise.race([closed, delay(CLOSE_GRACE_MS, undefined, { ref: false })])
-      server.closeAllConnections()
+      await server.close()
       // Ignore a failure to connect here. It was already reported to the request that triggered the connection.
       const client = await connected?.catch(() => undefined)
       await client?.close({ timeoutMs: isCluster ? 0 : undefined })
@@ -170,8 +143,13 @@ export async function startDashboard(
   }
 }
 
-const listen = (server: Server, port: number): Promise<unknown> =>
-  once(server.listen(port, HOST), 'listening').catch((cause: Error) => {
-    const message = `the dashboard cannot be served on port ${port}: ${cause.message}`
-    throw new DureError('unavailable', message, { cause })
-  })
+/**
+ * Audits only operator actions and writes from a browser (those with an `Origin` header). Workers' writes are too
+ * frequent to log.
+ */
+export const auditTo =
+  (log: Log): GuardOptions['audit'] =>
+  ({ operation, details, status }, c) => {
+    if (operation.access === 'operate' || c.req.header('origin') !== undefined)
+      log.info('audit', { what: describeChange(operation, details), status })
+  }

@@ -4,7 +4,8 @@ import { DureError } from '../../foundation/errors.ts'
 import { ClusterObserver } from '../../server/observer/cluster-observer.ts'
 import type { DashboardState, StoreState } from '../../server/observer/dashboard-state.ts'
 import { ResponseCache } from '../../server/transport/response-cache.ts'
-import { type RunningDashboard, startDashboard } from './start-dashboard.ts'
+import type { RunningDashboard } from './serve-on-loopback.ts'
+import { startDashboard } from './start-dashboard.ts'
 import type { PlayStory } from './story-route.ts'
 
 const RESPONSE_TIMEOUT_MS = 2_000

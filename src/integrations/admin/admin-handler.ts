@@ -1,22 +1,33 @@
 import type { Dure } from '../../app/dure.ts'
 import { type AdminOptions, checkAdminOptions } from '../../dashboard/api/admin/admin-options.ts'
 import type { AdminHandler } from '../../dashboard/api/admin/admin-request.ts'
+import { type AdminStores, isStores } from '../../dashboard/api/admin/admin-stores.ts'
 import { componentsOf } from '../components-of.ts'
 
 /**
  * Creates the request handler of the admin console. It validates its arguments immediately, but loads the console's
  * code only on the first request, so that importing a framework integration stays fast.
  */
-export function adminHandler<Native>(dure: Dure, options: AdminOptions<Native>): AdminHandler<Native> {
-  componentsOf(dure, 'adminApp')
+export function adminHandler<Native>(
+  served: Dure | AdminStores,
+  options: AdminOptions<Native>,
+): AdminHandler<Native> {
+  if (!isStores(served)) componentsOf(served, 'adminApp')
   checkAdminOptions(options)
   let loaded: Promise<AdminHandler<Native>> | undefined
   return async (request) => {
-    loaded ??= import('../../dashboard/api/admin/admin-server.ts').then(({ adminServer }) =>
-      adminServer(dure, options),
-    )
+    loaded ??= load(served, options)
     return (await loaded)(request)
   }
+}
+
+async function load<Native>(
+  served: Dure | AdminStores,
+  options: AdminOptions<Native>,
+): Promise<AdminHandler<Native>> {
+  if (isStores(served))
+    return (await import('../../dashboard/api/admin/stores/stores-server.ts')).storesServer(served, options)
+  return (await import('../../dashboard/api/admin/admin-server.ts')).adminServer(served, options)
 }
 
 /**

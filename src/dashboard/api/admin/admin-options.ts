@@ -12,7 +12,10 @@ export interface AdminOperation {
    * - `operate`: a change that an operator makes, such as pausing a queue or discarding a job.
    */
   readonly access: 'view' | 'read' | 'write' | 'operate'
-  /** The parameters of the path and the query, such as `queue`. They are not yet validated. */
+  /**
+   * The parameters of the path and the query, such as `queue`. They are not yet validated. With `openStores`, `store_number`
+   * is the store, such as `'3'`, and is absent for the operations that cover all stores.
+   */
   readonly params: Readonly<Record<string, string>>
 }
 

@@ -16,3 +16,5 @@ export interface AdminRequest<Native> {
 
 /** Handles a request to the admin console. The promise rejects only if the `authorize` callback throws. */
 export type AdminHandler<Native> = (request: AdminRequest<Native>) => Promise<Response>
+
+export const urlOfTarget = (target: string): URL => new URL(`http://localhost/${target.replace(/^\//, '')}`)

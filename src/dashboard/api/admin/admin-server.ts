@@ -4,8 +4,10 @@ import type { Dure } from '../../../app/dure.ts'
 import { callHook, logOf, monitorOf } from '../../../blocks/core/monitor.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { internal } from '../../../foundation/internal.ts'
+import type { Capabilities } from '../../../server/api/console/capabilities-route.ts'
 import { describeChange, type Operation } from '../../../server/api/operation.ts'
 import { crossSiteRefusal } from '../../../server/transport/cross-site-requests.ts'
+import type { NodeEnv } from '../../../server/transport/environment.ts'
 import {
   respondForbidden,
   respondMethodNotAllowed,
@@ -13,10 +15,10 @@ import {
 } from '../../../server/transport/error-responses.ts'
 import { toProblem } from '../../../server/transport/problem.ts'
 import { dataRoutes } from '../data-routes.ts'
-import { type Change, operationGuard } from '../operation-guard.ts'
+import { type Change, type OperationGuard, operationGuard } from '../operation-guard.ts'
 import { consolePage } from '../page-html.ts'
 import type { AdminOptions } from './admin-options.ts'
-import type { AdminHandler, AdminRequest } from './admin-request.ts'
+import { type AdminHandler, type AdminRequest, urlOfTarget } from './admin-request.ts'
 
 /** The state of one request. */
 interface Exchange<Native> extends Pick<AdminRequest<Native>, 'native' | 'wasBodyRead'> {
@@ -27,16 +29,41 @@ interface Exchange<Native> extends Pick<AdminRequest<Native>, 'native' | 'wasBod
 
 const WHERE = 'adminApp'
 
-/** Serves the console and the API below a mount point. */
-export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): AdminHandler<Native> {
-  const { readOnly = false, onAudit, origins = [] } = options
-  const { context } = dure[internal]
-  const log = logOf(context)
+/** Serves the console and the API of a store below a mount point. `store` is its number if it is one of several. */
+export function adminServer<Native>(
+  dure: Dure,
+  options: AdminOptions<Native>,
+  store?: number,
+): AdminHandler<Native> {
   const stopping = new AbortController()
-  monitorOf(context).closables.add({
+  monitorOf(dure[internal].context).closables.add({
     close: async () =>
       stopping.abort(new DureError('closed', 'the application is stopping', { retryable: true })),
   })
+  return guardedServer(dure, options, {
+    store,
+    routes: (guard, capabilities) =>
+      dataRoutes({ dure: async () => dure, capabilities, guard, stopping: stopping.signal }),
+    notFoundHint: `${store === undefined ? '' : `/stores/${store}`}/v1/openapi.json lists the routes`,
+  })
+}
+
+interface Site {
+  /** Which of the stores of `openStores` the page shows. */
+  readonly store: number | 'all' | undefined
+  readonly routes: (guard: OperationGuard, capabilities: () => Capabilities) => Hono<NodeEnv>
+  readonly notFoundHint: string
+}
+
+/** Serves the page and some routes behind the cross-site check, `authorize` and the audit. It uses the logger of `dure`. */
+export function guardedServer<Native>(
+  dure: Dure,
+  options: AdminOptions<Native>,
+  { store, routes, notFoundHint }: Site,
+): AdminHandler<Native> {
+  const { readOnly = false, onAudit, origins = [] } = options
+  const { context } = dure[internal]
+  const log = logOf(context)
 
   async function authorize(operation: Operation, c: Context): Promise<string | undefined> {
     const exchange = c.env as Exchange<Native>
@@ -78,11 +105,12 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     else log.audit({ where: WHERE, ...change }, message)
   }
 
-  const guard = operationGuard({
+  const guardOperation = operationGuard({
     readOnlyReason: readOnly ? 'this console is read-only' : undefined,
     authorize,
     audit,
   })
+  const guard: OperationGuard = (describe) => guardOperation((c) => inStore(describe(c), store))
   const { engine } = dure.store.guarantees
   const capabilities = () => ({ engine, read_only: readOnly, has_cluster: false, has_traces: false })
   const application = new Hono()
@@ -96,16 +124,11 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
   })
   const guardPage = guard(() => ({ id: 'getPage', access: 'view', params: {} }))
   // Avoid `no-referrer`. With it, browsers may send `Origin: null`, which the cross-site request check refuses.
-  const page = consolePage({ referrerPolicy: 'same-origin' })
+  const page = consolePage({ referrerPolicy: 'same-origin', store })
   application.get('/', guardPage, (c) => page(c))
   application.all('/', (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
-  application.route(
-    '/',
-    dataRoutes({ dure: async () => dure, capabilities, guard, stopping: stopping.signal }),
-  )
-  application.notFound((c) =>
-    respondNotFound(c, `nothing is served at ${c.req.path}: /v1/openapi.json lists the routes`),
-  )
+  application.route('/', routes(guard, capabilities))
+  application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: ${notFoundHint}`))
   application.onError((error, c) => {
     const { status, problem, headers } = toProblem(error)
     if (problem.code === 'internal')
@@ -117,7 +140,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
   })
 
   return async (request) => {
-    const url = new URL(`http://localhost/${request.target.replace(/^\//, '')}`)
+    const url = urlOfTarget(request.target)
     const exchange: Exchange<Native> = {
       native: request.native,
       wasBodyRead: request.wasBodyRead,
@@ -128,6 +151,12 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     return response
   }
 }
+
+/** Adds the store's number, which replaces a parameter of that name. `store` is taken: it is the name of a blob store. */
+const inStore = (operation: Operation, store: Site['store']): Operation =>
+  typeof store === 'number'
+    ? { ...operation, params: { ...operation.params, store_number: String(store) } }
+    : operation
 
 /** Whether `authorize` returned exactly `{ user }`. An object with more fields, such as a session, is not accepted. */
 function namesUser(decision: unknown): decision is { readonly user: string } {

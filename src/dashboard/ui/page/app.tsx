@@ -15,6 +15,9 @@ import { consoleInfo, hasTraces, isReadOnly } from './shell/console-info.ts'
 import { address } from './shell/location.ts'
 import { Badge, NotFound, type SectionProps } from './shell/parts.tsx'
 import { hasNodes, selectedAt } from './state.ts'
+import { isAllStores, ROOT_URL, storeNumber } from './stores/served-store.ts'
+import { StoresPage } from './stores/stores-page.tsx'
+import { storesText } from './stores/stores-text.ts'
 import { TopicsSection } from './topics/topics-section.tsx'
 import { ServicesSection } from './traces/services.tsx'
 import { TracesSection } from './traces/traces.tsx'
@@ -34,7 +37,8 @@ type Section = keyof typeof sections
 
 const offered = computed(() =>
   (Object.keys(sections) as Section[]).filter(
-    (name) => (name !== 'cluster' || hasNodes.value) && (name !== 'traces' || hasTraces.value),
+    (name) =>
+      !isAllStores && (name !== 'cluster' || hasNodes.value) && (name !== 'traces' || hasTraces.value),
   ),
 )
 
@@ -51,18 +55,30 @@ export const isTimelinePage = computed(
   () => currentSection.value === 'cluster' && address.value.path.length < 2,
 )
 
+/** Says what the console is connected to. One store of several links back to the overview of all. */
+function Served() {
+  if (storeNumber === undefined) return hasNodes.value ? null : <span>{consoleInfo.value?.engine}</span>
+  return (
+    <>
+      <a href={ROOT_URL}>{storesText.value.all}</a>
+      <span class="store">{storesText.value.store(storeNumber)}</span>
+    </>
+  )
+}
+
 /** The header, the navigation and the current section. */
 export function App() {
   const text = shellText.value
   const section = currentSection.value
-  const Shown: FunctionComponent<SectionProps> = section === undefined ? NotFound : sections[section]
+  const Fallback = isAllStores ? StoresPage : NotFound
+  const Shown: FunctionComponent<SectionProps> = section === undefined ? Fallback : sections[section]
   const other = language.value === 'en' ? 'ko' : 'en'
   return (
     <>
       <header class="bar">
         <div>
           <p class="brand">
-            <b>Dure</b> {!hasNodes.value && <span>{consoleInfo.value?.engine}</span>}
+            <b>Dure</b> <Served />
           </p>
           <nav aria-label={text.navigation}>
             {offered.value.map((name) => (

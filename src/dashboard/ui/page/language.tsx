@@ -1,7 +1,9 @@
 import { computed, type ReadonlySignal, signal } from '@preact/signals'
 import { age as ageIn } from '../view/age.ts'
+import { forStore } from '../view/command-line.ts'
 import { shellMessages } from '../view/messages/shell-messages.ts'
 import { type Language, languageOf, translations } from '../view/messages/translations.ts'
+import { storeNumber } from './stores/served-store.ts'
 
 const KEY = 'dure-language'
 
@@ -34,5 +36,9 @@ export const age = (ms: number): string => ageIn(ms, messages.value.units)
 
 /** Renders a string, with the parts between backquotes as code. */
 export const Text = ({ of }: { readonly of: string }) => (
-  <>{of.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>))}</>
+  <>
+    {of
+      .split('`')
+      .map((part, i) => (i % 2 === 0 ? part : <code key={part}>{forStore(part, storeNumber)}</code>))}
+  </>
 )

@@ -10,6 +10,8 @@ import { keepTimeInAddress } from './selected-time.ts'
 import { consoleInfo } from './shell/console-info.ts'
 import { address } from './shell/location.ts'
 import { condition, dashboardState, hasNodes, lostSince, now } from './state.ts'
+import { isAllStores, storeNumber } from './stores/served-store.ts'
+import { storesText } from './stores/stores-text.ts'
 
 const TIMEOUT_MS = 30_000
 const app = document.querySelector('#app')!
@@ -41,7 +43,8 @@ async function start(): Promise<void> {
     theme.notify()
   })
   effect(() => {
-    document.title = [...titleParts(), 'Dure'].join(' · ')
+    const store = storeNumber === undefined ? [] : [storesText.value.store(storeNumber)]
+    document.title = [...titleParts(), ...store, 'Dure'].join(' · ')
   })
 }
 
@@ -49,6 +52,7 @@ const isHidden = signal(document.hidden)
 document.addEventListener('visibilitychange', () => (isHidden.value = document.hidden))
 
 function titleParts(): readonly string[] {
+  if (isAllStores) return [storesText.value.all]
   const section = currentSection.value
   if (section === undefined) return []
   if (!isTimelinePage.value)

@@ -16,3 +16,7 @@ function commandText(action: Action): string {
   }
   return action.command
 }
+
+/** Makes a command address one store of several. Other code, and the commands that serve a dashboard, stay as they are. */
+export const forStore = (code: string, store: number | undefined): string =>
+  store !== undefined && /^(npx )?dure (?!up\b|dashboard\b)/.test(code) ? `${code} --store ${store}` : code

@@ -1,5 +1,6 @@
 import type { ProjectionSummary } from '../../../../server/api/blocks/projection-routes.ts'
 import { href } from '../../view/address.ts'
+import { Text } from '../language.tsx'
 import { useApi } from '../shell/api.ts'
 import { Loaded } from '../shell/loaded.tsx'
 import { Badge, Count, Time } from '../shell/parts.tsx'
@@ -24,7 +25,11 @@ export function Projections() {
           <>
             <h2>{text.title}</h2>
             <ProjectionTable items={items} />
-            {next !== null && <p class="quiet">{text.more}</p>}
+            {next !== null && (
+              <p class="quiet">
+                <Text of={text.more} />
+              </p>
+            )}
           </>
         )
       }

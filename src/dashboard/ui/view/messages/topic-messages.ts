@@ -42,7 +42,7 @@ export const topicMessages = sectionMessages(
       processes: 'Processes',
       notRunning: 'not running',
       behind: 'Events behind',
-      more: 'Only the first 500 versions are shown. The command dure projection list shows all.',
+      more: 'Only the first 500 versions are shown. The command `dure projection list` shows all.',
     },
     retry: {
       verb: 'Retry',
@@ -100,7 +100,7 @@ export const topicMessages = sectionMessages(
       processes: '프로세스',
       notRunning: '실행 안 됨',
       behind: '밀린 이벤트',
-      more: '처음 500개 버전만 표시합니다. 전체는 dure projection list 명령으로 볼 수 있습니다.',
+      more: '처음 500개 버전만 표시합니다. 전체는 `dure projection list` 명령으로 볼 수 있습니다.',
     },
     retry: {
       verb: '재시도',
