@@ -1,6 +1,7 @@
 # Alerts for Dure on any engine. In prometheus.yml, add rule_files: [prometheus-rules.yml], a job "dure-app" that scrapes dure.metrics() of
 # each application process, and for a cluster a job "dure" that scrapes each node's /metrics.
 # Every process and node reports the same metrics for locks, queues, topics and sagas, so those rules take the maximum.
+# stores.metrics() of openStores adds the label store. The rules keep it, so each store has its own alerts.
 groups:
   - name: dure-cluster
     rules:
@@ -151,12 +152,12 @@ groups:
           summary: "The process {{ $labels.instance }} serves no metrics"
           description: It is down, or it refuses the scrape. The targets page of Prometheus shows the error.
       - alert: DureStoreDown
-        expr: count by (job) (dure_store_up == 0)
+        expr: count by (store, job) (dure_store_up == 0)
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} processes of {{ $labels.job }} cannot reach the store"
-          description: They run no jobs or sagas, and report no metrics for them. dure.health() has the error.
+          summary: "{{ $value }} processes of {{ $labels.job }} cannot reach {{ with $labels.store }}store {{ . }}{{ else }}the store{{ end }}"
+          description: "They run no jobs or sagas, and report no metrics for them. dure.health() has the error.{{ with $labels.store }} dure stores status says whether the store is moving or its server is down.{{ end }}"
       - alert: DureStoreFilling
         expr: max without (instance) (dure_store_size_bytes / dure_store_quota_bytes) >= 0.8
         labels: { severity: warning }
@@ -170,135 +171,135 @@ groups:
           summary: "The etcd of {{ $labels.job }} is full, and refuses new data"
           description: Free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes. Then run etcdctl alarm disarm.
       - alert: DureWorkerFailed
-        expr: sum by (kind, name) (dure_workers{state="failed"}) > 0
+        expr: sum by (store, kind, name) (dure_workers{state="failed"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} workers of the {{ $labels.kind }} {{ $labels.name }} have a permanent error"
+          summary: "{{ $value }} workers of the {{ $labels.kind }} {{ $labels.name }} have a permanent error{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: The application's log and dure.health() have the error, such as a missing role.
       - alert: DureWorkerDegraded
-        expr: sum by (kind, name) (dure_workers{state="degraded"}) > 0
+        expr: sum by (store, kind, name) (dure_workers{state="degraded"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The handler of the {{ $labels.kind }} {{ $labels.name }} keeps failing"
+          summary: "The handler of the {{ $labels.kind }} {{ $labels.name }} keeps failing{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: The application's log and dure.health() have the error. The work is still being retried.
 
   - name: dure-blocks
     rules:
       - alert: DureMetricsMissing
-        expr: max by (collector) (dure_collector_success) == 0
+        expr: max by (store, collector) (dure_collector_success) == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "No process can read the metrics of {{ $labels.collector }}"
+          summary: "No process can read the metrics of {{ $labels.collector }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: Their alerts cannot fire. The application logs the cause as metrics-incomplete.
       - alert: DureDeadJobs
-        expr: max by (queue) (dure_queue_dead_letters) > 0
+        expr: max by (store, queue) (dure_queue_dead_letters) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} jobs of the queue {{ $labels.queue }} were dead-lettered"
-          description: "dure dead-letter list {{ $labels.queue }} shows the errors, and dure dead-letter replay retries them."
+          summary: "{{ $value }} jobs of the queue {{ $labels.queue }} were dead-lettered{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure dead-letter list {{ $labels.queue }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureDeadEvents
-        expr: max by (topic, group) (dure_group_dead_letters) > 0
+        expr: max by (store, topic, group) (dure_group_dead_letters) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The consumer group {{ $labels.group }} has dead-lettered {{ $value }} events of {{ $labels.topic }}"
-          description: "dure dead-letter list {{ $labels.group }} shows the errors, and dure dead-letter replay retries them."
+          summary: "The consumer group {{ $labels.group }} has dead-lettered {{ $value }} events of {{ $labels.topic }}{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure dead-letter list {{ $labels.group }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureQueueWaits
-        expr: max by (queue) (dure_queue_oldest_wait_seconds) > 600
+        expr: max by (store, queue) (dure_queue_oldest_wait_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A job of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
+          summary: "A job of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: There are too few workers, or none, or the queue is paused.
       - alert: DureStoredScheduleMissed
-        expr: max by (queue) (dure_queue_schedule_overdue_seconds) > 300
+        expr: max by (store, queue) (dure_queue_schedule_overdue_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A schedule of the queue {{ $labels.queue }} is {{ $value | humanizeDuration }} overdue"
+          summary: "A schedule of the queue {{ $labels.queue }} is {{ $value | humanizeDuration }} overdue{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: The queue has no worker, and only workers fire its schedules.
       - alert: DureScheduleMissed
-        expr: max by (schedule) (dure_schedule_overdue_seconds) > 300
+        expr: max by (store, schedule) (dure_schedule_overdue_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
-          description: "No process declares it. If it is no longer needed, run dure schedule remove {{ $labels.schedule }}."
+          summary: "The schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "No process declares it. If it is no longer needed, run dure schedule remove {{ $labels.schedule }}{{ with $labels.store }} --store {{ . }}{{ end }}."
       - alert: DureScheduleFailed
-        expr: max by (schedule) (dure_schedule_last_run_failed) == 1
+        expr: max by (store, schedule) (dure_schedule_last_run_failed) == 1
         labels: { severity: warning }
         annotations:
-          summary: "The last run of the schedule {{ $labels.schedule }} failed"
-          description: "dure schedule list {{ $labels.schedule }} shows the error."
+          summary: "The last run of the schedule {{ $labels.schedule }} failed{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure schedule list {{ $labels.schedule }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the error."
       - alert: DureGroupBehind
-        expr: max by (topic, group) (dure_group_lag_seconds) > 600
+        expr: max by (store, topic, group) (dure_group_lag_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+          summary: "The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: Its members are too slow, paused because a dependency is down, or not running.
       - alert: DureProjectionBehind
         # A running rebuild works through old events, so their age is no fault.
-        expr: max by (projection, version) (dure_projection_lag_seconds and (dure_projection_live == 1 or dure_projection_processes == 0)) > 600
+        expr: max by (store, projection, version) (dure_projection_lag_seconds and (dure_projection_live == 1 or dure_projection_processes == 0)) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
-          description: It is too slow, stuck, or run by no process, and its source retains the events. dure projection list says which.
+          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "It is too slow, stuck, or run by no process, and its source retains the events. dure projection list{{ with $labels.store }} --store {{ . }}{{ end }} says which."
       - alert: DureProjectionStuck
-        expr: max by (projection, version) (dure_projection_stuck) == 1
+        expr: max by (store, projection, version) (dure_projection_stuck) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is stuck"
-          description: dure projection list shows the error and its repair.
+          summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is stuck{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure projection list{{ with $labels.store }} --store {{ . }}{{ end }} shows the error and its repair."
       - alert: DureOutboxBehind
-        expr: max by (topic) (dure_outbox_oldest_wait_seconds) > 60
+        expr: max by (store, topic) (dure_outbox_oldest_wait_seconds) > 60
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "An event of {{ $labels.topic }} has waited in the outbox for {{ $value | humanizeDuration }}"
+          summary: "An event of {{ $labels.topic }} has waited in the outbox for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: Kafka is unreachable, no running process may relay the topic, or the relay is paused after a restore. The log of the application says which.
       - alert: DureOutboxDeadLetters
-        expr: max by (topic) (dure_outbox_dead_letters) > 0
+        expr: max by (store, topic) (dure_outbox_dead_letters) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Kafka has refused {{ $value }} events of {{ $labels.topic }}"
-          description: "dure dead-letter list +outbox shows the errors, and dure dead-letter replay retries them."
+          summary: "Kafka has refused {{ $value }} events of {{ $labels.topic }}{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure dead-letter list +outbox{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureSagaStuck
-        expr: max by (saga) (dure_sagas{state="stuck"}) > 0
+        expr: max by (store, saga) (dure_sagas{state="stuck"}) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} {{ $labels.saga }} sagas are stuck"
-          description: "dure saga list {{ $labels.saga }} --state stuck says what each one needs. A run that retries by itself only needs its cause fixed; resolve the others with a rollback, or with dure saga retry, skip, undo or stop."
+          summary: "{{ $value }} {{ $labels.saga }} sagas are stuck{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure saga list {{ $labels.saga }} --state stuck{{ with $labels.store }} --store {{ . }}{{ end }} says what each one needs. A run that retries by itself only needs its cause fixed; resolve the others with a rollback, or with dure saga retry, skip, undo or stop{{ with $labels.store }} --store {{ . }}{{ end }}."
       - alert: DureSagaFailed
-        expr: max by (saga) (dure_saga_recent_failures) > 0
+        expr: max by (store, saga) (dure_saga_recent_failures) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} {{ $labels.saga }} sagas failed and were compensated in the last hour"
-          description: "dure saga list {{ $labels.saga }} --state undone --newest-first shows the errors, and dure saga restart starts one again."
+          summary: "{{ $value }} {{ $labels.saga }} sagas failed and were compensated in the last hour{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure saga list {{ $labels.saga }} --state undone --newest-first{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure saga restart{{ with $labels.store }} --store {{ . }}{{ end }} starts one again."
       - alert: DureSagaWaits
-        expr: max by (saga) (dure_saga_oldest_wait_seconds) > 600
+        expr: max by (store, saga) (dure_saga_oldest_wait_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A {{ $labels.saga }} saga has waited for a worker for {{ $value | humanizeDuration }}"
+          summary: "A {{ $labels.saga }} saga has waited for a worker for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: There are too few workers, or none for its version.
       - alert: DureTwoPhaseUnfinished
-        expr: max(dure_two_phase_oldest_seconds) > 60
+        expr: max by (store) (dure_two_phase_oldest_seconds) > 60
         labels: { severity: critical }
         annotations:
-          summary: "A transaction over several databases is unfinished, and may hold locks"
-          description: "dure database pending lists it, and resolves it with --finish."
+          summary: "A transaction over several databases is unfinished, and may hold locks{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure database pending{{ with $labels.store }} --store {{ . }}{{ end }} lists it, and resolves it with --finish."
       - alert: DureLockWait
-        expr: max(dure_lock_longest_wait_seconds) > 300
+        expr: max by (store) (dure_lock_longest_wait_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A process has waited for a lock for {{ $value | humanizeDuration }}"
-          description: dure lock list shows the holder.
+          summary: "A process has waited for a lock for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure lock list{{ with $labels.store }} --store {{ . }}{{ end }} shows the holder."
       - alert: DureTracesLost
         expr: increase(dure_trace_spans_lost_total[10m]) > 0
         labels: { severity: info }

@@ -33,6 +33,30 @@ test('queries take the maximum of the gauges that every process reports', () => 
   expect(uses.filter(([, maximum]) => maximum === undefined).map(([use]) => use)).toEqual([])
 })
 
+test('each alert for an application keeps the label store, and names the store in its summary and commands', () => {
+  const rules = readFileSync(join(monitoring, 'prometheus-rules.yml'), 'utf8')
+  const alerts = rules
+    .slice(rules.indexOf('name: dure-application'))
+    .split('- alert: ')
+    // Only nodes report traces, and only etcd has a quota.
+    .filter((alert) => /expr: .*dure_/.test(alert) && !/dure_trace_|The etcd/.test(alert))
+  expect(alerts.length).toBeGreaterThan(15)
+  for (const alert of alerts) {
+    expect(alert).toMatch(/expr: \w+ by \(store\b/)
+    expect(alert).toMatch(/summary: .*\$labels\.store/)
+    if (/description: .*dure (?!stores)[a-z]/.test(alert)) expect(alert).toContain('--store {{ . }}')
+  }
+})
+
+test('the board adds up the counts of all stores, and takes the maximum only of durations', () => {
+  const board = readFileSync(join(monitoring, 'grafana-board.json'), 'utf8')
+  const counts = [...board.matchAll(/"expr": "(.*dure_(?:queue|saga|group|outbox).*)"/g)]
+    .map(([, query]) => query!)
+    .filter((query) => !query.includes('_seconds'))
+  expect(counts.length).toBeGreaterThan(5)
+  expect(counts.filter((query) => !query.startsWith('sum') || /max by \((?!store)/.test(query))).toEqual([])
+})
+
 test('each kind of warning has its alert and its row in the manual', () => {
   const rules = readFileSync(join(monitoring, 'prometheus-rules.yml'), 'utf8')
   const found = [...rules.matchAll(/alert: (\w+)\s+expr: .*dure_warning\{kind="([\w-]+)"\}/g)]
