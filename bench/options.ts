@@ -41,7 +41,7 @@ Benchmarks
   postgres-clients  1, 8 and 32 client processes on PostgreSQL with a 3 ms flush, against pg-boss and DBOS (needs cc)
   postgres-events   CPU time and round trips of an event store and an SQL projection, beside Emmett
   postgres-history  CPU time of a drain with and without history, and of listing the newest ended jobs
-  postgres-servers  the jobs of 100 tenants on one and on four PostgreSQL servers: the busiest server's share
+  postgres-servers  16 stores on four PostgreSQL servers against one store: CPU, rate, connections, and a move's pause
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
   events        events published at fixed rates and handled by a group, against Kafka
   replica-reads how five nodes share eventual reads, and the CPU time of getMany against Redis' MGET

@@ -1,123 +1,214 @@
+import { execFile } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import pg from 'pg'
-import { open } from '../../src/app/open.ts'
-import { postgres } from '../../src/engines/postgres/postgres.ts'
+import { openStores } from '../../src/app/stores/open-stores.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { execute } from '../contenders/postgres/execute.ts'
+import {
+  type OrderApplication,
+  onManyStores,
+  onOneStore,
+  STORE_COUNT,
+  serversOf,
+} from '../contenders/postgres/order-application.ts'
+import { startSlowPostgres } from '../contenders/postgres/slow-flush.ts'
 import { postmasterPid, startPostgres } from '../contenders/postgres/start-postgres.ts'
 import { treeCpuTimeMs } from '../measurement/cpu-time.ts'
+import { median, medianRatio } from '../measurement/median.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'
 
-const TENANTS = 100
+const SERVER_COUNT = 4
+const TENANTS = 1_000
 const PRODUCERS = 8
-const ORDERS = { quick: 200, normal: 1_000, full: 10_000 } as const
-const DRAIN_MS_MAX = 120_000
-const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2
+const CONCURRENCY = 10
+const ORDERS = { quick: 500, normal: 2_000, full: 10_000 } as const
+const PENDING_JOBS = { quick: 10_000, normal: 100_000, full: 100_000 } as const
+const FLUSH_MS = 50
+const RATE_MS = 5_000
+/** More than either side can confirm while it is measured. */
+const BACKLOG = 16_000
+/** Longer than pg keeps an unused connection. */
+const IDLE_MS = 12_000
+const DRAIN_MS_MAX = 300_000
 
-/** The weight of the tenant with each index. */
-const SIZES = { equal: () => 1, Zipf: (tenant: number) => 1 / (tenant + 1) } as const
+interface Comparison {
+  readonly figure: string
+  /** One value for each round. */
+  readonly stores: readonly number[]
+  readonly beside?: readonly number[]
+}
 
-const CASES = [
-  { servers: 1, sizes: 'equal' },
-  { servers: 4, sizes: 'equal' },
-  { servers: 4, sizes: 'Zipf' },
-] as const
-
-type Home = Awaited<ReturnType<typeof startHome>>
-
-/**
- * Tenants on one and on four servers, as in docs/stores/scaling.md. An order adds a row and a keyed job in one
- * transaction, and the job's handler confirms it in another. The servers share this machine, so the figures are CPU times.
- */
-export async function postgresServers(settings: Settings): Promise<Report> {
-  const orders = ORDERS[settings.mode]
-  const data = []
-  for (const { servers, sizes } of CASES) {
-    await using cleanup = new AsyncDisposableStack()
-    const homes: Home[] = []
-    while (homes.length < servers) homes.push(await startHome(cleanup))
-    await placeOrders(homes, drawTenants(orders / 4, SIZES.equal))
-    const before = homes.map((home) => home.usage())
-    await placeOrders(homes, drawTenants(orders, SIZES[sizes]))
-    const cpuMs = homes.map((home, i) => home.usage().cpuMs - before[i]!.cpuMs)
-    const jobs = homes.map((home, i) => home.usage().jobs - before[i]!.jobs)
-    data.push({
-      servers,
-      sizes,
-      jobsPercent: (100 * Math.max(...jobs)) / orders,
-      cpuPercent: (100 * Math.max(...cpuMs)) / cpuMs.reduce((sum, each) => sum + each),
-      cpuMsPerOrder: Math.max(...cpuMs) / orders,
-    })
-    settings.progress(`${sizes} tenants, CPU ms of each server: ${cpuMs.map(formatNumber).join('; ')}`)
+/** The servers share this machine's cores, so this shows how the work divides, and not the throughput of four machines. */
+export async function postgresServers({ mode, rounds = 3, progress }: Settings): Promise<Report> {
+  const data: Comparison[] = []
+  const measurements = [
+    () => busiestCpu(ORDERS[mode], rounds),
+    () => confirmedRate(CONCURRENCY, rounds),
+    () => confirmedRate(CONCURRENCY * STORE_COUNT, rounds),
+    idleConnections,
+    () => movePause(PENDING_JOBS[mode], rounds),
+  ]
+  for (const measure of measurements) {
+    data.push(await measure())
+    progress(JSON.stringify(data.at(-1)))
   }
-  const titles = ['Servers', 'Tenants', 'Busiest: % of jobs', '% of CPU', 'its CPU ms / all orders']
   const text = formatTable(
-    titles.map((title) => ({ title, align: 'right' })),
-    data.map(({ servers, sizes, jobsPercent, cpuPercent, cpuMsPerOrder }) => [
-      `${servers}`,
-      sizes,
-      ...[jobsPercent, cpuPercent, cpuMsPerOrder].map(formatNumber),
+    [
+      { title: `${STORE_COUNT} stores on ${SERVER_COUNT} servers`, align: 'left' },
+      ...['Stores', 'Beside', 'Ratio'].map((title) => ({ title, align: 'right' as const })),
+    ],
+    data.map(({ figure, stores, beside }) => [
+      figure,
+      formatNumber(median(stores)),
+      ...(beside === undefined
+        ? ['', '']
+        : [formatNumber(median(beside)), `${medianRatio(stores, beside).toFixed(2)}×`]),
     ]),
   )
   return { benchmark: 'postgres-servers', data, text }
 }
 
-/** The tenant of each order. A low-discrepancy sequence gives each tenant its share in every run. */
-function drawTenants(orders: number, weightOf: (tenant: number) => number): number[] {
-  let total = 0
-  const bounds = Array.from({ length: TENANTS }, (_, tenant) => (total += weightOf(tenant)))
-  return Array.from({ length: orders }, (_, n) =>
-    bounds.findIndex((bound) => ((n * GOLDEN_RATIO) % 1) * total < bound),
+async function startServers(count: number, start: () => Promise<string>): Promise<string[]> {
+  const urls: string[] = []
+  while (urls.length < count) urls.push(await start())
+  return urls
+}
+
+const startPlainServers = (cleanup: AsyncDisposableStack, count: number): Promise<string[]> =>
+  startServers(count, async () => cleanup.use(await startPostgres()).urls[0]!)
+
+async function busiestCpu(orders: number, rounds: number): Promise<Comparison> {
+  await using cleanup = new AsyncDisposableStack()
+  const [single, ...urls] = await startPlainServers(cleanup, 1 + SERVER_COUNT)
+  const [one, many] = [
+    await onOneStore(cleanup, single!, PRODUCERS + CONCURRENCY),
+    await onManyStores(cleanup, urls, PRODUCERS + CONCURRENCY),
+  ]
+  const cpuPerOrder = async (application: OrderApplication, servers: readonly string[]): Promise<number> => {
+    const pids = await Promise.all(servers.map(postmasterPid))
+    const before = pids.map(cpuMsOf)
+    await placeOrders(application, orders)
+    return Math.max(...pids.map((pid, i) => cpuMsOf(pid) - before[i]!)) / orders
+  }
+  for (const application of [one, many]) {
+    await application.work(CONCURRENCY)
+    await placeOrders(application, orders / 2)
+  }
+  const [stores, beside]: [number[], number[]] = [[], []]
+  while (stores.length < rounds) {
+    beside.push(await cpuPerOrder(one, [single!]))
+    stores.push(await cpuPerOrder(many, urls))
+  }
+  return { figure: 'CPU ms of the busiest server per order, beside one store', stores, beside }
+}
+
+function cpuMsOf(pid: number): number {
+  const cpuMs = treeCpuTimeMs(pid)
+  if (cpuMs === undefined) throw new CannotRun("a server's CPU time is read from /proc, which needs Linux")
+  return cpuMs
+}
+
+/** Returns when all jobs have run. */
+async function placeOrders(application: OrderApplication, orders: number): Promise<void> {
+  const wanted = application.confirmedCount() + orders
+  const tenants = Array.from({ length: orders }, (_, n) => n % TENANTS).values()
+  const produce = async (): Promise<void> => {
+    for (const tenant of tenants) await application.placeOrder(tenant)
+  }
+  await Promise.all(Array.from({ length: PRODUCERS }, produce))
+  await waitFor(
+    'the jobs of all orders',
+    DRAIN_MS_MAX,
+    async () => application.confirmedCount() >= wanted || undefined,
   )
 }
 
-/** Tenants are placed on the servers in turn, whatever their size. Returns when all jobs have run. */
-async function placeOrders(homes: readonly Home[], tenants: readonly number[]): Promise<void> {
-  const jobsRun = () => homes.reduce((sum, home) => sum + home.jobsRun(), 0)
-  const wanted = jobsRun() + tenants.length
-  const rest = tenants.values()
-  const produce = async () => {
-    for (const tenant of rest) await homes[tenant % homes.length]!.placeOrder(tenant)
+/** Each of the stores has a worker with `CONCURRENCY`, and the single store one with `singleConcurrency`. */
+async function confirmedRate(singleConcurrency: number, rounds: number): Promise<Comparison> {
+  await using cleanup = new AsyncDisposableStack()
+  const [single, ...urls] = await startServers(1 + SERVER_COUNT, () => startSlowPostgres(cleanup, FLUSH_MS))
+  const rateOf = async (
+    start: (round: AsyncDisposableStack) => Promise<OrderApplication>,
+    concurrency: number,
+  ): Promise<number> => {
+    await using round = new AsyncDisposableStack()
+    const application = await start(round)
+    await application.addBacklog(BACKLOG)
+    await application.work(concurrency)
+    await sleep(RATE_MS)
+    const [before, startMs] = [application.confirmedCount(), performance.now()]
+    await sleep(RATE_MS)
+    if (application.confirmedCount() >= BACKLOG) throw new Error('the backlog ran out during the measurement')
+    return (1_000 * (application.confirmedCount() - before)) / (performance.now() - startMs)
   }
-  await Promise.all(Array.from({ length: PRODUCERS }, produce))
-  await waitFor('the jobs of all orders', DRAIN_MS_MAX, async () => jobsRun() >= wanted || undefined)
+  const [stores, beside]: [number[], number[]] = [[], []]
+  while (stores.length < rounds) {
+    beside.push(await rateOf((round) => onOneStore(round, single!, singleConcurrency), singleConcurrency))
+    stores.push(
+      await rateOf(
+        (round) => onManyStores(round, urls, (CONCURRENCY * STORE_COUNT) / SERVER_COUNT),
+        CONCURRENCY,
+      ),
+    )
+  }
+  const figure = `confirmed jobs/s with a ${FLUSH_MS} ms flush, beside one store with concurrency ${singleConcurrency}`
+  return { figure, stores, beside }
 }
 
-/** A server with the application's tables, a store and a worker. */
-async function startHome(cleanup: AsyncDisposableStack) {
-  const url = cleanup.use(await startPostgres()).urls[0]!
-  const pid = await postmasterPid(url)
-  const pool = cleanup.adopt(new pg.Pool({ connectionString: url, max: 20 }), (opened) => opened.end())
-  await pool.query(`create table orders (tenant int); create table invoices (tenant int);
-    create table tenants (id text primary key, state text not null default 'open');
-    insert into tenants (id) select generate_series(0, ${TENANTS - 1})`)
-  const dure = cleanup.use(await open({ engine: postgres({ url }) }))
-  const queue = dure.queue<number>('jobs', { key: String, perKey: { concurrency: 1 } })
-  const inTenant = async (tenant: number, table: string, write: (tx: pg.PoolClient) => Promise<unknown>) => {
-    const tx = await pool.connect()
-    try {
-      await tx.query('begin')
-      await tx.query('select pg_advisory_xact_lock_shared(1, hashtext($1))', [tenant])
-      await tx.query('select state from tenants where id = $1', [tenant])
-      await tx.query(`insert into ${table} values ($1)`, [tenant])
-      await write(tx)
-      await tx.query('commit')
-    } finally {
-      tx.release()
-    }
-  }
-  let jobs = 0
-  await queue.work(async (job) => {
-    await inTenant(job.data, 'invoices', (tx) => dure.transact((t) => t.confirm(job), { tx }))
-    jobs++
+/** Every store has a worker, a consumer group and a saga worker. */
+async function idleConnections(): Promise<Comparison> {
+  await using cleanup = new AsyncDisposableStack()
+  const urls = await startPlainServers(cleanup, SERVER_COUNT)
+  const stores = cleanup.use(
+    await openStores({ servers: serversOf(urls), count: STORE_COUNT, setup: (dure) => dure }),
+  )
+  await stores.each(async (dure) => {
+    await dure.queue('mails').work(() => {})
+    await dure.topic('orders').subscribe('search', () => {})
+    await dure.saga('trip', () => {}).work()
   })
+  const pools = urls.map((url) => cleanup.adopt(new pg.Pool({ connectionString: url }), (pool) => pool.end()))
+  await sleep(IDLE_MS)
+  const counts: number[] = []
+  for (const endMs = performance.now() + IDLE_MS; performance.now() < endMs; await sleep(1_000)) {
+    const results = await Promise.all(
+      pools.map((pool) => pool.query("select from pg_stat_activity where application_name = 'dure'")),
+    )
+    counts.push(Math.max(...results.map(({ rows }) => rows.length)))
+  }
+  return { figure: 'connections of an idle process to the server that has most', stores: counts }
+}
+
+async function movePause(jobs: number, rounds: number): Promise<Comparison> {
+  await using cleanup = new AsyncDisposableStack()
+  const urls = await startPlainServers(cleanup, SERVER_COUNT)
+  const servers = serversOf(urls)
+  const all = cleanup.use(await openStores({ servers, count: STORE_COUNT, setup: () => ({}) }))
+  const mails = all.all[0]!.dure.queue('mails')
+  for (let added = 0; added < jobs; added += 1_000)
+    await mails.addMany(
+      Array.from({ length: 1_000 }, (_, i) => ({
+        data: { to: `customer-${added + i}@example.com`, order: added + i },
+      })),
+      { timeoutMs: 60_000 },
+    )
+  const [stores, beside]: [number[], number[]] = [[], []]
+  while (stores.length < rounds) {
+    const [from, to] = [stores.length % 2, (stores.length + 1) % 2]
+    await execute(urls[to]!, 'create database plain_copy')
+    const startMs = performance.now()
+    const pipe =
+      'set -o pipefail; pg_dump --schema="dure_0*" "$0" | psql --quiet --single-transaction --set=ON_ERROR_STOP=1 --file=- "$1"'
+    await promisify(execFile)('bash', ['-c', pipe, urls[from]!, new URL('plain_copy', urls[to]).href])
+    beside.push(performance.now() - startMs)
+    await execute(urls[to]!, 'drop database plain_copy')
+    stores.push((await all.move(0, `server-${to}`))!.pausedMs)
+  }
   return {
-    placeOrder: (tenant: number) => inTenant(tenant, 'orders', (tx) => queue.add(tenant, { tx })),
-    jobsRun: () => jobs,
-    usage() {
-      const cpuMs = treeCpuTimeMs(pid)
-      if (cpuMs === undefined)
-        throw new CannotRun("a server's CPU time is read from /proc, which needs Linux")
-      return { cpuMs, jobs }
-    },
+    figure: `pause in ms of a move with ${formatNumber(jobs)} pending jobs, beside pg_dump | psql`,
+    stores,
+    beside,
   }
 }
