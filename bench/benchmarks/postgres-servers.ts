@@ -190,7 +190,8 @@ async function movePause(jobs: number, rounds: number): Promise<Comparison> {
   for (let added = 0; added < jobs; added += 1_000)
     await mails.addMany(
       Array.from({ length: 1_000 }, (_, i) => ({
-        data: { to: `customer-${added + i}@example.com`, order: added + i },
+        to: `customer-${added + i}@example.com`,
+        order: added + i,
       })),
       { timeoutMs: 60_000 },
     )

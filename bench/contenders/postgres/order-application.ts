@@ -36,7 +36,7 @@ function ordersIn(dure: Dure, transaction: Store['transaction'], onConfirmed: ()
       }),
     async addBacklog(jobs: number) {
       await queue.addMany(
-        Array.from({ length: jobs }, (_, data) => ({ data })),
+        Array.from({ length: jobs }, (_, tenant) => tenant),
         { timeoutMs: 120_000 },
       )
     },
