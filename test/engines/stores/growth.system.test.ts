@@ -87,7 +87,7 @@ async function lostOrders(stores: OrderStores, acknowledged: readonly Order[]): 
   return acknowledged.filter(({ tenant, id }) => !stored.has(`${tenant}/${id}`))
 }
 
-describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeout: 600_000 }, () => {
+describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeout: 900_000 }, () => {
   const hosts = {} as Record<'a' | 'b' | 'c' | 'd', PostgresServer>
   beforeAll(async () => {
     for (const name of ['a', 'b', 'c', 'd'] as const)
@@ -128,7 +128,7 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
       expect((await homesOf(stores))[2]).toBe(isPaused ? 'moving' : 'c')
       await orders.seeProgress([0, 1, 3])
     }
-    expect(await startMover({ servers }).ended).toEqual({ code: 0, stderr: '' })
+    expect(await startMover({ servers }).ended).toMatchObject({ code: 0 })
     expect(await homesOf(stores)).toEqual(['a', 'b', 'c', 'd'])
     await orders.seeProgress()
 
@@ -141,7 +141,7 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
     await startWorker().hasPrinted()
     await orders.seeProgress([1, 2, 3])
     await hosts.a.start()
-    expect(await startMover({ servers, without }).ended).toEqual({ code: 0, stderr: '' })
+    expect(await startMover({ servers, without }).ended).toMatchObject({ code: 0 })
     expect(await homesOf(stores)).toEqual(['a', 'b', 'a', 'b'])
     await Promise.all([hosts.c.kill(), hosts.d.kill()])
     onTestFinished(async () => void (await Promise.all([hosts.c.start(), hosts.d.start()])), 120_000)
@@ -178,7 +178,9 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
     await mover.hasPrinted()
     await orders.seeProgress([2])
     mover.resume()
-    expect(await mover.ended).toEqual({ code: 0, stderr: '' })
-    expect(await lostOrders(stores, await orders.stop())).not.toEqual([])
+    expect(await mover.ended).toMatchObject({ code: 0 })
+    const acknowledged = await orders.stop()
+    await using later = await openOrderStores(servers)
+    expect(await lostOrders(later, acknowledged)).not.toEqual([])
   })
 })

@@ -1,3 +1,4 @@
+import { isStatementAborted } from '../../../drivers/postgres/server-errors.ts'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { seal, sealSql, unsealSql } from '../seal.ts'
@@ -9,7 +10,9 @@ import { type PlaceOn, Survey } from './survey.ts'
 
 /** The session of a killed mover keeps its lock until its statement ends. */
 const LOCK_MS = 10_000
-const REMOVAL_LOCK_MS = 2_000
+/** Emptying a copy can deadlock with the last statements of its clients, so it yields before the server would cancel one. */
+const REMOVAL_LOCK_MS = 400
+const REMOVAL_ATTEMPTS = 5
 
 /**
  * One store, locked on every server that responds. Only the holder of these locks changes the store's places, each on
@@ -106,7 +109,7 @@ export class LockedStore implements AsyncDisposable {
     for (const place of this.survey.placesOf(this.number)) {
       if (place.move === null) continue
       const emptied = { ...place, state: 'left', peer: open.server, move: null } as const
-      await this.put(emptied, this.#emptySql()).catch((error: unknown) => {
+      await this.#empty(emptied).catch((error: unknown) => {
         problems.push(
           `store ${this.number} has left a sealed copy on ${place.server} (${messageOf(error)}): the next rebalance removes it`,
         )
@@ -123,6 +126,16 @@ export class LockedStore implements AsyncDisposable {
     return {
       ...this.schemas,
       message: `store ${this.number} is moving or has moved: dure stores status shows where it is`,
+    }
+  }
+
+  async #empty(place: PlaceOn): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.put(place, this.#emptySql())
+      } catch (error) {
+        if (attempt === REMOVAL_ATTEMPTS || !isStatementAborted((error as Error).cause)) throw error
+      }
     }
   }
 

@@ -1,6 +1,6 @@
 import type { PoolClient } from 'pg'
 import type { CheckedOutClient } from '../../../drivers/postgres/check-out.ts'
-import { isTransactionAborted } from '../../../drivers/postgres/server-errors.ts'
+import { isStatementAborted, isTransactionAborted } from '../../../drivers/postgres/server-errors.ts'
 import { checkNames } from '../../../foundation/check-names.ts'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -57,23 +57,25 @@ export async function inStoreTransaction<Result>(
 }
 
 async function complete<Result>(
-  { client, release }: CheckedOutClient,
+  checkedOut: CheckedOutClient,
   work: (tx: PoolClient) => Result | Promise<Result>,
   store: number,
 ): Promise<Result> {
-  let isReusable = true
   try {
-    const result = await work(client)
-    await commit(client, store)
+    const result = await work(checkedOut.client)
+    await commit(checkedOut.client, store)
+    checkedOut.release()
     return result
   } catch (error) {
-    // If this fails, the connection is closed, and the caller gets the first error.
-    const ended = await new Call(ROLLBACK_MS).waitForShared(client.query('rollback'))
-    isReusable = ended !== undefined && 'value' in ended
+    await rollBack(checkedOut)
     throw error
-  } finally {
-    release(!isReusable)
   }
+}
+
+/** Releases the connection. If the rollback fails, closing the connection does the same. */
+async function rollBack({ client, release }: CheckedOutClient): Promise<void> {
+  const ended = await new Call(ROLLBACK_MS).waitForShared(client.query('rollback'))
+  release(ended === undefined || 'error' in ended)
 }
 
 async function begin(
@@ -91,7 +93,8 @@ async function begin(
       ${holdOffSealSql(store.schema)}; select "${store.schema}".leads(), ${searchPathSql(store, true)}`),
   )
   if (ended !== undefined && 'value' in ended) return checkedOut
-  checkedOut.release(true)
+  if (ended !== undefined && isStatementAborted(ended.error)) await rollBack(checkedOut)
+  else checkedOut.release(true)
   throw ended?.error ?? call.timeoutError()
 }
 
