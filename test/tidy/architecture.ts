@@ -263,6 +263,8 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   mysql2: ['src/sql/dialects/mariadb'],
   'pg-connection-string': ['src/drivers/postgres'],
   pg: [
+    // Only for the types of the clients that it passes to the application.
+    'src/app/stores',
     'src/drivers/postgres',
     'src/engines/postgres',
     'src/proof/test-dure/sql',

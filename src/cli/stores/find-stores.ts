@@ -1,5 +1,5 @@
 import { Call } from '../../engines/core/call.ts'
-import { catalogNameOf } from '../../engines/postgres/stores/schema-names.ts'
+import { catalogNameOf } from '../../engines/postgres/schema/store-schemas.ts'
 import { layoutsIn, StoreDirectory } from '../../engines/postgres/stores/store-directory.ts'
 import type { Survey } from '../../engines/postgres/stores/survey.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -1,6 +1,6 @@
 import { Connections } from '../../engines/postgres/connections.ts'
 import { PostgresStore } from '../../engines/postgres/postgres-store.ts'
-import { schemasOf } from '../../engines/postgres/stores/schema-names.ts'
+import { schemasOf } from '../../engines/postgres/schema/store-schemas.ts'
 import { StoreHome } from '../../engines/postgres/stores/store-home.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { findStores, requireStore } from './find-stores.ts'

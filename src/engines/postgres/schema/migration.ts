@@ -1,9 +1,9 @@
 import { codeOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { catalogNameOf } from '../stores/schema-names.ts'
 import { grantsSql } from './grants.ts'
 import { isRenamedSql } from './origin.ts'
 import { REVISION, schemaSql } from './schema-sql.ts'
+import { catalogNameOf } from './store-schemas.ts'
 
 /** Runs SQL. Without bind parameters (`values`), `text` can hold several statements, which run in one transaction. */
 export type RunSql = (

@@ -2,7 +2,7 @@
 
 import type { RunSql } from '../schema/migration.ts'
 import { schemaSql } from '../schema/schema-sql.ts'
-import { catalogNameOf, schemasOf } from './schema-names.ts'
+import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
 
 export interface Layout {
   /** Tells these stores from those of another application. */

@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { forLibpq } from '../../../drivers/postgres/postgres-url.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import type { StoreSchemas } from './schema-names.ts'
+import type { StoreSchemas } from '../schema/store-schemas.ts'
 import type { StoreSession } from './store-session.ts'
 
 const DROP_LOCK_MS = 5_000

@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import type { StoreSchemas } from './schema-names.ts'
+import type { StoreSchemas } from '../schema/store-schemas.ts'
 import type { StoreSession } from './store-session.ts'
 
 /** Leases and expiry go by the server's clock. */

@@ -9,8 +9,8 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { Call, type Calls } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
+import type { StoreSchemas } from '../schema/store-schemas.ts'
 import { holdOffSealSql } from '../seal.ts'
-import type { StoreSchemas } from './schema-names.ts'
 import type { StoreHome } from './store-home.ts'
 
 const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable'] as const
