@@ -89,7 +89,7 @@ describe.runIf(requirePostgres())('a move', SLOW, () => {
     await expect(old.queue('mails').add('lost', soon)).rejects.toThrow('store 0 is moving or has moved')
     await expect(old.keyspace('settings').get('plan', soon)).rejects.toThrow('store 0 is moving or has moved')
     await expect(oldList.transaction('acme', () => {}, soon)).rejects.toThrow(
-      'the server b is not in the option servers',
+      'the server b is not among the servers',
     )
     await expect(ask(servers.a, `select dure_0.add_job('mails', '"lost"')`)).rejects.toThrow('has moved')
     await expect(ask(servers.a, migrationSql({ schema: 'dure_0', role: undefined }))).rejects.toThrow(

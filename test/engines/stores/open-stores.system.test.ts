@@ -63,7 +63,7 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     await expect(partial.on(keyOf(partial, 1)).mails.add('x', { timeoutMs: 1_000 })).rejects.toMatchObject({
       outcome: 'failed',
     })
-    expect((await partial.status()).stores[1]!.problem).toContain('add its server to the option servers')
+    expect((await partial.status()).stores[1]!.problem).toContain('add its server to the servers')
     const single = await openOn(servers.a, { schema: 'dure_1' })
     await expect(single.queue('mails').add('x')).rejects.toThrow(
       'store 1 of openStores, which is not on this server',

@@ -63,7 +63,8 @@ export class Survey {
   }
 
   problemOf(server: string): string {
-    if (!this.servers.includes(server)) return `the server ${server} is not in the option servers: add it`
+    if (!this.servers.includes(server))
+      return `the server ${server} is not among the servers of this process: add it`
     const error = this.errors.get(server)
     return `the server ${server} does not respond${error === undefined ? '' : ` (${messageOf(error)})`}`
   }
@@ -74,7 +75,7 @@ export class Survey {
     if (newest === undefined) {
       const problems = this.silentServers.map((server) => this.problemOf(server)).join('; ')
       return unavailable(
-        `store ${number} was not found: ${problems || 'add its server to the option servers, or restore that server'}`,
+        `store ${number} was not found: ${problems || 'add its server to the servers of this process, or restore that server'}`,
       )
     }
     const { server, state, peer, move } = newest
