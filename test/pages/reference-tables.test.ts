@@ -1,3 +1,5 @@
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { exitCodeOf } from '../../src/cli/exit-code.ts'
 import { DureError, type ErrorCode } from '../../src/foundation/errors.ts'
@@ -24,4 +26,27 @@ test('the page of limits has the values of `limits`', async () => {
   ])
   expect(stated.length).toBeGreaterThan(10)
   expect(limits).toMatchObject(Object.fromEntries(stated))
+})
+
+test('the page of log events lists the events that the sources log, and no others', async () => {
+  const root = join(import.meta.dirname, '../..')
+  // In these folders, `event` names the lines of a command's output, or the messages between test processes.
+  const others = /^src\/(cli|proof|cluster\/supervisor)\/|\/testing\/|\.test\.ts$/
+  const source = globSync('src/**/*.ts', { cwd: root })
+    .filter((path) => !others.test(path.replaceAll('\\', '/')))
+    .map((path) => readFileSync(join(root, path), 'utf8'))
+    .join('\n')
+  // A node announces its start and its removal on stdout, which is not its log.
+  const logged = [...source.matchAll(/(?<!announce\(\{ )\bevent: '([a-z-]+)'/g)].map(([, name]) => name!)
+  const tables = (await readPage('docs/reference/log-events.md')).match(/^\| `event` \|.*\n(\|.*\n)+/gm)!
+  const listed = tables
+    .flatMap((table) => table.trim().split('\n').slice(2))
+    .flatMap((row) => row.split('|')[1]!.match(/[a-z-]+/g)!)
+  expect(logged.length).toBeGreaterThan(50)
+  expect(
+    logged.filter((name) => !listed.includes(name)),
+    'add these to docs/reference/log-events.md',
+  ).toEqual([])
+  // The sources compose the two that remain.
+  expect(listed.filter((name) => !source.includes(`'${name}'`))).toEqual(['step-retrying', 'undo-retrying'])
 })
