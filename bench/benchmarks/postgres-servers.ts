@@ -23,7 +23,7 @@ const SERVER_COUNT = 4
 const TENANTS = 1_000
 const PRODUCERS = 8
 const CONCURRENCY = 10
-const ORDERS = { quick: 500, normal: 2_000, full: 10_000 } as const
+const ORDERS = { quick: 400, normal: 2_000, full: 10_000 } as const
 const PENDING_JOBS = { quick: 10_000, normal: 100_000, full: 100_000 } as const
 const FLUSH_MS = 50
 const RATE_MS = 5_000
@@ -44,11 +44,12 @@ interface Comparison {
 export async function postgresServers({ mode, rounds = 3, progress }: Settings): Promise<Report> {
   const data: Comparison[] = []
   const measurements = [
-    () => busiestCpu(ORDERS[mode], rounds),
+    () => movePause(PENDING_JOBS[mode], rounds),
+    () => busiestCpu('order as it arrives', placeOrders, ORDERS[mode], rounds),
+    () => busiestCpu('job of a backlog', drainBacklog, 2 * ORDERS[mode], rounds),
     () => confirmedRate(CONCURRENCY, rounds),
     () => confirmedRate(CONCURRENCY * STORE_COUNT, rounds),
     idleConnections,
-    () => movePause(PENDING_JOBS[mode], rounds),
   ]
   for (const measure of measurements) {
     data.push(await measure())
@@ -79,7 +80,9 @@ async function startServers(count: number, start: () => Promise<string>): Promis
 const startPlainServers = (cleanup: AsyncDisposableStack, count: number): Promise<string[]> =>
   startServers(count, async () => cleanup.use(await startPostgres()).urls[0]!)
 
-async function busiestCpu(orders: number, rounds: number): Promise<Comparison> {
+type Load = (application: OrderApplication, orders: number) => Promise<void>
+
+async function busiestCpu(unit: string, load: Load, orders: number, rounds: number): Promise<Comparison> {
   await using cleanup = new AsyncDisposableStack()
   const [single, ...urls] = await startPlainServers(cleanup, 1 + SERVER_COUNT)
   const [one, many] = [
@@ -89,19 +92,19 @@ async function busiestCpu(orders: number, rounds: number): Promise<Comparison> {
   const cpuPerOrder = async (application: OrderApplication, servers: readonly string[]): Promise<number> => {
     const pids = await Promise.all(servers.map(postmasterPid))
     const before = pids.map(cpuMsOf)
-    await placeOrders(application, orders)
+    await load(application, orders)
     return Math.max(...pids.map((pid, i) => cpuMsOf(pid) - before[i]!)) / orders
   }
   for (const application of [one, many]) {
     await application.work(CONCURRENCY)
-    await placeOrders(application, orders / 2)
+    await load(application, orders)
   }
   const [stores, beside]: [number[], number[]] = [[], []]
   while (stores.length < rounds) {
     beside.push(await cpuPerOrder(one, [single!]))
     stores.push(await cpuPerOrder(many, urls))
   }
-  return { figure: 'CPU ms of the busiest server per order, beside one store', stores, beside }
+  return { figure: `CPU ms of the busiest server per ${unit}, beside one store`, stores, beside }
 }
 
 function cpuMsOf(pid: number): number {
@@ -118,11 +121,17 @@ async function placeOrders(application: OrderApplication, orders: number): Promi
     for (const tenant of tenants) await application.placeOrder(tenant)
   }
   await Promise.all(Array.from({ length: PRODUCERS }, produce))
-  await waitFor(
-    'the jobs of all orders',
-    DRAIN_MS_MAX,
-    async () => application.confirmedCount() >= wanted || undefined,
-  )
+  await untilConfirmed(application, wanted)
+}
+
+async function drainBacklog(application: OrderApplication, jobs: number): Promise<void> {
+  const wanted = application.confirmedCount() + jobs
+  await application.addBacklog(jobs)
+  await untilConfirmed(application, wanted)
+}
+
+async function untilConfirmed(application: OrderApplication, wanted: number): Promise<void> {
+  await waitFor('all jobs', DRAIN_MS_MAX, async () => application.confirmedCount() >= wanted || undefined)
 }
 
 /** Each of the stores has a worker with `CONCURRENCY`, and the single store one with `singleConcurrency`. */
@@ -184,6 +193,11 @@ async function idleConnections(): Promise<Comparison> {
 async function movePause(jobs: number, rounds: number): Promise<Comparison> {
   await using cleanup = new AsyncDisposableStack()
   const urls = await startPlainServers(cleanup, SERVER_COUNT)
+  await promisify(execFile)('pg_dump', ['--schema-only', urls[0]!]).catch((cause: Error) => {
+    throw new CannotRun(
+      `a move needs pg_dump and psql on the PATH, in the version of the server (${cause.message})`,
+    )
+  })
   const servers = serversOf(urls)
   const all = cleanup.use(await openStores({ servers, count: STORE_COUNT, setup: () => ({}) }))
   const mails = all.all[0]!.dure.queue('mails')

@@ -232,7 +232,7 @@ export class SagaRunner {
     if (isInternal || onError !== undefined || execution.undoOn !== undefined) return
     logOf(this.#context).warnOnce(
       { event: 'undo-on-missing', where: `saga ${name}` },
-      `saga ${name}: every uncaught error compensates a run, even an outage or a bug. List the business errors in the option undoOn, so that other errors hold the run and are retried`,
+      `saga ${name}: every uncaught error compensates a run, even an outage or a bug. List the business errors in the option undoOn, so that other errors leave the run stuck and are retried`,
     )
   }
 
