@@ -32,7 +32,7 @@ export async function closeStores(
   const endMs = timeoutMs === undefined ? clock.monotonicMs() + CLOSE_TIMEOUT_MS : startMs + timeoutMs
   const leftMs = (): number => Math.max(0, Math.ceil(endMs - clock.monotonicMs()))
   const workers = timeoutMs === 0 ? [] : contexts.flatMap((context) => [...monitorOf(context).closables])
-  await Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() })))
+  await within(leftMs(), Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() }))))
   await Promise.all(members.map(({ access }) => access.calls.close(leftMs())))
 
   const lastMs = Math.max(leftMs(), Math.min(timeoutMs ?? RELEASE_MS, RELEASE_MS))
@@ -41,10 +41,15 @@ export async function closeStores(
       // Work that is left over is normal, but a call that could not reach a store must not look successful.
       const check =
         areIdle[number] === false ? dure.cursor({ timeoutMs: CLOSE_TIMEOUT_MS }) : Promise.resolve()
-      await check.finally(() => dure.close({ timeoutMs: lastMs }))
+      await check.finally(() => within(lastMs, dure.close({ timeoutMs: lastMs })))
     }),
   )
-  // A connection that hangs, or a transaction that never ends, must not hold up the exit.
-  await new Call(RELEASE_MS).waitForShared(directory.close())
+  await directory.close()
   for (const result of closed) if (result.status === 'rejected') throw result.reason
+}
+
+/** Stops waiting for a store whose server hangs, which would otherwise hold up all others. Its lease then expires. */
+async function within(limitMs: number, closing: Promise<unknown>): Promise<void> {
+  const ended = await new Call(limitMs + RELEASE_MS).waitForShared(closing)
+  if (ended !== undefined && 'error' in ended) throw ended.error
 }

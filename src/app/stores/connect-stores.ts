@@ -33,9 +33,7 @@ export async function connectStores<Blocks>(
   try {
     const survey = await firstSurvey(directory, new Log(logger ?? nodeTime.logger))
     for (let number = 0; number < count; number++)
-      members.push(
-        await openMember(new StoreHome(directory, number, survey?.hostOf(number)), number, prefix, options),
-      )
+      members.push(await openMember(new StoreHome(directory, number, survey), number, prefix, options))
     const blocks = await Promise.all(members.map(({ store }) => setup(store.dure, store)))
     return new Stores({ members, blocks, directory, mover: new Mover(directory, warnTo(new Log(logger))) })
   } catch (error) {
@@ -66,7 +64,7 @@ async function openMember<Blocks>(
   home: StoreHome,
   number: number,
   prefix: string,
-  { logger, livenessTimeoutMs, around, tracing }: StoresOptions<Blocks>,
+  { logger, livenessTimeoutMs, around, tracing, searchPath = [] }: StoresOptions<Blocks>,
 ): Promise<Member> {
   const schemas = schemasOf(prefix, number)
   const connections = new Connections([home], schemas.schema, new Log(logger && labelled(logger, number)))
@@ -77,7 +75,14 @@ async function openMember<Blocks>(
     around,
     tracing,
   })
-  const access = { ...schemas, number, connections, home, calls: new Calls('PostgreSQL did not respond') }
+  const access = {
+    ...schemas,
+    number,
+    searchPath,
+    connections,
+    home,
+    calls: new Calls('PostgreSQL did not respond'),
+  }
   const store: Store = {
     number,
     schema: schemas.applicationSchema,

@@ -16,6 +16,8 @@ export interface StoresOptions<Blocks> extends OpenWorkers, OpenTracing {
   readonly setup: (dure: Dure, store: Store) => Blocks | Promise<Blocks>
   /** What the names of all schemas start with; `dure` by default. Store 3 then has `dure_3` and `dure_3_app`. */
   readonly schema?: string | undefined
+  /** Schemas in which your SQL also finds unqualified names, such as `['public']` for extensions. None by default. */
+  readonly searchPath?: readonly string[] | undefined
   /** The maximum number of concurrent transactions of this process on each server; 10 by default. */
   readonly poolSize?: number | undefined
 }
@@ -28,6 +30,7 @@ const names: Names<StoresOptions<unknown>> = {
   count: true,
   setup: true,
   schema: true,
+  searchPath: true,
   poolSize: true,
   logger: true,
   livenessTimeoutMs: true,
@@ -40,7 +43,7 @@ export function checkStoresOptions<Blocks>(options: StoresOptions<Blocks>): void
     events: 'each store keeps its own topics, so omit it',
     engine: 'name the databases in servers',
   })
-  const { servers, count, setup, schema, poolSize = 1 } = options
+  const { servers, count, setup, schema, searchPath = [], poolSize = 1 } = options
   checkServers(servers, schema)
   if (!Number.isInteger(count) || count < 1 || count > COUNT_MAX)
     refuseArgument(`count is ${described(count)}`, `use a whole number from 1 to ${COUNT_MAX}, such as 16`)
@@ -49,6 +52,8 @@ export function checkStoresOptions<Blocks>(options: StoresOptions<Blocks>): void
       `setup is ${described(setup)}`,
       "pass a function such as (dure) => ({ mails: dure.queue('mails') })",
     )
+  if (!Array.isArray(searchPath) || !searchPath.every((name) => /^[\w-]+$/.test(name)))
+    refuseArgument(`searchPath is ${described(searchPath)}`, "pass a list of schemas, such as ['public']")
   if (!Number.isInteger(poolSize) || poolSize < 1)
     refuseArgument(`poolSize is ${described(poolSize)}`, 'use a whole number of at least 1')
 }

@@ -17,6 +17,6 @@ export async function openNumberedStore(named: StoreServers, number: number): Pr
     throw error
   }
   // No other store shares this directory, so it closes with the store.
-  const home = Object.assign(new StoreHome(found.directory, number, found.survey.hostOf(number)), { close })
+  const home = Object.assign(new StoreHome(found.directory, number, found.survey), { close })
   return new PostgresStore(new Connections([home], schemasOf(named.schema, number).schema, undefined))
 }

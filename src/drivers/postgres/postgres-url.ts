@@ -40,16 +40,20 @@ export function withoutSecrets(url: string): string {
   return `${start.replace(/(\/\/[^:]*):.*@$/s, '$1@')}${authority}${path}`
 }
 
+/** libpq refuses a URL with any parameter that it does not know, such as those of `pg` and Prisma. */
+const LIBPQ_PARAMETER =
+  /^(host|hostaddr|port|dbname|user|passfile|options|channel_binding|ssl\w+|gss\w+|keepalives\w*)=/
+
 /** Prepares a single-host URL for a program such as `psql`. The password is separate, because other users can read a command line. */
 export function forLibpq(url: string): { readonly url: string; readonly password: string | undefined } {
-  const [, start = ''] = PARTS.exec(url) ?? []
+  const [, start = '', , , query = ''] = PARTS.exec(url) ?? []
   const inUserInfo = /\/\/[^:]*:(.*)@$/s.exec(start)?.[1]
-  const rest = url.slice(start.length)
+  const kept = query.split('&').filter((pair) => LIBPQ_PARAMETER.test(pair))
   return {
-    url: withParameters(`${withoutSecrets(start)}${rest}`, {
-      password: undefined,
-      uselibpqcompat: undefined,
-    }),
+    url: `${withoutSecrets(url)}${kept.length === 0 ? '' : `?${kept.join('&')}`}`.replace(
+      'sslmode=no-verify',
+      'sslmode=require',
+    ),
     password: parameterOf(url, 'password') ?? (inUserInfo && decodeURIComponent(inUserInfo)),
   }
 }

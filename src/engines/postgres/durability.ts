@@ -21,3 +21,7 @@ export function durabilityOf(
   const replicas = Math.max(named, Number(following), list.split(',').length)
   return 2 * (1 + awaited) > 1 + replicas ? 'majority-synced' : 'synced'
 }
+
+/** An SQL expression that makes commits durable even if the server's default does not, because a later step relies on them. */
+export const durableCommitsSql = (isLocal: boolean): string =>
+  `set_config('synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), ${isLocal})`

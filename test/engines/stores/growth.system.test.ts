@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ask } from '../ask.ts'
 import { createDatabase } from '../postgres-databases.ts'
@@ -17,8 +17,8 @@ const BACKLOG = `select (select count(*) from orders) - (select count(*) from ef
 
 type OrderStores = Awaited<ReturnType<typeof openOrderStores>>
 
-function start(file: string, argument: unknown) {
-  const child = spawn(process.execPath, [join(import.meta.dirname, file), JSON.stringify(argument)])
+function start(file: URL, argument: unknown) {
+  const child = spawn(process.execPath, [fileURLToPath(file), JSON.stringify(argument)])
   const ended = Promise.all([once(child, 'exit'), text(child.stderr)]).then(([[code], stderr]) => ({
     code,
     stderr,
@@ -36,7 +36,7 @@ function start(file: string, argument: unknown) {
   return { ended, kill, hasPrinted, resume: () => child.stdin.end() }
 }
 
-const startMover = (options: MoverOptions) => start('mover-process.ts', options)
+const startMover = (options: MoverOptions) => start(new URL('./mover-process.ts', import.meta.url), options)
 
 /** One tenant of each store places orders, one after the other. It waits for the workers, so that a slow machine builds up no backlog. */
 function placeOrders(stores: OrderStores, backlogMax: number) {
@@ -108,7 +108,7 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
 
   test('grow from two servers to four and back, while movers, a worker and a server die, and have each effect once', async () => {
     const { servers, stores } = await openOnTwo()
-    const startWorker = () => start('worker-process.ts', servers)
+    const startWorker = () => start(new URL('./worker-process.ts', import.meta.url), servers)
     const workers = [startWorker(), startWorker()]
     await Promise.all(workers.map(({ hasPrinted }) => hasPrinted()))
     const orders = placeOrders(stores, 5)

@@ -5,10 +5,13 @@ import { withResolvers } from '../../../src/foundation/with-resolvers.ts'
 import { ask } from '../ask.ts'
 import { connect, createDatabase, openOn } from '../postgres-databases.ts'
 import { PostgresServer, requirePostgres, runPostgresProgram } from '../postgres-server.ts'
+import { TcpDoor } from '../tcp-door.ts'
 import { createServers, homesOf, keyOf, openTestStores } from './open-test-stores.ts'
 
-const SLOW = { timeout: 120_000 }
+const SLOW = { timeout: 240_000 }
 const LONG = { timeoutMs: 60_000 }
+
+const through = (door: TcpDoor, url: string): string => url.replace(new URL(url).host, door.endpoint)
 
 describe.runIf(requirePostgres())('a move', SLOW, () => {
   let server: PostgresServer
@@ -177,7 +180,9 @@ describe.runIf(requirePostgres())('a move', SLOW, () => {
     expect(await refusal('select', 'select')).toMatch(/a move needs (pg_dump|psql) on the PATH/)
     expect([...steps]).toEqual(['checking'])
     const tied = stores.migrate((client) =>
-      client.query("create sequence public.ids; create table invoices (id int default nextval('ids'))"),
+      client.query(
+        "create sequence public.ids; create table invoices (id int default nextval('public.ids'))",
+      ),
     )
     await expect(tied).rejects.toThrow('store 0 was migrated, but can no longer move')
   })
@@ -207,6 +212,36 @@ describe.runIf(requirePostgres())('a move', SLOW, () => {
     expect([await homesOf(stores), (await mails.count()).waiting]).toEqual([['a'], 2])
   })
 
+  test('copes with usual schemas, URLs and server settings', async () => {
+    const settings = { synchronous_commit: 'off', idle_in_transaction_session_timeout: '1min' }
+    const [a, b] = [await createDatabase(server.url, settings), await createDatabase(server.url, settings)]
+    const stores = await openTestStores({ a: `${a}?schema=public&statement_timeout=60000`, b }, { count: 1 })
+    await stores.migrate(async (client) => {
+      expect((await client.query('show synchronous_commit')).rows).toEqual([{ synchronous_commit: 'on' }])
+      await client.query(`create function minimum() returns int language sql as 'select 1';
+        create function is_valid(n int) returns boolean language sql as 'select n >= minimum()';
+        create table parent (id int check (is_valid(id)));
+        create table child (name text) inherits (parent);
+        alter table parent add note text;
+        insert into child values (1, '한글', 'a')`)
+    })
+    await stores.move(0, 'b')
+    expect((await stores.transaction('acme', (tx) => tx.query('select * from child'))).rows).toEqual([
+      { id: 1, name: '한글', note: 'a' },
+    ])
+  })
+
+  test('is undone if the target stops responding', async () => {
+    const servers = await createServers(server.url, 'a', 'b')
+    await using door = await TcpDoor.before(new URL(servers.b).host)
+    const stores = await openTestStores({ a: servers.a, b: through(door, servers.b) }, { count: 1 })
+    const onProgress = ({ step }: MoveProgress) => step === 'verifying' && door.swallowAnswers()
+    await expect(stores.move(0, 'b', { onProgress })).rejects.toThrow(
+      'the server b has stopped responding\nStore 0 is open on a',
+    )
+    await stores.on('acme').mails.add('added', LONG)
+  })
+
   test('is not reversed by a server that was restored from an older backup', async () => {
     const { servers, stores, settings } = await openOne()
     const backup = runPostgresProgram('pg_dump', [servers.a])
@@ -214,12 +249,19 @@ describe.runIf(requirePostgres())('a move', SLOW, () => {
     await settings.put('plan', 'gold', LONG)
     const restored = await createDatabase(server.url)
     runPostgresProgram('psql', ['-q', restored], backup)
-    const later = await openTestStores({ a: restored, b: servers.b }, { count: 1 })
+    await using door = await TcpDoor.before(new URL(servers.b).host)
+    const later = await openTestStores({ a: restored, b: through(door, servers.b) }, { count: 1 })
     expect((await later.on(keyOf(later, 0)).settings.get('plan')).value).toBe('gold')
     expect((await later.status()).stores[0]).toMatchObject({
       server: 'b',
       problem: expect.stringContaining('an outdated copy on a'),
     })
-    await expect(later.move(0, 'a')).rejects.toThrow('an outdated copy on a')
+    await expect(later.rebalance()).rejects.toThrow('an outdated copy on a')
+    await expect(ask(restored, 'insert into dure_0_app.orders values (2)')).rejects.toThrow('has moved')
+
+    await door[Symbol.asyncDispose]()
+    await expect
+      .poll(() => later.transaction('acme', () => 'began', { timeoutMs: 1_000 }).catch(String), SLOW)
+      .toContain('on a is outdated')
   })
 })

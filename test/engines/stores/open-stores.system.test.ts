@@ -124,6 +124,47 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     expect((await level).rows).toEqual([{ transaction_isolation: 'serializable' }])
   })
 
+  test('stores on one server stay apart from each other, and from the tables in public', async () => {
+    const servers = await createServers(server.url, 'a')
+    await ask(
+      servers.a,
+      `create table carts (id int); create function answer() returns int language sql as 'select 42'`,
+    )
+    const stores = await openTestStores(servers, { poolSize: 1 })
+    const other = await openTestStores(servers, { searchPath: ['public'] })
+    await stores.migrate((client) =>
+      client.query(
+        `drop table if exists carts; create type status as enum ('new'); create table orders (status status)`,
+      ),
+    )
+    expect(await ask(servers.a, 'select from carts')).toEqual([])
+    await expect(
+      stores.transaction('acme', (tx) => tx.query('insert into carts values (1)')),
+    ).rejects.toThrow('does not exist')
+    expect((await other.transaction('acme', (tx) => tx.query('select answer()'))).rows).toEqual([
+      { answer: 42 },
+    ])
+
+    const insert = {
+      name: 'insert',
+      text: 'insert into orders values ($1) returning status',
+      values: ['new'],
+    }
+    await stores.each((_, store) => store.transaction((tx) => tx.query(insert)))
+    const { mails } = stores.on(keyOf(stores, 1))
+    await expect(stores.all[0]!.transaction((tx) => mails.add('x', { tx }))).rejects.toThrow(
+      'no transaction spans stores',
+    )
+
+    // A process that waits for its turn must not deadlock with the other's index.
+    const index = 'create unique index concurrently if not exists by_status on orders (status)'
+    await Promise.all(
+      [stores, other].map((each) =>
+        each.migrate((client) => client.query('select pg_sleep(0.2)').then(() => client.query(index))),
+      ),
+    )
+  })
+
   test("Drizzle's migrator and queries work in every store, also after a move", async () => {
     const migrationsFolder = mkdtempSync(join(tmpdir(), 'dure-drizzle-'))
     onTestFinished(() => rmSync(migrationsFolder, { recursive: true }))

@@ -4,6 +4,7 @@ import { isTransactionAborted, isUserError } from '../../../drivers/postgres/ser
 import { DureError, type Outcome } from '../../../foundation/errors.ts'
 import type { StoreRecord } from '../../../ports/key-value/store-records.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { durableCommitsSql } from '../durability.ts'
 import { checkOptions } from '../options.ts'
 import { openServers, type Row, type Server } from '../server.ts'
 
@@ -15,7 +16,7 @@ const PAGE_BYTES = 4 << 20
  * has no statistics, so PostgreSQL would otherwise sort the whole table for each page.
  */
 const SETTINGS = `set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;
-  set enable_seqscan = off; set enable_bitmapscan = off; set enable_sort = off; set jit = off`
+  set enable_seqscan = off; set enable_bitmapscan = off; set enable_sort = off; set jit = off; select ${durableCommitsSql(false)}`
 
 export interface SchemaAddress {
   readonly url: string

@@ -1,5 +1,6 @@
 // Each server has a catalog of the stores that it holds or has held. No catalog is central.
 
+import { durableCommitsSql } from '../durability.ts'
 import type { RunSql } from '../schema/migration.ts'
 import { schemaSql } from '../schema/schema-sql.ts'
 import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
@@ -55,7 +56,7 @@ const hasCatalogSql = (prefix: string): string =>
 /** Runs `script` unless `isDone`, which is evaluated while concurrent processes wait. */
 const onceSql = (prefix: string, isDone: string, script: string): string =>
   `set transaction isolation level read committed; set local statement_timeout = 0;
-  select pg_advisory_xact_lock(hashtextextended('dure catalog ${prefix}', 0));
+  select ${durableCommitsSql(true)}, pg_advisory_xact_lock(hashtextextended('dure catalog ${prefix}', 0));
   do $once$ begin if not ${isDone} then execute $script$${script}$script$; end if; end $once$`
 
 /** Creates the catalog, unless it exists. Server names need no escaping, because the options were checked. */

@@ -16,7 +16,9 @@ export async function readChecksums(
 ): Promise<Checksums> {
   await session.query(SETTINGS)
   const tables = await session.query(
-    `select format('select %1$L as name, count(*)::text as rows, sum(hashtextextended((whole.*)::text, 0))::text as hash from only %1$s as whole', pg_class.oid::regclass) as text
+    `select format('select %1$L as name, count(*)::text as rows, sum(hashtextextended(row(%2$s)::text, 0))::text as hash from only %1$s', pg_class.oid::regclass,
+      -- A restore may order inherited columns differently.
+      (select string_agg(quote_ident(attname), ', ' order by attname) from pg_attribute where attrelid = pg_class.oid and attnum > 0 and not attisdropped)) as text
     from pg_class join pg_namespace on pg_namespace.oid = relnamespace
     where relkind = 'r' and (nspname = $1 and relpersistence = 'p' or nspname = $2)`,
     [schema, applicationSchema],

@@ -4,9 +4,10 @@ import { pipeline } from 'node:stream/promises'
 import { forLibpq } from '../../../drivers/postgres/postgres-url.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { StoreSchemas } from '../schema/store-schemas.ts'
-import type { StoreSession } from './store-session.ts'
+import { SESSION_SETTINGS, type StoreSession } from './store-session.ts'
 
 const DROP_LOCK_MS = 5_000
+const HEADER_BYTES_MAX = 4_096
 
 export interface CopyOptions extends StoreSchemas {
   readonly source: StoreSession
@@ -40,6 +41,7 @@ async function dumpAndRestore(
   { first, last }: { readonly first: string; readonly last: string },
   onBytes: (count: number) => void = () => {},
 ): Promise<void> {
+  signal?.throwIfAborted()
   const dump = start(
     'pg_dump',
     [`--schema=${schema}`, `--schema=${applicationSchema}`, `--lock-wait-timeout=${DROP_LOCK_MS}`, ...flags],
@@ -49,9 +51,9 @@ async function dumpAndRestore(
   psql.child.stdout.resume()
   // With --single-transaction, psql would commit a dump that was cut short.
   async function* script(): AsyncGenerator<string | Buffer> {
-    yield `begin; set statement_timeout = 0; set lock_timeout = ${DROP_LOCK_MS}; set client_min_messages = error; ${first};
+    yield `${SESSION_SETTINGS}; begin; set lock_timeout = ${DROP_LOCK_MS}; set client_min_messages = error; ${first};
       drop schema if exists "${schema}", "${applicationSchema}" cascade;\n`
-    for await (const chunk of dump.child.stdout as AsyncIterable<Buffer>) {
+    for await (const chunk of withSearchPath(dump.child.stdout, applicationSchema)) {
       onBytes(chunk.length)
       yield chunk
     }
@@ -80,6 +82,23 @@ async function dumpAndRestore(
     psqlFailure ??
     pipeFailure
   if (failure !== undefined) throw failure
+}
+
+/** A dump empties the search path, but the functions of checks and indexes run during the restore, and may use the store's. */
+async function* withSearchPath(dump: AsyncIterable<Buffer>, schema: string): AsyncGenerator<Buffer> {
+  const setting = (path: string): string => `set_config('search_path', '${path}', false)`
+  let header: string | undefined = ''
+  for await (const chunk of dump) {
+    if (header === undefined) {
+      yield chunk
+      continue
+    }
+    header += chunk.toString('latin1')
+    if (!header.includes(setting('')) && header.length < HEADER_BYTES_MAX) continue
+    yield Buffer.from(header.replace(setting(''), setting(schema)), 'latin1')
+    header = undefined
+  }
+  if (header !== undefined) yield Buffer.from(header, 'latin1')
 }
 
 interface Program {

@@ -1,6 +1,7 @@
 import type { Client } from 'pg'
 import { type CheckedOutClient, checkOut } from '../../../drivers/postgres/check-out.ts'
 import { type Driver, type UrlPool, urlPool } from '../../../drivers/postgres/url-pool.ts'
+import { Call } from '../../core/call.ts'
 import { columnTypes } from '../column-types.ts'
 import type { RunSql } from '../schema/migration.ts'
 import { CONNECT_MS, runStatement } from '../server.ts'
@@ -8,6 +9,7 @@ import { type Catalog, readCatalog } from './catalog.ts'
 import { FrugalPool } from './frugal-pool.ts'
 
 const ENGINE_CONNECTIONS_MAX = 20
+const CLOSE_MS = 1_000
 const CATALOG_MS = 5_000
 
 export interface HostOptions {
@@ -27,6 +29,7 @@ export class Host {
   readonly #statements: FrugalPool
   /** Transactions have their own pool, because they wait for Dure's statements, and use pg's usual column types. */
   readonly #application: UrlPool
+  readonly #clients = new Set<Client>()
   #listening: Promise<Client> | undefined
   #reading: Promise<Catalog | undefined> | undefined
 
@@ -44,6 +47,7 @@ export class Host {
     )
     this.#statements = new FrugalPool(this.#engine.pool)
     this.#application = urlPool(pg, url, { ...settings, max: poolSize }, CONNECT_MS)
+    for (const { pool } of [this.#engine, this.#application]) pool.on('connect', this.#track)
   }
 
   checkOut(): Promise<CheckedOutClient> {
@@ -61,12 +65,12 @@ export class Host {
   }
 
   connect(): Promise<Client> {
-    return this.#engine.connect()
+    return this.#engine.connect().then(this.#track)
   }
 
   /** Opens a connection with pg's usual column types. */
   connectPlain(): Promise<Client> {
-    return this.#application.connect()
+    return this.#application.connect().then(this.#track)
   }
 
   /** Returns the connection on which all stores of this host listen. Once it has ended, the next call opens another. */
@@ -102,6 +106,15 @@ export class Host {
 
   async close(): Promise<void> {
     this.endShared()
-    await Promise.all([this.#engine.pool.end(), this.#application.pool.end()])
+    // A server that hangs, or a transaction that never ends, must not keep the process alive.
+    await new Call(CLOSE_MS).waitForShared(
+      Promise.all([this.#engine.pool.end(), this.#application.pool.end()]),
+    )
+    for (const client of this.#clients) client.connection.stream.destroy()
+  }
+
+  readonly #track = (client: Client): Client => {
+    this.#clients.add(client)
+    return client.once('end', () => this.#clients.delete(client))
   }
 }

@@ -99,6 +99,9 @@ export class LockedStore implements AsyncDisposable {
         `${unsealSql(schema)}; ${adopt}`,
       )
     }
+    // A server that was restored from an older backup has a second open copy. Its data stays, for an operator.
+    for (const place of places.slice(1))
+      if (place.state === 'open' && place.generation < newest!.generation) await this.seal(place, undefined)
     const [current] = this.survey.placesOf(this.number)
     return current?.state === 'open' ? current : undefined
   }
@@ -116,6 +119,10 @@ export class LockedStore implements AsyncDisposable {
       })
     }
     return problems
+  }
+
+  sever(): void {
+    for (const session of this.#sessions.values()) session.sever()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -2,7 +2,7 @@ import type { Client } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import { findObstacles, obstaclesError } from './obstacles.ts'
 import { StoreSession } from './store-session.ts'
-import { type StoreAccess, searchPathSql } from './store-transaction.ts'
+import { enterStoreSql, type StoreAccess } from './store-transaction.ts'
 
 /** It includes the wait for another process's migration or move of the store. */
 const WAIT_MS = 600_000
@@ -18,8 +18,8 @@ export async function migrateStore(store: StoreAccess, change: (client: Client) 
   const open = async (): Promise<StoreSession> => {
     const session = await StoreSession.open(await home.host(), store.schema)
     try {
-      await session.lock(0)
-      await session.run(`select "${store.schema}".leads(), ${searchPathSql(store, false)}`)
+      await session.lock(WAIT_MS)
+      await session.run(`select "${store.schema}".leads(), ${enterStoreSql(store, false)}`)
       return session
     } catch (error) {
       await session[Symbol.asyncDispose]()

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { addAbortListener } from 'node:events'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { aborted } from '../../core/call.ts'
@@ -8,6 +9,7 @@ import { compareChecksums, readChecksums } from './checksums.ts'
 import { type CopyOptions, copySchemas, rehearseCopy } from './copy-schemas.ts'
 import { LockedStore } from './locked-store.ts'
 import { findDifferences, findObstacles, obstaclesError } from './obstacles.ts'
+import { watchForSilence } from './silence.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import type { PlaceOn } from './survey.ts'
 
@@ -23,7 +25,7 @@ export interface MoveProgress {
 export interface MoveOptions {
   /** Called at each step, and often while copying. */
   readonly onProgress?: ((progress: MoveProgress) => void) | undefined
-  /** Undoes the move that is in progress, unless its copy has been verified. */
+  /** Undoes the move that is in progress, or finishes it if its copy has been verified. The error says where the store is. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -54,7 +56,11 @@ export class Mover {
     const results: PromiseSettledResult<string>[] = []
     for (let number = 0; number < count; number++) {
       const home = survey.hostOf(number)?.server
-      const isSettled = home !== undefined && survey.placesOf(number).every(({ move }) => move === null)
+      const isSettled =
+        home !== undefined &&
+        survey
+          .placesOf(number)
+          .every(({ state, server, move }) => move === null && (state !== 'open' || server === home))
       // A store that cannot be settled must not keep the later ones paused.
       results.push(...(await Promise.allSettled([isSettled ? home : this.#settleOne(number)])))
     }
@@ -66,19 +72,18 @@ export class Mover {
 
   /** Returns undefined if the store is already there. */
   async move(number: number, to: string, options: MoveOptions): Promise<StoreMove | undefined> {
-    const { signal } = options
+    let { signal } = options
     let isSealing = false
     try {
       signal?.throwIfAborted()
       await using store = await LockedStore.lock(this.#directory, number)
       const open = await this.#settle(store)
       if (open.server === to) return undefined
-      const copying = {
-        ...store.schemas,
-        source: store.sessionOn(open.server),
-        target: store.sessionOn(to),
-        signal,
-      }
+      const [source, target] = [store.sessionOn(open.server), store.sessionOn(to)]
+      using silence = watchForSilence([source.host, target.host])
+      signal = signal === undefined ? silence.signal : AbortSignal.any([signal, silence.signal])
+      using _severing = addAbortListener(signal, () => store.sever())
+      const copying = { ...store.schemas, source, target, signal }
       const report: Report = (step, copiedBytes) =>
         options.onProgress?.({ store: number, from: open.server, to, step, copiedBytes })
       report('checking', 0)
@@ -86,7 +91,7 @@ export class Mover {
       isSealing = true
       return await this.#move(store, open, copying, report)
     } catch (cause) {
-      const error = signal?.aborted ? aborted(signal) : cause
+      const error = options.signal?.aborted ? aborted(options.signal) : (signal?.reason ?? cause)
       const outcome = isSealing
         ? await this.#settleOne(number).then(
             (server) => ({ server, note: `Store ${number} is open on ${server}` }),

@@ -4,7 +4,7 @@ import { isConnectionRejected, isUserError } from '../../../drivers/postgres/ser
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import { loadDriver, NoServerError } from '../server.ts'
+import { loadDriver } from '../server.ts'
 import { createCatalogSql, createStoreSql, type Layout, readCatalog, removePlanSql } from './catalog.ts'
 import { Host } from './host.ts'
 import { Survey } from './survey.ts'
@@ -44,13 +44,6 @@ export class StoreDirectory {
       splitHosts(urls).map((url) => new Host(pg, { ...options, server, url })),
     )
     return new StoreDirectory(options, hosts)
-  }
-
-  async locate(store: number): Promise<Host> {
-    const survey = await this.survey((partial) => partial.hostOf(store) !== undefined)
-    const host = survey.hostOf(store)
-    if (host === undefined) throw new NoServerError(survey.statusOf(store).problem)
-    return host
   }
 
   /**

@@ -1,14 +1,22 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from 'pg'
-import { codeOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { Call } from '../../core/call.ts'
 import { serverError } from '../copy/copy-session.ts'
+import { durableCommitsSql } from '../durability.ts'
 import type { RunSql } from '../schema/migration.ts'
 import type { Row } from '../server.ts'
 import type { Host } from './host.ts'
 
-const LOCK_NOT_AVAILABLE = '55P03'
-/** The server must soon notice that the process or its machine has gone, and release the lock. */
-const SETTINGS = `set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;
+const LOCK_POLL_MS = 100
+const END_MS = 1_000
+/**
+ * A move takes long, and each step relies on the commits before it. If the process or its machine has gone, the server must soon
+ * notice, and release its locks.
+ */
+export const SESSION_SETTINGS = `select ${durableCommitsSql(false)};
+  select set_config(name, '0', false) from pg_settings
+    where name in ('statement_timeout', 'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout');
   set tcp_keepalives_idle = 10; set tcp_keepalives_interval = 5; set tcp_keepalives_count = 3;
   do $check$ begin
     set client_connection_check_interval = 1000;
@@ -33,7 +41,7 @@ export class StoreSession implements AsyncDisposable {
     const session = new StoreSession(host, await host.connectPlain(), schema)
     try {
       await session.#refusePooler()
-      await session.run(SETTINGS)
+      await session.run(SESSION_SETTINGS)
       return session
     } catch (error) {
       await session[Symbol.asyncDispose]()
@@ -41,14 +49,18 @@ export class StoreSession implements AsyncDisposable {
     }
   }
 
-  /** Errors: `not-acquired` after `waitMs`, of which 0 means no limit. */
+  /** It polls, because a waiting statement would deadlock with the holder's CREATE INDEX CONCURRENTLY. Errors: `not-acquired`. */
   async lock(waitMs: number): Promise<void> {
-    const text = `set local lock_timeout = ${waitMs}; select pg_advisory_lock(hashtextextended('dure move ${this.#schema}', 0))`
-    await this.run(text).catch((cause: unknown) => {
-      if (codeOf(cause) !== LOCK_NOT_AVAILABLE) throw cause
+    const text = `select where pg_try_advisory_lock(hashtextextended('dure move ${this.#schema}', 0))`
+    for (
+      const endMs = performance.now() + waitMs;
+      (await this.run(text)).length === 0;
+      await sleep(LOCK_POLL_MS)
+    ) {
+      if (performance.now() < endMs) continue
       const message = `another process is moving or migrating the store in the schema ${this.#schema}: wait for it, or stop it`
       throw new DureError('not-acquired', message, { retryable: true })
-    })
+    }
   }
 
   /** Throws the driver's errors. Of several statements, which share a transaction, it returns no rows. */
@@ -64,8 +76,14 @@ export class StoreSession implements AsyncDisposable {
     return serverError(`the server ${this.host.server}`, cause)
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.client.end()
+  /** Fails the running statement, without waiting for the server. */
+  sever(): void {
+    this.client.connection.stream.destroy()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await new Call(END_MS).waitForShared(this.client.end())
+    this.sever()
   }
 
   /** Such a pooler gives its most recently used session to the next client, and settings and locks would stay on it. */

@@ -9,6 +9,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { Call, type Calls } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
+import { ENTERED_STORE } from '../schema/origin.ts'
 import type { StoreSchemas } from '../schema/store-schemas.ts'
 import { holdOffSealSql } from '../seal.ts'
 import type { StoreHome } from './store-home.ts'
@@ -29,14 +30,24 @@ export interface StoreTransactionOptions {
 /** How this process reaches one store. */
 export interface StoreAccess extends StoreSchemas {
   readonly number: number
+  /** The schemas that follow the store's own. Their names need no escaping. */
+  readonly searchPath: readonly string[]
   readonly connections: Connections
   readonly home: StoreHome
   readonly calls: Calls
 }
 
-/** An SQL expression that lets unqualified names mean the store's tables. */
-export const searchPathSql = ({ applicationSchema }: StoreSchemas, isLocal: boolean): string =>
-  `set_config('search_path', concat_ws(', ', '"${applicationSchema}"', nullif(current_setting('search_path'), '')), ${isLocal})`
+/**
+ * SQL expressions that make a connection the store's: unqualified names mean its tables, and other stores refuse it as `tx`. The
+ * server's default path is left out, because a missing table or a DROP IF EXISTS would then reach a table in `public`.
+ */
+export function enterStoreSql(
+  { schema, applicationSchema, searchPath }: StoreAccess,
+  isLocal: boolean,
+): string {
+  const path = [applicationSchema, ...searchPath].map((name) => `"${name}"`).join(', ')
+  return `set_config('search_path', '${path}', ${isLocal}), set_config('${ENTERED_STORE}', '${schema}', ${isLocal})`
+}
 
 /** Runs `work` once, in a transaction on the server that has the store. The store cannot move meanwhile. */
 export async function inStoreTransaction<Result>(
@@ -87,15 +98,29 @@ async function begin(
   if (host.isPoolFull)
     call.problem = `all connections to the server ${host.server} are in transactions: raise poolSize, or lower the concurrency of handlers`
   const checkedOut = await host.checkOutForTransaction()
+  prefixStatementNames(checkedOut.client, `${store.number}.${store.home.generation} `)
   // A server that has gone silently would otherwise keep the connection from the pool.
   const ended = await new Call(call.remainingMs).waitForShared(
     checkedOut.client.query(`begin${isolation === undefined ? '' : ` isolation level ${isolation}`};
-      ${holdOffSealSql(store.schema)}; select "${store.schema}".leads(), ${searchPathSql(store, true)}`),
+      ${holdOffSealSql(store.schema)}; select "${store.schema}".leads(), ${enterStoreSql(store, true)}`),
   )
   if (ended !== undefined && 'value' in ended) return checkedOut
   if (ended !== undefined && isStatementAborted(ended.error)) await rollBack(checkedOut)
   else checkedOut.release(true)
   throw ended?.error ?? call.timeoutError()
+}
+
+/** Stores share connections, but a prepared statement is bound to the types of one copy of one store. */
+function prefixStatementNames(client: PoolClient, prefix: string): void {
+  const { query } = Object.getPrototypeOf(client) as { readonly query: (...args: unknown[]) => never }
+  client.query = (config: unknown, ...rest: unknown[]) => {
+    const { name, submit } = Object(config) as { readonly name?: string; readonly submit?: unknown }
+    return query.call(
+      client,
+      name && submit === undefined ? { ...Object(config), name: prefix + name } : config,
+      ...rest,
+    )
+  }
 }
 
 async function commit(client: PoolClient, store: number): Promise<void> {

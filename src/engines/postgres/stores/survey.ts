@@ -86,7 +86,7 @@ export class Survey {
     if (state === 'open') {
       const stale = older.find((place) => place.state === 'open')
       if (stale === undefined) return { number, state, server }
-      const advice = `Save what was written there, drop the store's two schemas there, and delete its row of the table place`
+      const advice = `A rebalance seals it. Then save what was written there, drop the store's two schemas there, and delete its row of the table place`
       return {
         number,
         state,
