@@ -33,7 +33,12 @@ export class LockedStore implements AsyncDisposable {
     this.survey = new Survey(servers)
   }
 
-  static async lock(directory: StoreDirectory, number: number): Promise<LockedStore> {
+  /** With `skipsBusy`, a server on which the lock is taken counts as one that does not respond. */
+  static async lock(
+    directory: StoreDirectory,
+    number: number,
+    { skipsBusy = false } = {},
+  ): Promise<LockedStore> {
     const { answers, errors } = await directory.survey()
     const store = new LockedStore(directory, number)
     // All processes lock in the same order.
@@ -49,7 +54,7 @@ export class LockedStore implements AsyncDisposable {
         if (catalog !== undefined) store.survey.answers.set(server, { host, catalog })
       } catch (error) {
         store.survey.errors.set(server, error)
-        if (!(error instanceof DureError)) continue
+        if (!(error instanceof DureError) || skipsBusy) continue
         await store[Symbol.asyncDispose]()
         throw error
       }

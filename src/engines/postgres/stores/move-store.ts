@@ -92,8 +92,9 @@ export class Mover {
       return await this.#move(store, open, copying, report)
     } catch (cause) {
       const error = options.signal?.aborted ? aborted(options.signal) : (signal?.reason ?? cause)
+      // This mover's own session may linger on a target that hangs, and undoing needs only the source.
       const outcome = isSealing
-        ? await this.#settleOne(number).then(
+        ? await this.#settleOne(number, { skipsBusy: true }).then(
             (server) => ({ server, note: `Store ${number} is open on ${server}` }),
             (failure: unknown) => ({
               server: to,
@@ -149,8 +150,8 @@ export class Mover {
     return { store: store.number, from, to, rows, copiedBytes, pausedMs }
   }
 
-  async #settleOne(number: number): Promise<string> {
-    await using store = await LockedStore.lock(this.#directory, number)
+  async #settleOne(number: number, locking?: { readonly skipsBusy: boolean }): Promise<string> {
+    await using store = await LockedStore.lock(this.#directory, number, locking)
     return (await this.#settle(store)).server
   }
 
