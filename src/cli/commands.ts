@@ -7,6 +7,7 @@ type LoadModule = (args: readonly string[]) => Promise<AddCommands>
 
 /** The modules that define commands, under their headings and in the order of the help. */
 const groups: Readonly<Record<string, readonly LoadModule[]>> = {
+  'Getting started:': [async () => (await import('./init/init-command.ts')).addInitCommand],
   'Jobs, events and sagas:': [
     async () => (await import('./queue/queue-commands.ts')).addQueueCommands,
     async () => (await import('./queue/job-commands.ts')).addJobCommands,

@@ -143,7 +143,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(oneNode, 'kill, start, pause, resume'),
   ...all(linkPair, 'link create, link pause, link resume, link remove'),
   ...all(ownCluster, 'simulate, compare, guarantees, maelstrom test, maelstrom node'),
-  ...all(noStore, 'certificates create, user first, role list, check, complete'),
+  ...all(noStore, 'certificates create, user first, role list, check, complete, init'),
   up: {
     uses: [...LOCAL, 'kafka'],
     harmless: [],

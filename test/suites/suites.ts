@@ -25,6 +25,7 @@ const installation: Suite = {
     'test/package/package.system.test.ts',
     'test/package/without-native-code.system.test.ts',
     'test/package/page-commands.system.test.ts',
+    'test/package/starter.system.test.ts',
     'test/stack',
   ],
 }

@@ -1,0 +1,92 @@
+import { lstatSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
+import { messageOf } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { findOwnPackage, packOwnPackage } from './own-package.ts'
+
+const COPIED = ['README.md', 'main.ts', 'orders.ts', 'orders.spec.ts']
+
+const TSCONFIG = {
+  compilerOptions: {
+    target: 'es2023',
+    lib: ['es2023', 'esnext.disposable'],
+    module: 'nodenext',
+    types: ['node'],
+    strict: true,
+    allowImportingTsExtensions: true,
+    skipLibCheck: true,
+    noEmit: true,
+  },
+}
+
+/** tsx runs TypeScript on every supported Node, so it is needed in production too. */
+const manifestOf = (folder: string, tarball: string) => ({
+  name:
+    basename(resolve(folder))
+      .toLowerCase()
+      .replace(/[^a-z0-9]+/g, '-')
+      .replace(/^-|-$/g, '') || 'app',
+  private: true,
+  type: 'module',
+  scripts: {
+    start: 'node --import tsx main.ts',
+    dev: 'tsx watch main.ts',
+    test: 'tsc && node --import tsx --test orders.spec.ts',
+  },
+  dependencies: {
+    '@hono/node-server': '^2.1.8',
+    dure: `file:${tarball}`,
+    hono: '^4.13.19',
+    pg: '^8.23.1',
+    tsx: '^4.23.18',
+  },
+  devDependencies: { '@types/node': '^24.0.0', typescript: '^7.0.2' },
+})
+
+interface StarterOptions {
+  readonly signal: AbortSignal
+  readonly onPacking: () => void
+}
+
+/** Writes the starter, and returns the names of its files. Errors: `invalid`, before anything is written, if one exists. */
+export async function writeStarter(folder: string, { signal, onPacking }: StarterOptions): Promise<string[]> {
+  const own = findOwnPackage()
+  const tarball = `vendor/dure-${own.version}.tgz`
+  const asJson = (value: object): string => `${JSON.stringify(value, null, 2)}\n`
+  const files = new Map<string, string | Buffer>([
+    ['package.json', asJson(manifestOf(folder, tarball))],
+    ['tsconfig.json', asJson(TSCONFIG)],
+    ['.gitignore', 'node_modules\ndata\n'],
+  ])
+  for (const name of COPIED) files.set(name, await readFile(join(own.root, 'examples/starter', name)))
+  const names = [...files.keys(), tarball]
+  const cannotWrite = (cause: unknown): DureError =>
+    new DureError(
+      'invalid',
+      `cannot write into ${folder} (${messageOf(cause)}): name a folder that you may write`,
+      { cause },
+    )
+
+  let taken: string[]
+  try {
+    taken = names.filter((name) => lstatSync(join(folder, name), { throwIfNoEntry: false }) !== undefined)
+  } catch (cause) {
+    throw cannotWrite(cause)
+  }
+  if (taken.length > 0)
+    throw new DureError(
+      'invalid',
+      `${folder} already has ${taken.join(', ')}, and nothing was written: name a new folder`,
+    )
+
+  onPacking()
+  files.set(tarball, await packOwnPackage(own, signal))
+  try {
+    await mkdir(dirname(join(folder, tarball)), { recursive: true })
+    for (const [name, contents] of files) await writeFile(join(folder, name), contents, { flag: 'wx' })
+  } catch (cause) {
+    throw cannotWrite(cause)
+  }
+  return names
+}
