@@ -28,6 +28,7 @@ test('the compiler accepts the code of the pages', async () => {
 
 /** These are public in TypeScript, but only Dure's internals call them. */
 const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
+  AdminStores: 'all',
   HistoryError: ['at', 'onLine'],
   IsolationHistory: 'all',
   Partitioner: 'all',
