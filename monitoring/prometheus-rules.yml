@@ -2,6 +2,7 @@
 # each application process, and for a cluster a job "dure" that scrapes each node's /metrics.
 # Every process and node reports the same metrics for locks, queues, topics and sagas, so those rules take the maximum.
 # stores.metrics() of openStores adds the label store. The rules keep it, so each store has its own alerts.
+# If one Prometheus scrapes several clusters or applications, give their targets the label cluster. The rules keep it too.
 groups:
   - name: dure-cluster
     rules:
@@ -20,7 +21,7 @@ groups:
           summary: "Node {{ $labels.instance }} has no leader"
           description: The node rejects requests. If all nodes report this, a majority is down or partitioned.
       - alert: DurePartitionsWithoutLeader
-        expr: max(dure_partitions) - sum(dure_partitions_led) > 0
+        expr: max by (cluster) (dure_partitions) - sum by (cluster) (dure_partitions_led) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -28,28 +29,28 @@ groups:
           description: Their keys can be neither read nor written. dure status lists them.
       # A node that is cut off sees only its own side, so these rules prefer the leader's view.
       - alert: DureKeyspaceUnavailable
-        expr: (max by (keyspace) (dure_keyspace_available and on (instance) dure_raft_state{state="leader"} == 1) or max by (keyspace) (dure_keyspace_available)) == 0
+        expr: (max by (keyspace, cluster) (dure_keyspace_available and on (instance, cluster) dure_raft_state{state="leader"} == 1) or max by (keyspace, cluster) (dure_keyspace_available)) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} is unavailable"
           description: Some or all of its keys cannot be read or written. dure status names the nodes to start, and the command for a permanent loss.
       - alert: DureKeyspaceUnderReplicated
-        expr: max by (keyspace) (dure_keyspace_configured_replicas - dure_keyspace_live_replicas and on (instance) dure_raft_state{state="leader"} == 1) > 0
+        expr: max by (keyspace, cluster) (dure_keyspace_configured_replicas - dure_keyspace_live_replicas and on (instance, cluster) dure_raft_state{state="leader"} == 1) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} lacks {{ $value }} of its replicas"
           description: dure status shows whether they are being rebuilt, or the cluster needs another node.
       - alert: DureKeyspaceDependsOnOneZone
-        expr: max by (keyspace) (dure_keyspace_survives_zone_loss and on (instance) dure_raft_state{state="leader"} == 1) == 0
+        expr: max by (keyspace, cluster) (dure_keyspace_survives_zone_loss and on (instance, cluster) dure_raft_state{state="leader"} == 1) == 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} would not survive the loss of a zone"
           description: Spread the nodes evenly over at least three zones, and give the keyspace more replicas than its quorums need.
       - alert: DureMaintenanceLeftOn
-        expr: max(dure_maintenance) == 1
+        expr: max by (cluster) (dure_maintenance) == 1
         for: 4h
         labels: { severity: warning }
         annotations:
@@ -83,7 +84,7 @@ groups:
           summary: "Node {{ $labels.instance }} has a high event-loop delay"
           description: Its CPU is overloaded. A leader that is delayed for too long loses its leadership.
       - alert: DureRequestsFail
-        expr: sum by (instance) (rate(dure_http_requests_total{status=~"5.."}[5m])) > 0.05 * sum by (instance) (rate(dure_http_requests_total[5m]))
+        expr: sum by (instance, cluster) (rate(dure_http_requests_total{status=~"5.."}[5m])) > 0.05 * sum by (instance, cluster) (rate(dure_http_requests_total[5m]))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -152,7 +153,7 @@ groups:
           summary: "The process {{ $labels.instance }} serves no metrics"
           description: It is down, or it refuses the scrape. The targets page of Prometheus shows the error.
       - alert: DureStoreDown
-        expr: count by (store, job) (dure_store_up == 0)
+        expr: count by (store, job, cluster) (dure_store_up == 0)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -171,14 +172,14 @@ groups:
           summary: "The etcd of {{ $labels.job }} is full, and refuses new data"
           description: Free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes. Then run etcdctl alarm disarm.
       - alert: DureWorkerFailed
-        expr: sum by (store, kind, name) (dure_workers{state="failed"}) > 0
+        expr: sum by (store, kind, name, cluster) (dure_workers{state="failed"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} workers of the {{ $labels.kind }} {{ $labels.name }} have a permanent error{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: The application's log and dure.health() have the error, such as a missing role.
       - alert: DureWorkerDegraded
-        expr: sum by (store, kind, name) (dure_workers{state="degraded"}) > 0
+        expr: sum by (store, kind, name, cluster) (dure_workers{state="degraded"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -188,53 +189,53 @@ groups:
   - name: dure-blocks
     rules:
       - alert: DureMetricsMissing
-        expr: max by (store, collector) (dure_collector_success) == 0
+        expr: max by (store, collector, cluster) (dure_collector_success) == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "No process can read the metrics of {{ $labels.collector }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: Their alerts cannot fire. The application logs the cause as metrics-incomplete.
       - alert: DureDeadJobs
-        expr: max by (store, queue) (dure_queue_dead_letters) > 0
+        expr: max by (store, queue, cluster) (dure_queue_dead_letters) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} jobs of the queue {{ $labels.queue }} were dead-lettered{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure dead-letter list {{ $labels.queue }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureDeadEvents
-        expr: max by (store, topic, group) (dure_group_dead_letters) > 0
+        expr: max by (store, topic, group, cluster) (dure_group_dead_letters) > 0
         labels: { severity: warning }
         annotations:
           summary: "The consumer group {{ $labels.group }} has dead-lettered {{ $value }} events of {{ $labels.topic }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure dead-letter list {{ $labels.group }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureQueueWaits
-        expr: max by (store, queue) (dure_queue_oldest_wait_seconds) > 600
+        expr: max by (store, queue, cluster) (dure_queue_oldest_wait_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "A job of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: There are too few workers, or none, or the queue is paused.
       - alert: DureStoredScheduleMissed
-        expr: max by (store, queue) (dure_queue_schedule_overdue_seconds) > 300
+        expr: max by (store, queue, cluster) (dure_queue_schedule_overdue_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "A schedule of the queue {{ $labels.queue }} is {{ $value | humanizeDuration }} overdue{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: The queue has no worker, and only workers fire its schedules.
       - alert: DureScheduleMissed
-        expr: max by (store, schedule) (dure_schedule_overdue_seconds) > 300
+        expr: max by (store, schedule, cluster) (dure_schedule_overdue_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "No process declares it. If it is no longer needed, run dure schedule remove {{ $labels.schedule }}{{ with $labels.store }} --store {{ . }}{{ end }}."
       - alert: DureScheduleFailed
-        expr: max by (store, schedule) (dure_schedule_last_run_failed) == 1
+        expr: max by (store, schedule, cluster) (dure_schedule_last_run_failed) == 1
         labels: { severity: warning }
         annotations:
           summary: "The last run of the schedule {{ $labels.schedule }} failed{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure schedule list {{ $labels.schedule }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the error."
       - alert: DureGroupBehind
-        expr: max by (store, topic, group) (dure_group_lag_seconds) > 600
+        expr: max by (store, topic, group, cluster) (dure_group_lag_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -242,59 +243,59 @@ groups:
           description: Its members are too slow, paused because a dependency is down, or not running.
       - alert: DureProjectionBehind
         # A running rebuild works through old events, so their age is no fault.
-        expr: max by (store, projection, version) (dure_projection_lag_seconds and (dure_projection_live == 1 or dure_projection_processes == 0)) > 600
+        expr: max by (store, projection, version, cluster) (dure_projection_lag_seconds and (dure_projection_live == 1 or dure_projection_processes == 0)) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "It is too slow, stuck, or run by no process, and its source retains the events. dure projection list{{ with $labels.store }} --store {{ . }}{{ end }} says which."
       - alert: DureProjectionStuck
-        expr: max by (store, projection, version) (dure_projection_stuck) == 1
+        expr: max by (store, projection, version, cluster) (dure_projection_stuck) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Version {{ $labels.version }} of the projection {{ $labels.projection }} is stuck{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure projection list{{ with $labels.store }} --store {{ . }}{{ end }} shows the error and its repair."
       - alert: DureOutboxBehind
-        expr: max by (store, topic) (dure_outbox_oldest_wait_seconds) > 60
+        expr: max by (store, topic, cluster) (dure_outbox_oldest_wait_seconds) > 60
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "An event of {{ $labels.topic }} has waited in the outbox for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: Kafka is unreachable, no running process may relay the topic, or the relay is paused after a restore. The log of the application says which.
       - alert: DureOutboxDeadLetters
-        expr: max by (store, topic) (dure_outbox_dead_letters) > 0
+        expr: max by (store, topic, cluster) (dure_outbox_dead_letters) > 0
         labels: { severity: warning }
         annotations:
           summary: "Kafka has refused {{ $value }} events of {{ $labels.topic }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure dead-letter list +outbox{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
       - alert: DureSagaStuck
-        expr: max by (store, saga) (dure_sagas{state="stuck"}) > 0
+        expr: max by (store, saga, cluster) (dure_sagas{state="stuck"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} {{ $labels.saga }} sagas are stuck{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure saga list {{ $labels.saga }} --state stuck{{ with $labels.store }} --store {{ . }}{{ end }} says what each one needs. A run that retries by itself only needs its cause fixed; resolve the others with a rollback, or with dure saga retry, skip, undo or stop{{ with $labels.store }} --store {{ . }}{{ end }}."
       - alert: DureSagaFailed
-        expr: max by (store, saga) (dure_saga_recent_failures) > 0
+        expr: max by (store, saga, cluster) (dure_saga_recent_failures) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} {{ $labels.saga }} sagas failed and were compensated in the last hour{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure saga list {{ $labels.saga }} --state undone --newest-first{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure saga restart{{ with $labels.store }} --store {{ . }}{{ end }} starts one again."
       - alert: DureSagaWaits
-        expr: max by (store, saga) (dure_saga_oldest_wait_seconds) > 600
+        expr: max by (store, saga, cluster) (dure_saga_oldest_wait_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "A {{ $labels.saga }} saga has waited for a worker for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: There are too few workers, or none for its version.
       - alert: DureTwoPhaseUnfinished
-        expr: max by (store) (dure_two_phase_oldest_seconds) > 60
+        expr: max by (store, cluster) (dure_two_phase_oldest_seconds) > 60
         labels: { severity: critical }
         annotations:
           summary: "A transaction over several databases is unfinished, and may hold locks{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure database pending{{ with $labels.store }} --store {{ . }}{{ end }} lists it, and resolves it with --finish."
       - alert: DureLockWait
-        expr: max by (store) (dure_lock_longest_wait_seconds) > 300
+        expr: max by (store, cluster) (dure_lock_longest_wait_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:

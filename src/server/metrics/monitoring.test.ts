@@ -66,3 +66,14 @@ test('each kind of warning has its alert and its row in the manual', () => {
   const manual = readFileSync(join(monitoring, '../docs/operating/monitoring.md'), 'utf8')
   expect(Object.keys(warningKinds).filter((kind) => !manual.includes(`| \`${kind}\` |`))).toEqual([])
 })
+
+test('no alert mixes the series of two clusters', () => {
+  const rules = readFileSync(join(monitoring, 'prometheus-rules.yml'), 'utf8')
+  const groupings = [...rules.matchAll(/expr: .*/g)].flatMap(([query]) => [
+    ...query.matchAll(/\b(?:max|min|sum|count|avg|on)(?: by| without)? ?\([^)]*\)/g),
+  ])
+  expect(groupings.length).toBeGreaterThan(30)
+  expect(
+    groupings.map(String).filter((grouping) => !/\bcluster\)|without \(instance\)/.test(grouping)),
+  ).toEqual([])
+})
