@@ -1,15 +1,20 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
+import { detached } from '../../foundation/detached.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
 import type { BreakerState } from './policy/breaker.ts'
 
 export const BREAKERS = '+breaker\0'
-/**
- * How long the stored state of a circuit breaker is kept. It expires so that a breaker does not stay listed as open
- * after its process has died.
- */
+/** How long the state of a circuit breaker is listed after its last change. */
 const TTL_MS = 60 * 60_000
+/**
+ * A breaker that is not closed is listed only while its process renews the row. A lease would do the same, but would keep
+ * a program with a `guard` from exiting.
+ */
+const RENEWED_TTL_MS = 20_000
+const RENEWAL_MS = 6_000
 
 /** The stored state of one circuit breaker in one calling process. */
 export interface BreakerChange {
@@ -34,18 +39,39 @@ export function breakerReporter(
   where: string,
 ): (change: BreakerChange, id: string) => Promise<void> {
   const task = new BackgroundTask(context, { where, action: 'report the state of a circuit breaker' })
-  return (change, id) =>
-    storeBreaker(context, change, id).then(
-      () => task.succeeded(),
-      (error: unknown) => void task.failed(error),
-    )
-}
+  const { clock, statisticsTimer } = context.runtime
+  /** The latest state of each row that is being renewed. */
+  const renewed = new Map<string, BreakerChange>()
 
-async function storeBreaker(context: BlockContext, change: BreakerChange, id: string): Promise<void> {
-  const suffix = checksum(utf8(`${change.by}\0${change.route ?? ''}`)).toString(36)
-  const key = utf8(`${BREAKERS}${change.service}\0${id}\0${suffix}`)
-  const value = utf8(JSON.stringify(change))
-  await context.store.put(key, value, { ttlMs: TTL_MS })
+  async function store(key: string, change: BreakerChange, ttlMs: number): Promise<void> {
+    try {
+      await context.store.put(utf8(key), utf8(JSON.stringify(change)), { ttlMs })
+      task.succeeded()
+    } catch (error) {
+      // The renewals of a closed store end without a warning.
+      if (hasCode(error, 'closed') && renewed.delete(key)) return
+      task.failed(error)
+    }
+  }
+
+  function renew(key: string, change: BreakerChange, untilMs: number): void {
+    statisticsTimer!.call(context.runtime, RENEWAL_MS, () => {
+      if (renewed.get(key) !== change) return
+      if (clock.monotonicMs() >= untilMs) return void renewed.delete(key)
+      renew(key, change, untilMs)
+      void store(key, change, RENEWED_TTL_MS)
+    })
+  }
+
+  return (change, id) => {
+    const suffix = checksum(utf8(`${change.by}\0${change.route ?? ''}`)).toString(36)
+    const key = `${BREAKERS}${change.service}\0${id}\0${suffix}`
+    renewed.delete(key)
+    if (change.state === 'closed' || statisticsTimer === undefined) return store(key, change, TTL_MS)
+    renewed.set(key, change)
+    detached(() => renew(key, change, clock.monotonicMs() + TTL_MS))
+    return store(key, change, RENEWED_TTL_MS)
+  }
 }
 
 /**

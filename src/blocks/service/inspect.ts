@@ -61,8 +61,16 @@ export async function* watchBreakers(
   store: KeyValueStore,
   signal: AbortSignal,
 ): AsyncGenerator<BreakerChange> {
-  for await (const change of store.watch(prefixRange(utf8(BREAKERS)), { signal }))
-    if (change.kind === 'put') yield decodeBreaker(change.value)
+  // A renewal writes the same value again.
+  const values = new Map<string, string>()
+  for await (const change of store.watch(prefixRange(utf8(BREAKERS)), { signal })) {
+    const key = text(change.key)
+    if (change.kind !== 'put') values.delete(key)
+    else if (values.get(key) !== text(change.value)) {
+      values.set(key, text(change.value))
+      yield decodeBreaker(change.value)
+    }
+  }
 }
 
 function decodeBreaker(value: Uint8Array): BreakerChange {
