@@ -208,6 +208,21 @@ export async function countFailures(
   return countRange(context.store, { ...prefixRange(entryKey(saga, undefined, 'failed')), from }, call)
 }
 
+/** Whether a saga's ended runs are removed before `spanMs` has passed. Only its runs record its `keepMs`. */
+export async function forgetsWithin(
+  context: BlockContext,
+  saga: string,
+  spanMs: number,
+  call: ReadOptions,
+): Promise<boolean> {
+  for (const list of ['failed', 'done'] as const)
+    for await (const { run } of newestRuns(context, { saga, lists: [list], limit: 1, call })) {
+      // A child is kept for as long as its parent.
+      return run.parent === undefined && run.dueAt! - run.endedAt! < spanMs
+    }
+  return false
+}
+
 const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
   (state === undefined || saga.state === state) && (key === undefined || saga.key === key)
 

@@ -23,6 +23,8 @@ export interface Finding {
   readonly name: string
   readonly href: string
   readonly count: number
+  /** Whether retention may have shortened `count`. */
+  readonly isLowerBound?: boolean
   /** How long the oldest item has waited. Undefined for a failure. */
   readonly waitMs?: number
 }
@@ -69,7 +71,13 @@ function ofSaga(saga: SagaCounts): Finding[] {
   const common = { section: 'sagas', name } as const
   return [
     { ...common, what: 'stuckRuns', count: stuck, href: inState('stuck') },
-    { ...common, what: 'failedRuns', count: failed, href: inState('failed') },
+    {
+      ...common,
+      what: 'failedRuns',
+      count: failed,
+      isLowerBound: saga.has_more_failed,
+      href: inState('failed'),
+    },
     { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },
   ]
 }

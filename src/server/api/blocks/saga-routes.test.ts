@@ -278,3 +278,23 @@ test('a run whose step is being retried is marked, and counted once as stuck', a
     { due: 0, running: 0, waiting: 0, stuck: 1, failed: 0 },
   ])
 })
+
+test('the count of recent failures says when retention may have shortened it', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  for (const [name, keepMs] of [
+    ['brief', 600_000],
+    ['lasting', 86_400_000],
+  ] as const) {
+    const saga = dure.saga(name, () => Promise.reject(new RangeError('sold out')), {
+      undoOn: [RangeError],
+      keepMs,
+    })
+    await saga.work()
+    await saga.start(undefined, { id: 'a' })
+  }
+  await dure.advance(60_000)
+  expect((await callApi(dure)('GET /v1/sagas')).body.items).toMatchObject([
+    { name: 'brief', failed: 1, has_more_failed: true },
+    { name: 'lasting', failed: 1, has_more_failed: false },
+  ])
+})

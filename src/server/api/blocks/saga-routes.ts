@@ -4,6 +4,7 @@ import { sendInTransaction } from '../../../blocks/saga/admin.ts'
 import {
   countFailures,
   countOpenSagas,
+  forgetsWithin,
   readSaga,
   readSagaPage,
   recentFailures,
@@ -72,7 +73,9 @@ const sagaCounts = z.object({
   waiting: z.int().meta({ description: 'Waiting for a time or a signal.' }),
   stuck: z.int(),
   failed: z.int().meta({ description: 'Compensated after an error in the last 24 hours.' }),
-  has_more_failed: z.boolean().meta({ description: 'Always false, because `failed` is exact.' }),
+  has_more_failed: z
+    .boolean()
+    .meta({ description: 'True if runs are kept for less than 24 hours, so that `failed` may omit some.' }),
   oldest_wait_ms: z.number(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
@@ -214,7 +217,7 @@ export const sagaRoutes: readonly Route[] = [
           name,
           ...snakeCased(open.get(name) ?? NO_RUNS),
           failed: await countFailures(context, name, { ...call, sinceMs }),
-          has_more_failed: false,
+          has_more_failed: await forgetsWithin(context, name, RECENT_MS, call),
           is_lower_bound: false,
         })
       }

@@ -162,12 +162,12 @@ function Attention({ blocks, isCertain }: { readonly blocks: Blocks; readonly is
   )
 }
 
-const FindingRow = ({ what, section, name, href, count, waitMs }: Finding) => (
+const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: Finding) => (
   <li>
     <a href={href} class={waitMs === undefined ? 'bad' : 'warn'}>
       <small>{text.value.kinds[section]}</small> <b>{name}</b>{' '}
       <span>
-        {text.value.findings[what](formatCount(count))}{' '}
+        {text.value.findings[what](`${formatCount(count)}${isLowerBound ? '+' : ''}`)}{' '}
         {waitMs !== undefined && <small>{text.value.oldest(span(waitMs))}</small>}
       </span>
     </a>

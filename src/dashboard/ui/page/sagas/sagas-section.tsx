@@ -50,8 +50,13 @@ function SagaList() {
           {
             title: text.recentlyFailed,
             kind: 'number',
-            cell: ({ name, failed }) => (
-              <Count of={failed} isBad href={href(['sagas', name], { state: 'failed' })} />
+            cell: ({ name, failed, has_more_failed }) => (
+              <Count
+                of={failed}
+                isLowerBound={has_more_failed}
+                isBad
+                href={href(['sagas', name], { state: 'failed' })}
+              />
             ),
           },
           {
