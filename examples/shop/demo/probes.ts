@@ -33,10 +33,11 @@ export function probeFeatures(dure: Dure): Promise<Probe[]> {
 
   async function payments(): Promise<Probe['state']> {
     const [breakers] = await Promise.all([
-      order<{ payment: BreakerState }>('GET', '/breakers'),
+      // Deposits work without the order service, whose own probe reports its failure.
+      order<{ payment: BreakerState }>('GET', '/breakers').catch(() => undefined),
       clientOf('payment')('GET', '/health'),
     ])
-    return breakers.payment === 'open' ? 'breaker-open' : 'works'
+    return breakers?.payment === 'open' ? 'breaker-open' : 'works'
   }
 
   return Promise.all([

@@ -40,7 +40,7 @@ export class ServiceProcess implements AsyncDisposable {
     // Detached, so that Ctrl-C reaches only this process, which then stops the services in order.
     const child = fork(PROGRAM, [this.name, '--port', new URL(this.url).port, ...args], {
       detached: process.platform !== 'win32',
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     this.#child = child
     this.state = 'starting'
@@ -50,6 +50,8 @@ export class ServiceProcess implements AsyncDisposable {
       tail = [...tail, line].slice(-TAIL_LINES)
       log(`${this.name}: ${line}`)
     })
+    // Dure logs to stderr, so this is what you print yourself.
+    createInterface({ input: child.stdout! }).on('line', (line) => console.log(`${this.name}: ${line}`))
     this.url = await new Promise((resolve, reject) => {
       child.once('message', ({ url }: { url: string }) => resolve(url))
       child.once('error', reject)

@@ -172,6 +172,17 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
       .toEqual(['<b>보성말차는</b> wonderful'])
   })
 
+  test('two tabs share one cart', async () => {
+    await using other = await page.context().newPage()
+    await other.goto(page.url())
+    const cart = other.getByRole('region', { name: 'Cart', exact: true })
+    await cart.getByText('1 × Honey cookies').waitFor()
+    await press('Add Teapot to the cart')
+    await cart.getByText('1 × Teapot').waitFor()
+    await other.getByRole('button', { name: 'Add Barley tea to the cart' }).click()
+    for (const line of ['1 × Teapot', '1 × Barley tea']) await see('Cart', line)
+  })
+
   test('the page keeps its cart after a reload, and works in Korean, in the dark and on a phone', async () => {
     await press('한국어')
     await page.emulateMedia({ colorScheme: 'dark' })

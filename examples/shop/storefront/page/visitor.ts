@@ -27,6 +27,13 @@ export const cart = signal<readonly Line[]>([])
 let savedCart: readonly Line[] | undefined
 let cartRequests: Promise<unknown> = Promise.resolve()
 
+/** Tabs share the visitor, so each tells the others of its changes. The tab that made a change saves it. */
+const otherTabs = new BroadcastChannel(`cart of ${customer}`)
+otherTabs.onmessage = ({ data: lines }: MessageEvent<Line[]>) => {
+  cart.value = lines
+  savedCart = lines
+}
+
 /** Loads the cart once, and then saves its changes, in order. A save that fails is repeated. */
 export const cartSync = poll(() => (cartRequests = cartRequests.then(syncCart, syncCart)), 2_000)
 
@@ -36,7 +43,8 @@ async function syncCart(): Promise<void> {
     if (cart.value.length === 0) cart.value = savedCart
   }
   const lines = cart.value
-  if (lines !== savedCart) await call('PUT', `/carts/${customer}`, lines)
+  if (lines === savedCart) return
+  await call('PUT', `/carts/${customer}`, lines)
   savedCart = lines
 }
 
@@ -45,6 +53,7 @@ export function changeCart(sku: string, change: number): void {
   cart.value = lines
     .map((line) => (line.sku === sku ? { sku, count: Math.min(COUNT_MAX, line.count + change) } : line))
     .filter(({ count }) => count > 0)
+  otherTabs.postMessage(cart.value)
   void cartSync.refresh()
 }
 
