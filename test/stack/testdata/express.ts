@@ -4,6 +4,7 @@ import {
   type AdminDecision,
   type AdminOperation,
   type AdminOptions,
+  type AdminStores,
   adminApp,
   type ParsedRequest,
   type Holder,
@@ -29,6 +30,7 @@ const admin: AdminOptions<express.Request> = {
   authorize: (request, _operation: AdminOperation): AdminDecision => userOf(request) === 'staff' && { user: 'staff' },
   onAudit: ({ user }: AdminAuditRecord) => void audited.push(`${user}`),
 }
+export const adminOfStores = (stores: AdminStores) => adminApp(stores, admin)
 
 const app = express()
 // The body parser comes last, because it must not lose the context of the session or the call.

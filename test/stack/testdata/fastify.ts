@@ -3,6 +3,7 @@ import {
   type AdminDecision,
   type AdminOperation,
   type AdminOptions,
+  type AdminStores,
   adminApp,
   type FastifyPlugin,
   type FastifyRequest,
@@ -29,6 +30,7 @@ const admin: AdminOptions<FastifyRequest> = {
   authorize: (request, _operation: AdminOperation): AdminDecision => userOf(request) === 'staff' && { user: 'staff' },
   onAudit: ({ user }: AdminAuditRecord) => void audited.push(`${user}`),
 }
+export const adminOfStores = (stores: AdminStores) => adminApp(stores, admin)
 
 const app = fastify()
 const readYourWrites: FastifyPlugin = sessions(dure)

@@ -4,6 +4,7 @@ import {
   type AdminDecision,
   type AdminOperation,
   type AdminOptions,
+  type AdminStores,
   adminApp,
   type Holder,
   type IdempotentOptions,
@@ -27,6 +28,7 @@ const admin: AdminOptions<Context> = {
   authorize: (c, _operation: AdminOperation): AdminDecision => c.req.header('x-user') === 'staff' && { user: 'staff' },
   onAudit: ({ user }: AdminAuditRecord) => void audited.push(`${user}`),
 }
+export const adminOfStores = (stores: AdminStores) => adminApp(stores, admin)
 
 const app = new Hono()
 app.use('*', sessions(dure))
