@@ -173,3 +173,12 @@ test('a service instance is registered once the outage ends', () =>
     await using _instance = await dure.service('payments').register({ url: 'http://127.0.0.1:1' })
     expect(await dure.service('payments').instances()).toHaveLength(1)
   }))
+
+test('a worker with perKey rejects a refusal that arrives after its access check has timed out', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure, store } = start()
+    vi.spyOn(store, 'commit').mockRejectedValueOnce(new DureError('timeout', 'no response'))
+    vi.spyOn(store, 'get').mockRejectedValueOnce(new DureError('invalid', 'wrong password'))
+    const queue = dure.queue('mails', { key: String, perKey: { concurrency: 1 } })
+    await expect(queue.work(() => {})).rejects.toThrow('wrong password')
+  }))

@@ -11,20 +11,15 @@ const PROBE_TIMEOUT_MS = 1_000
 /**
  * Checks that this client has permission to write a worker's rows, so that starting the worker fails fast if, for
  * example, a role is missing. The check is a commit that deletes `keys`, so pass unused keys within the worker's key
- * ranges. Resolves to false if the store is down, which leaves the permission unchecked.
+ * ranges.
  */
-export async function checkWriteAccess(
-  { store }: BlockContext,
-  keys: readonly Uint8Array[],
-): Promise<boolean> {
+export async function checkWriteAccess({ store }: BlockContext, keys: readonly Uint8Array[]): Promise<void> {
   const operations = keys.map((key) => ({ kind: 'delete' as const, key }))
   try {
     await store.commit({ operations }, { timeoutMs: PROBE_TIMEOUT_MS })
-    return true
   } catch (error) {
     // Ignore transient errors, so that a worker can start during an outage. The worker's loop then reports the outage
     // and retries.
     if (error instanceof DureError && !isTransient(error) && !hasCode(error, 'closed')) throw error
-    return false
   }
 }

@@ -360,14 +360,13 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
     checkOnTrouble(options.onTrouble)
     if (options.graceMs !== undefined) checkDelay('graceMs', options.graceMs)
     const queues = [queueOf(this.name, this.#code.version), endedQueueOf(this.name)]
-    const isStoreUp = await checkWriteAccess(this.#context, [
+    await checkWriteAccess(this.#context, [
       rowKey(this.name, 'run'),
       ...queues.map((queue) => queueKey(queue, 'end')),
     ])
     const { perKey } = this.#type.keys
     const where = `saga ${this.name}`
-    const setup =
-      perKey && (await setUpLimits(this.#context, { queue: queues[0]!, where }, { perKey, isStoreUp }))
+    const setup = perKey && (await setUpLimits(this.#context, { queue: queues[0]!, where }, perKey))
     return closable(this.#context, where, this.#startWorker(options, { setup }))
   }
 

@@ -138,16 +138,17 @@ interface LimitedQueue {
 
 /**
  * Stores the limits of a starting worker. If the store is down, it resolves with an incomplete setup, which the worker
- * completes before it claims a job. `isStoreUp` is false if an outage has just been seen.
+ * completes before it claims a job. The first attempt gets its full timeout, so that a slow refusal, as of a
+ * wrong password, still rejects.
  */
 export async function setUpLimits(
   context: BlockContext,
   queue: LimitedQueue,
-  { perKey, isStoreUp }: { readonly perKey: PerKey; readonly isStoreUp: boolean },
+  perKey: PerKey,
 ): Promise<WorkerSetup> {
   const setup = new WorkerSetup(limitsWriter(context, queue, perKey))
   try {
-    if (isStoreUp) await setup.complete()
+    await setup.complete()
   } catch (error) {
     // The worker retries, and reports the outage.
     if (!isTransient(error)) throw error
