@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import type { Dure, Event } from '../../src/entries/index.ts'
-import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 
 const patiently = { timeout: 30_000, interval: 50 }
@@ -10,8 +9,9 @@ export function moveSuite(client: () => Dure): void {
   test('a running group is moved to a time, the start and the end', { timeout: 90_000 }, async () => {
     const topic = client().topic<number>('moved', { key: () => 'one' })
     for (const number of [1, -1]) await topic.publish(number)
-    await pause(5)
-    const between = Date.now()
+    // Under `testDure`, `Date` is virtual, and need not have moved after a real pause.
+    const between = Date.now() + 5
+    await expect.poll(() => Date.now(), patiently).toBeGreaterThan(between)
     await topic.publish(2)
     const handled: number[] = []
     const handle = ({ data }: Event<number>) =>

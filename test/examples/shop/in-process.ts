@@ -22,7 +22,9 @@ export function stubNetwork(): Routes {
   // `guard` belongs to no store, so its circuit breaker and its timeout would follow the real clock.
   const clock = vi.spyOn(nodeTime.clock, 'monotonicMs').mockImplementation(() => Date.now())
   const timer = vi.spyOn(nodeTime, 'timer').mockReturnValue({ cancel() {} })
+  const renewals = vi.spyOn(nodeTime, 'statisticsTimer').mockReturnValue({ cancel() {} })
   onTestFinished(() => {
+    renewals.mockRestore()
     clock.mockRestore()
     timer.mockRestore()
     vi.unstubAllGlobals()
