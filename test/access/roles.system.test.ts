@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
@@ -11,6 +10,7 @@ import { stuckKey } from '../../src/blocks/projection/stuck-rows.ts'
 import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
 import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { roleDescriptions } from '../../src/cli/user/role-descriptions.ts'
 import type { Dure, JobTicket } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
@@ -354,10 +354,9 @@ test.each(Object.keys(programs))('%s is enough for its block', async (roles) => 
 })
 
 test('the documentation and `dure role list` show the roles that are tested here', async () => {
-  const page = readFileSync(new URL('../../docs/reference/roles.md', import.meta.url), 'utf8')
-  const table = page.slice(page.indexOf('## Roles of blocks'), page.indexOf('## What a publisher'))
-  const documented = [...table.matchAll(/^\|[^|]+\| `([^`]+)` \|(?: `([^`]+)`)?/gm)].flatMap(
-    ([, ...roles]) => roles,
+  // The role for keys is tested with `transact`.
+  const documented = [...roleDescriptions.blocks, roleDescriptions.keyspaces.at(-1)!].flatMap(
+    ({ role, readOnly }) => [role, readOnly],
   )
   // Further programs test the same roles under other names.
   const repeated = ['worker:exports', 'writer:+saga/book']

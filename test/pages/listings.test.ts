@@ -1,4 +1,7 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { checkLinks } from '../tidy/rules/links.ts'
 import { listings } from './listings.ts'
 import { listPages, readPage } from './page.ts'
 
@@ -9,6 +12,22 @@ test('the pages use each listing once, and no unknown one', async () => {
 })
 
 test.for([
+  ['log-events', ['log-events']],
+  ['roles', ['keyspace-roles', 'block-roles', 'cluster-roles']],
+] as const)('the links in the listings of %s.md lead to existing headings', async ([name, used]) => {
+  const generated = await Promise.all(used.map((listing) => listings[listing]!()))
+  const pages = await Promise.all(
+    listPages('docs').map(async (path) => ({ path, text: await readPage(path) })),
+  )
+  const page = pages.find(({ path }) => path === `docs/reference/${name}.md`)!
+  page.text += generated.join('\n\n')
+  const broken = checkLinks(pages, (path) => existsSync(join(import.meta.dirname, '../..', path)))
+  expect(broken.filter((problem) => problem.startsWith(page.path))).toEqual([])
+})
+
+test.for([
+  ['block-roles', '| `worker:mail` | adds jobs to a queue'],
+  ['log-events', '\n| `dead-letter` | A job or an event was dead-lettered |\n'],
   ['commands', '#### `dure queue list`'],
   ['commands', '| `--postgres <url>` | PostgreSQL URL'],
   ['conformance-cases', '\n- a key that was never written is absent\n'],

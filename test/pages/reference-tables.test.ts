@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { exitCodeOf } from '../../src/cli/exit-code.ts'
 import { DureError, type ErrorCode } from '../../src/foundation/errors.ts'
 import { limits } from '../../src/ports/key-value/limits.ts'
+import { listings } from './listings.ts'
 import { readPage } from './page.ts'
 
 test('the page of error codes lists every code with its exit code', async () => {
@@ -30,22 +31,24 @@ test('the page of limits has the values of `limits`', async () => {
 
 test('the page of log events lists the events that the sources log, and no others', async () => {
   const root = join(import.meta.dirname, '../..')
+  // The compiler checks the events of blocks, but not those that engines and clients pass to a `Logger` directly.
   // In these folders, `event` names the lines of a command's output, or the messages between test processes.
-  const others = /^src\/(cli|proof|cluster\/supervisor)\/|\/testing\/|\.test\.ts$/
+  const others = /^src\/(cli|proof|cluster\/supervisor)\/|\/testing\/|\.test\.ts$|\/log-events\.ts$/
   const source = globSync('src/**/*.ts', { cwd: root })
     .filter((path) => !others.test(path.replaceAll('\\', '/')))
     .map((path) => readFileSync(join(root, path), 'utf8'))
     .join('\n')
   // A node announces its start and its removal on stdout, which is not its log.
   const logged = [...source.matchAll(/(?<!announce\(\{ )\bevent: '([a-z-]+)'/g)].map(([, name]) => name!)
-  const tables = (await readPage('docs/reference/log-events.md')).match(/^\| `event` \|.*\n(\|.*\n)+/gm)!
+  const page = `${await listings['log-events']!()}\n\n${await readPage('docs/reference/log-events.md')}`
+  const tables = page.match(/^\| `event` \|.*\n(\|.*\n)+/gm)!
   const listed = tables
     .flatMap((table) => table.trim().split('\n').slice(2))
     .flatMap((row) => row.split('|')[1]!.match(/[a-z-]+/g)!)
   expect(logged.length).toBeGreaterThan(50)
   expect(
     logged.filter((name) => !listed.includes(name)),
-    'add these to docs/reference/log-events.md',
+    'add these to src/foundation/log-events.ts',
   ).toEqual([])
   // The sources compose the two that remain.
   expect(listed.filter((name) => !source.includes(`'${name}'`))).toEqual(['step-retrying', 'undo-retrying'])

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { LogEventName } from '../../foundation/log-events.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
@@ -137,7 +138,7 @@ export class CacheState {
   }
 
   /** Logs each distinct message once, because the next call would usually repeat it. */
-  warn(event: string, summary: string, err: unknown): void {
+  warn(event: LogEventName, summary: string, err: unknown): void {
     if (this.closed.aborted) return
     const where = `cache ${this.name}`
     logOf(this.context).warnOnce({ event, where, err }, `${where}: ${summary}: ${errorText(err)}`)

@@ -1,4 +1,5 @@
 import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
+import type { LogEventName } from '../../foundation/log-events.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import { redactPasswords } from '../../foundation/text/redact.ts'
 
@@ -7,7 +8,7 @@ import { redactPasswords } from '../../foundation/text/redact.ts'
  * `queue mails`), and `err` may be any thrown value.
  */
 export interface EntryFields extends LogFields {
-  readonly event: string
+  readonly event: LogEventName
   readonly where?: string
   readonly err?: unknown
 }

@@ -62,8 +62,9 @@ export const logOf = (context: Monitored): Log => monitorOf(context).log
 export const inFlight = <Result>(context: Monitored, name: string, call: Promise<Result>): Promise<Result> =>
   monitorOf(context).calls.track(name, call)
 
-interface TroubleReport {
-  readonly kind: Trouble['kind']
+export interface TroubleReport {
+  /** Only a node raises `cluster`. */
+  readonly kind: Exclude<Trouble['kind'], 'cluster'>
   readonly where: string
   /** The thrown value. */
   readonly error: unknown

@@ -82,7 +82,7 @@ export class FailureReporter {
 
   progressed(): void {
     if (this.#isStuck) {
-      const fields = { event: 'recovered', where: this.#where, failures: this.#failures }
+      const fields = { event: 'recovered' as const, where: this.#where, failures: this.#failures }
       logOf(this.#context).warn(fields, `${this.#where}: is no longer stuck`)
     }
     this.#reset()

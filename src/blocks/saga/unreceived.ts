@@ -59,7 +59,7 @@ export function logUnreceived(context: BlockContext, saga: string, id: string, p
   const isOrdinary = names.every((name) => losers.has(name))
   const shown = names.slice(0, NAMES_LOGGED_MAX).join(', ')
   const where = `saga ${saga}/${id}`
-  const fields = { event: 'message-unreceived', where, count: left.length }
+  const fields = { event: 'message-unreceived' as const, where, count: left.length }
   const what = left.length === 1 ? 'a message that was' : `${left.length} messages that were`
   const message = `${where}: ended without receiving ${what} accepted (${shown}): see unreceived in run.state()`
   if (!isOrdinary) return logOf(context).warn(fields, message)

@@ -6,6 +6,7 @@ import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { writeFirstUser } from './first-user.ts'
 import { addUser, changeUser, listUsers, removeUser, renewToken, type UserOptions } from './manage-users.ts'
+import { roleDescriptions } from './role-descriptions.ts'
 import { showAudit } from './show-audit.ts'
 
 export function addUserCommands(program: Command, context: CommandContext): void {
@@ -85,49 +86,13 @@ export function addUserCommands(program: Command, context: CommandContext): void
 
 const gather = (role: string, before: readonly string[]): readonly string[] => [...before, role]
 
-const ROLES = [
-  ['watcher:accounts/*', 'watches the changes of a keyspace, and cannot get or list its keys'],
-  ['reader:accounts/*', 'reads, lists and watches a keyspace; reader:* all keyspaces'],
-  ['writer:accounts/eu-*', 'changes them as well; here the keys that begin with eu-'],
-  ['publisher:orders', 'publishes to a topic, and can neither read nor delete its events'],
-  ['consumer:orders', 'reads a topic, and subscribes in consumer groups'],
-  ['writer:+topic/orders', 'does both, and trims the topic'],
-  ['writer:+outbox/*', 'relays the events of transactions to Kafka'],
-  ['worker:mail', 'adds jobs to a queue, and runs them'],
-  ['locker:deploy', 'takes the lock, or joins the election, of this name; deploy* for a prefix'],
-  ['writer:+saga/trip', 'starts and runs a saga, and sends it messages; a child saga needs its own role'],
-  ['writer:+schedule/tick', 'runs or removes a schedule or a reconciliation'],
-  ['writer:+limiter/api', 'takes from a rate limiter, and resets its keys'],
-  ['writer:+blob/models', 'stores, reads and deletes blobs'],
-  ['writer:+cache/answers', 'reads, computes and deletes the values of a cache'],
-  ['writer:+stream/carts', 'decides, loads and subscribes in an event store'],
-  ['writer:+projection/totals', 'runs and reads a projection; its source needs a reader role'],
-  ['reader:+saga/trip', 'only reads a saga; likewise +topic, +queue, +schedule, +stream and +projection'],
-  ['reserver', 'calls dure.reserve'],
-  ['participant', 'takes part in reservations'],
-  ['writer:+request/*', 'runs the idempotent() middleware'],
-  ['writer:+service/billing', 'registers as an instance of a service, and calls it'],
-  ['caller:billing', 'only calls a service'],
-  ['writer:+two-phase/*', 'runs transactions over joined databases'],
-  ['writer:+database/*', 'reports the servers of replicated databases'],
-  ['writer:+shards/shop', 'uses and rebalances a sharded database'],
-  ['linker:catalogue', 'is a linked cluster, which copies this keyspace here'],
-  ['viewer', 'sees metrics, traces and the page of a node, with locks, queues and dead letters'],
-  ['tracer', 'sends traces'],
-  ['operator:members', 'changes members and maintenance mode'],
-  ['operator:keyspaces', 'repairs keyspaces, and deletes those that it may write'],
-  ['operator:faults', 'causes faults, on nodes that allow them'],
-  ['operator:backup', 'takes backups, which hold all data'],
-  ['operator', 'all from viewer to operator:backup'],
-  ['administrator', 'does everything, and decides who may do what'],
-] as const
-
 async function listRoles(context: CommandContext, { json }: GlobalOptions): Promise<void> {
+  const roles = Object.values(roleDescriptions).flat()
   if (json) {
-    for (const [role, allows] of ROLES) await writeJson(context, { role, allows })
+    for (const { role, allows } of roles) await writeJson(context, { role, allows })
     return
   }
   const columns = ['ROLE', 'WHAT IT ALLOWS'].map((title) => ({ title, align: 'left' as const }))
-  const rows = ROLES.map((row) => row.map((text) => ({ text })))
+  const rows = roles.map(({ role, allows }) => [{ text: role }, { text: allows }])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }

@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import type { LogEventName } from '../../foundation/log-events.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Position } from '../replicas/position.ts'
@@ -22,12 +23,15 @@ const RETRY_DELAY_MS = 20
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
 
-export type WarnOnce = (event: string, message: string) => void
+export type WarnOnce = (event: LogEventName, message: string) => void
 
 /** The additional dependencies of a sharded database. */
 export interface ShardDependencies extends DatabaseDependencies {
   readonly store: KeyValueStore
-  readonly warnOnce: (fields: { readonly event: string; readonly where: string }, message: string) => void
+  readonly warnOnce: (
+    fields: { readonly event: LogEventName; readonly where: string },
+    message: string,
+  ) => void
   /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }

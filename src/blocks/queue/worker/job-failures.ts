@@ -1,11 +1,10 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
-import type { Trouble } from '../../../foundation/trouble.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { type FailureAction, type FailurePolicy, retryDelayMs } from '../../core/failure-policy.ts'
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
-import { logOf, reportTrouble } from '../../core/monitor.ts'
+import { logOf, reportTrouble, type TroubleReport } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { AttemptsUsed, isExhausted } from '../claim/crashed-jobs.ts'
@@ -129,7 +128,13 @@ export function failureCompletion(
   const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }
   const errors = [claimed.errors?.[0] ?? last, last] as const
   const job = { ...counted, errors, details, failures: withFailure(claimed.failures, failure) }
-  const fields = { event: 'job-failed', where, ...logFieldsOf(claimed), attempt: claimed.begun, err: error }
+  const fields = {
+    event: 'job-failed' as const,
+    where,
+    ...logFieldsOf(claimed),
+    attempt: claimed.begun,
+    err: error,
+  }
   const warn = (then: string) => () =>
     logOf(context).warn(
       fields,
@@ -170,7 +175,7 @@ export function failureCompletion(
 
 export function reportJob(
   { context, queue, onTrouble }: FailureRules,
-  kind: Trouble['kind'],
+  kind: TroubleReport['kind'],
   job: StoredJob,
   error: unknown,
   what: string,

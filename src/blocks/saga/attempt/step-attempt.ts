@@ -82,7 +82,7 @@ export async function attemptStep(
   }
   const logFailure = (err: unknown, kind: Pick<Failure, 'isFinal' | 'listedAs' | 'retryAt'>): StepEnd => {
     const failed = { ...failureOf(context, err), ...kind }
-    const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
+    const fields = { event: 'step-failed' as const, where, step: name, attempt: call.attempt, err }
     logOf(context).warn(
       fields,
       `${where}: the step ${name} failed permanently on attempt ${call.attempt}: ${failed.message}`,

@@ -1,5 +1,6 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import type { LogEventName } from '../../../foundation/log-events.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { type BlockContext, housekeepingTimers, pause, unlessAborted } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -245,7 +246,7 @@ export class StepCalls {
    * Logs a warning once per step name. Names that differ only in an embedded id, such as `ship 1` and `ship 2`, count
    * as the same.
    */
-  warnOnce(event: string, step: string, message: string): void {
+  warnOnce(event: LogEventName, step: string, message: string): void {
     const where = this.#where
     logOf(this.#context).warnOnce(
       { event, where, step },

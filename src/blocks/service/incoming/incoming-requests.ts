@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { LogEventName } from '../../../foundation/log-events.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { inServerSpan, recordStatus, requestSpan } from '../../../tracing/http-spans.ts'
 import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
@@ -229,7 +230,7 @@ export class IncomingRequests {
     return header.name === undefined ? ownKey : this.#fingerprintOf(`${header.name}\0${ownKey}`)
   }
 
-  #warnOnce(event: string, message: string): void {
+  #warnOnce(event: LogEventName, message: string): void {
     logOf(this.#context).warnOnce({ event, where: 'idempotent' }, `idempotent: ${message}`)
   }
 

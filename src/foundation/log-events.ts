@@ -1,0 +1,237 @@
+/**
+ * The name and meaning of each entry that Dure passes to an application's logger, by its usual level. The site generates
+ * `docs/reference/log-events.md` from this, so the meanings are Markdown, with links relative to that page.
+ *
+ * Import only the type, which keeps the descriptions out of the bundle.
+ */
+export const logEvents = {
+  error: {
+    'dead-letter': 'A job or an event was dead-lettered',
+    'download-failed': 'An HTTP download of a blob failed partway, so its connection was closed',
+    'events-expired':
+      "Kafka deleted events before a group with `ifExpired: 'continue'` handled them. `from` and `to` are the positions, and `count` is an upper bound",
+    failed: 'A worker has a permanent error, such as a missing role or a malformed row, or the store is full',
+    'handler-error':
+      "Your code threw and is not retried: after `tx.confirm`, in a scheduled run, in a leader's handler, or in the body of a saga",
+    'hook-failed':
+      "Your `onError`, `onTrouble`, `isFailure` or `backoffMs` threw, or returned an invalid delay; or `around` threw an error other than its handler's",
+    'http-bug': 'A request to `adminApp` failed with an unexpected error',
+    'log-truncated':
+      'Kafka has [lost events](../stores/kafka.md#lost-events) that a group had read. The group returns to the first reused offset',
+    'not-unique':
+      'Two rows have the same value in a unique [index](../guides/indexes.md#writers-that-do-not-declare-the-index)',
+    stuck:
+      'A saga run is [stuck](saga.md#stuck-runs); or a projection or one key of a consumer group cannot continue without intervention',
+    'topic-replaced': "A consumer group's Kafka topic was recreated",
+  },
+  warn: {
+    'activity-not-stored':
+      'A worker could not store the statistics that `dure queue activity` shows; jobs are not affected. Level: warn, or debug during an outage',
+    'ambiguous-directory': '`open({ directory })` found a cluster of `dure up` beside the data that it opens',
+    'ambiguous-key':
+      'Two nested calls differ only in class instances, headers or a streamed body, so their derived keys follow call order',
+    'background-statement-failed': 'PostgreSQL refused a statement for expiry or notifications',
+    'batch-too-large': 'The writes of a batch exceed one commit',
+    'blob-metadata-unreadable': 'The metadata of a blob failed the schema, so the blob was listed without it',
+    'branch-unconfirmed':
+      'A prepared branch is [missing](../guides/two-databases.md#missing-branches), and its server cannot confirm that it committed',
+    'branch-unfinished':
+      'A commit or rollback failed in one of several joined databases; recovery finishes it',
+    'breaker-closed': 'The circuit breaker closed',
+    'cache-bypassed': 'A cache computes [without the store](../guides/caching.md#outages), until `recovered`',
+    'cache-eviction-failed': 'The background eviction of a cache failed. The next write repeats it',
+    'cache-refresh-failed': 'The background refresh of a cached value failed. The next lookup repeats it',
+    'cache-value-too-large': 'A computed value was too large to be cached',
+    'cache-value-unreadable': 'A stored value failed the schema, and was a miss',
+    'caller-not-identified':
+      '`callerOf` of `idempotent()` returned no id, or is not set although requests have cookies. See [idempotency keys](../guides/services.md#idempotency-keys)',
+    'child-abandoned':
+      'A child keeps running although its branch has lost or its parent has ended, and [`ifAbandoned`](saga.md#child-sagas) is not set',
+    'claim-lost': 'The outcome of a job or a saga was discarded, because the process had lost its lease',
+    'clock-file-failed': 'A directory cannot use the file with which TTLs pass while it is closed',
+    'close-blocked':
+      'A handler has waited 10 seconds for the `close()` of another worker, which may be waiting for it',
+    'close-not-idle':
+      '[`close({ whenIdle: true })`](workers.md#run-until-idle) ran out of time with work left, or cannot read the store',
+    'close-timed-out': '[`dure.close`](open.md#dureclose) stopped waiting for the calls that it names',
+    'commits-lost':
+      'PostgreSQL has [lost commits](../stores/postgres-hosting.md#failover) that this process had seen',
+    'cursor-mismatch':
+      "A reader's cursor is beyond the end of a Kafka topic, or covers only one of its partitions",
+    'decision-not-stored': 'The decision of a reservation may not have reached the store',
+    'duplicate-in-sql':
+      'A duplicate `transact` was skipped in an SQL transaction that had not written yet. SQL that follows it commits again',
+    'event-failed': 'An attempt of an event failed, and the event is retried or skipped',
+    'event-loop-blocked':
+      'The process did not run for more than half the [liveness timeout](../operating/logging.md#the-liveness-timeout)',
+    'event-store-trimmed':
+      '`topic.trim` has removed events of an event store, which a later projection will lack',
+    'event-without-stream': 'An event was published to the topic of an event store',
+    'group-moved': 'A consumer group was [moved](topic.md#topicmove)',
+    'group-overtaken':
+      'A consumer group was created during a trim, and continues at the oldest event that is left',
+    'hand-over-failed':
+      'A member of a consumer group could not store attempt counts for the next owner, so some events get more attempts',
+    'handler-overrun':
+      "A handler is still running 5 seconds after its timeout, cancellation or loss of leadership. For a saga's step, it is logged when `graceMs` ends",
+    'history-not-trimmed':
+      "The jobs beyond a queue's `history.count` could not be deleted. The next job that ends causes another attempt. Level: warn, or debug during an outage",
+    'hold-expired':
+      'A participant acknowledged a confirm request as a repeat, because the hold has no record and its `keepMs` has run out',
+    'hold-failed': 'A service of a reservation failed',
+    'idempotency-key-reused':
+      'One request used an idempotency key for two transactions, and one of them was skipped',
+    'idempotent-mounted-twice': 'A route has two instances of `idempotent()`, and the second has no effect',
+    'index-lookup-shape': '`get`, `equals` or `prefix` was given a type that no value of the index has',
+    'integer-rounded':
+      'A Kafka record has an integer above 2^53 − 1; see [`largeIntegers`](../stores/kafka.md#interoperability)',
+    'job-expired': 'A job did not start within its `expiresInMs`',
+    'job-failed': 'An attempt of a job failed, and the job is retried or skipped',
+    'job-not-replayed':
+      'A dead letter stays, because a pending job has its unique key, or because its saga run is compensated',
+    'job-superseded': 'A debounced dead letter was not replayed over newer data',
+    'job-without-key':
+      'A producer did not set the [key](../guides/jobs.md#keys-fairness-order-and-limits-per-tenant) of a job',
+    'key-expired':
+      'A step or compensation used its key over a day after an earlier attempt, so its effect may happen twice',
+    'key-not-ascii': 'A step failed, probably because an HTTP header refused its key',
+    'key-not-inherited':
+      "A child did not get its parent's key, because it was called inside another step under `perKey.concurrency`",
+    'limits-changed': 'Workers disagree on `perKey`, or the callers of a limiter on `perMs`',
+    'link-key-failed': 'A link cannot copy one key, and keeps retrying it. In the log of the node',
+    'malformed-row': 'A stored row cannot be read, and was skipped',
+    'message-delayed':
+      'A message, a cancellation or a stop from a transaction has to wait, for example for room in the inbox, or for a role that may stop a child',
+    'message-dropped': 'A message, a cancellation or a stop from a transaction found no running saga',
+    'message-interrupted': 'A branch lost its race while its `steps.messages` loop was handling a message',
+    'message-refused': 'The schema of `steps.receive` refused a message',
+    'message-returned': 'A losing branch gives back a message on which one of its steps has acted',
+    'message-unreceived':
+      'A run ended without receiving a message that it had accepted. A message that lost a race is logged once for each saga and name',
+    'metrics-incomplete':
+      '`dure.metrics()` could not read the gauges of one kind of block. Logged once for each cause',
+    'nested-step': 'A step inside a step has an `undo`',
+    'outbox-not-drained':
+      '`close` ran out of time while `events` of `topic` were [in the outbox](../stores/kafka.md#the-outbox-relay)',
+    'participant-incomplete': 'A participant of reservations lacks a function',
+    'patch-changed': '`steps.patched` has returned false and then true for one name in one run',
+    'pooler-full':
+      'A lease was lost because its keep-alives got no response through [a pooler](../stores/postgres-hosting.md#poolers)',
+    'previous-session-kept':
+      '`open({ directory })` could not release the claims of the previous process, so they last until its lease expires',
+    'progress-lost': 'A progress report could not be stored',
+    'projection-incomplete':
+      'A version of a projection starts after events have been removed, without `allowTrimmed`',
+    'projection-out-of-order':
+      'A projection applied an event after a newer one with the same key, because [partitions were added](../stores/kafka.md#guarantees)',
+    'projection-restarted':
+      'A version that is not live lost events that it had yet to apply, and is built again',
+    'projection-version-differs':
+      '`get` or `list` of a projection read the rows of [another version](../guides/event-sourcing.md#deploying-a-new-version) than the process declares',
+    'reads-pinned-to-primary':
+      'A client of a replicated database began with a `set` statement, so [the primary serves its reads](../guides/databases.md#routing)',
+    recovered: 'The end of `retrying` or `failed`, with `durationMs` and the number of `failures`',
+    'relay-forbidden':
+      "Kafka forbids this process to write a topic, so it leaves that topic's outbox to other processes",
+    'relay-paused': 'The outbox relay of a restored store waits for `dure outbox resume`',
+    'relay-refused': 'This process does not relay the outbox, because its user lacks the role',
+    'replay-retrying':
+      "The code between a saga's steps failed on replay, for example on a busy lock, and the run is retried",
+    'replica-writable': 'A MariaDB or MySQL replica lacks `read_only=1`',
+    'replicas-unused':
+      "A database denies the WAL functions, so its primary serves all reads, or a replica's URL names another database",
+    'request-failed':
+      '`idempotent()` or a participant could not serve a request. The caller got only a status. Level: warn or error',
+    'response-not-replayable':
+      '`idempotent()` could not store an exact copy of a response, or see the body of its request. [Retries get 409](service.md#replayed-responses)',
+    'response-not-stored': '`idempotent()` could not record the outcome of a request',
+    'restart-in-doubt':
+      'A restart without [`repeat`](saga.md#restarting-a-run) has kept steps that were not compensated, or `repeat` names a step that no run had started. `steps` lists them',
+    'restart-repeats':
+      'A restart of a run may repeat effects that were not compensated. The message names the steps',
+    resting: 'The [circuit breaker](workers.md#circuit-breaker) opened',
+    'result-lost': 'A job is done, but its result is too large or is not JSON',
+    'result-not-confirmed': 'A handler returned a result that `tx.confirm` did not store',
+    'retention-conflict':
+      "[Kafka deletes a topic's events](../stores/kafka.md#retention) earlier than Dure would",
+    'retention-refused': '`keepMs` has no effect without the role `publisher`',
+    'retention-unknown': "Kafka's user may not read the topic's configuration",
+    'retry-refused':
+      'A call to a service returns 429 or 503, but an earlier attempt of that write may have taken effect',
+    retrying:
+      'A worker has a transient error, such as an outage of the store. Logged once, when the failure starts',
+    'rollback-incomplete':
+      'A two-phase transaction rolled back, but its writes to MyISAM, Aria or MEMORY tables remain',
+    'row-not-indexed': 'A row cannot be added to an index',
+    'run-retrying':
+      'A [stuck run](saga.md#stuck-runs) has failed again, and will retry by itself. Logged for failures 2, 4, 8 …',
+    'saga-idle': 'A saga has waited for 5 seconds in a lock or outside any step',
+    'saga-missing': '`result()` has waited a minute for a saga that does not exist',
+    'saga-near-limit':
+      'A run has reached 8,000 of its 10,000 steps, or the input of `continueAsNew` has reached half of its size limit',
+    'schedule-ended': 'All times of a schedule are in the past',
+    'schedule-removed': 'Another process removed a schedule',
+    'schedule-skipped': 'A pause dropped missed occurrences',
+    'schema-not-described': "A topic's schema has no JSON Schema",
+    'server-unreachable':
+      '[`openStores`](open-stores.md) could not reach all its servers at the start. Calls wait for the stores that this affects',
+    'session-lost': 'The process lost its lease',
+    'shard-adopted': 'A database already had rows, so it owns every id until `rebalance`',
+    'shard-ids-overlap':
+      'Several shards may generate the same values for a `serial` or `auto_increment` column',
+    'shard-keys-unknown':
+      'A `search` cannot be checked: it reads a table whose shard key `rebalance` has not declared, or reads a function or a complex view',
+    'shard-not-drained': '`without` names an unknown shard, or one that keeps rows whose shard key is null',
+    'snapshot-skipped': 'The state of an [event store](event-store.md#states-and-snapshots) cannot be stored',
+    'staged-write-failed': 'PostgreSQL refused a write of a committed SQL transaction',
+    'start-ignored':
+      '`saga.start` was called with the id of a run that was stopped or cancelled. It does not [replace that run](saga.md#replacing-a-run)',
+    'state-not-copyable': 'The state of an event store cannot be copied',
+    'state-undefined': '`evolve` returned `undefined`',
+    'step-abandoned':
+      'A saga function ended without awaiting a step, as with `forEach(async …)` or `Promise.race`',
+    'step-failed': 'A step failed permanently; the saga may catch that',
+    'step-refused': 'A step has invalid arguments, or was called after a cancellation or a suspension',
+    'step-retrying': "An attempt of a saga's step failed. Logged for attempts 1, 2, 4, 8 …",
+    'step-skipped': 'A compensation skips a step or an `undo` that new code has added',
+    'store-copy-left':
+      'A move has left a copy of a store on another server, which the next rebalance removes',
+    'store-restored':
+      'A store on PostgreSQL [is a copy](../stores/postgres-hosting.md#backups-and-restores), and waits for `dure outbox resume`',
+    'too-few-replicas':
+      '`createKeyspace` asked for more `copies` than the cluster has nodes. `replicas` is the real number',
+    'topic-split':
+      "A process without `events` [uses a topic that is in Kafka](../stores/kafka.md#migrating-an-existing-topic), or a process reads an event store's topic in Kafka",
+    'tracing-unavailable':
+      "The OpenTelemetry SDK uses an older `@opentelemetry/api` than Dure, so it gets none of Dure's spans",
+    'transaction-left-open':
+      'A client of a replicated or sharded database was released in a transaction, which is rolled back',
+    'transaction-of-other-store':
+      'Before the engine had connected, a call got a `tx` of another database, and used the store there',
+    'transactions-unordered':
+      'A process cannot [order contended transactions](transaction.md#contention), usually for lack of a role',
+    'type-changed':
+      "The result of a step or a saga changes when it is read back as JSON, as a `Date` does; or a saga's `onError` gets a stored error without its class, and does not read its `name` or `code`",
+    'unclear-authorization':
+      '`authorize` of `adminApp` returned an unsupported value, so the request was refused',
+    'undeclared-index': 'The store has an index that this process does not declare',
+    'undo-on-missing':
+      'A saga with neither [`undoOn`](saga.md#undoon) nor `onError` compensated a run, as it also would after an outage or a bug',
+    'undo-repeats-start': 'A compensation started a second saga with the key and input of its step',
+    'undo-retrying': 'An attempt of a compensation failed. Logged for attempts 1, 2, 4, 8 …',
+    'unknown-option':
+      "An option has no effect. For an option of another library, the message names Dure's equivalent",
+    unusual: 'The calls of a service deviate from their usual pattern',
+    'upcast-version-assumed':
+      'An [upcast](event-store.md#upcasts) changes the type of an event, and does not state the version of its result',
+    'watch-stalled': 'No node of the cluster has served a watch for 30 seconds. It keeps retrying',
+  },
+  info: {
+    audit:
+      'A request to `adminApp` asked for a change. See [Audit](../operating/dashboard.md#audit). Level: info or debug',
+  },
+}
+
+type Level = keyof typeof logEvents
+
+export type LogEventName = { [Each in Level]: keyof (typeof logEvents)[Each] }[Level]
