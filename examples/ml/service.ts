@@ -23,7 +23,7 @@ export async function mlService(dure: Dure): Promise<Hono> {
     // `start` would return an existing run of this name, whatever its settings.
     await reserveName(dure, input)
     const started = await training.start(input, { id: input.name })
-    // Resumes a run that an outage has held, or restarts one that was cancelled. Any other run is unaffected.
+    // Resumes a run that an outage has left stuck, or restarts one that was cancelled. Any other run is unaffected.
     if (started.isDuplicate && !(await started.retry())) await started.restart()
     return context.json({ version: await started.result() })
   })

@@ -10,7 +10,7 @@ const bug = (): never => {
 
 /** Repairing runs, and their part in transactions, as every engine must show it. */
 export function sagaRepairSuite(clients: () => readonly [Dure, Dure]): void {
-  test('a held run continues at its failed step, goes back with new keys, and restarts after its compensation', async () => {
+  test('a stuck run continues at its failed step, goes back with new keys, and restarts after its compensation', async () => {
     const [dure, other] = clients()
     const calls: string[] = []
     let isFixed = false

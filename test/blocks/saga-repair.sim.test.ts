@@ -129,7 +129,7 @@ test('a faulty onError holds the run, and skip gives its failed step a result', 
   expect(await result()).toBe(3)
 })
 
-test('a held run frees its slot, and one without the step `from` does not stop retryMany', async () => {
+test('a stuck run frees its slot, and one without the step `from` does not stop retryMany', async () => {
   await using dure = await open()
   const handlers: Record<string, (step: Step) => string> = { x: bug, y: failsOnce() }
   const { saga } = await held(dure, (steps) => steps.step(steps.id, handlers[steps.id]!, once), {

@@ -114,7 +114,7 @@ test.for([
   ['another added step fails', false, ['invoice', 'ship by invoice']],
   ['the fallback rethrows', true, ['invoice', expect.stringContaining('ship')]],
 ] as const)(
-  'cancelling a run that is held because %s compensates the fallback of its added step',
+  'cancelling a run that is stuck because %s compensates the fallback of its added step',
   async ([, rethrows, expected]) => {
     const undone: string[] = []
     let isNew = false

@@ -73,7 +73,7 @@ describe.runIf(requirePostgres())('sagas on PostgreSQL', { timeout: 60_000 }, ()
     await expect.poll(() => run.state(), POLL).toMatchObject({ state: 'undone', error: 'refunded' })
   })
 
-  test('a worker of 3f3a729 leaves a held run for a newer one', async () => {
+  test('a worker of 3f3a729 leaves a stuck run for a newer one', async () => {
     const schema = newSchema()
     const dure = await openStore(schema)
     const calls: string[] = []

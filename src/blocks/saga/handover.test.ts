@@ -25,7 +25,7 @@ async function deploy(
   return { run, state: async () => (await run.state())!.state }
 }
 
-test('a run whose current wait a deploy has removed is held, and can fail once an operator accepts the change', () =>
+test('a run whose current wait a deploy has removed is stuck, and can fail once an operator accepts the change', () =>
   inVirtualTime(async (processes) => {
     const { run, state } = await deploy(processes, async (steps, isNew) => {
       if (!isNew) await steps.sleep('cool', 5_000)

@@ -62,13 +62,13 @@ export interface SagaSummary {
    * compensation is in progress, and `undone` that it has finished. `stopped` means ended by `run.stop`.
    */
   readonly state: Phase | 'waiting' | 'stopped'
-  /** Set if the saga is stuck because `undoOn` or `onError` held it after a failure. */
+  /** Set if the saga is stuck because `undoOn` or `onError` kept it from being compensated. */
   readonly awaitsRepair?: true
   /** Set if the saga is stuck because a step with `retryForMs` keeps failing. Its other branches continue. */
   readonly isRetrying?: true
-  /** When a held saga retries by itself. Absent if it waits for an operator. */
+  /** When a stuck saga retries by itself. Absent if it waits for an operator. */
   readonly retryAtMs?: number
-  /** The steps that a held saga ran after its failure, as in a `catch` block. Only a retry with `from` passes them. */
+  /** The steps that a stuck saga ran after its failure, as in a `catch` block. Only a retry with `from` passes them. */
   readonly cleanupSteps?: readonly string[]
   readonly startedAtMs: number
   readonly endedAtMs?: number

@@ -63,7 +63,7 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
   readonly keepMs?: number
   /**
    * The classes of business errors, such as `[Declined, SoldOut]`. Such an error is not retried, and compensates the run
-   * unless the function catches it. Any other uncaught error holds the run as `stuck`, and the run retries by itself for
+   * unless the function catches it. Any other uncaught error leaves the run `stuck`, and the run retries by itself for
    * 23 hours. Pass `[]` if the saga has no business errors. The errors of jobs and children are matched by class name.
    *
    * A child with neither `undoOn` nor `onError` follows its parent. Any other saga with neither is compensated after
@@ -77,7 +77,7 @@ export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOp
    */
   readonly retryForMs?: number | undefined
   /**
-   * Called with the error of a failed run. `undo` compensates the run. `stuck` holds it, with the results of its steps,
+   * Called with the error of a failed run. `undo` compensates the run. `stuck` keeps it, with the results of its steps,
    * for `run.retry` or `run.cancel`. If it returns nothing, `undoOn` decides. A failed step arrives as `step-failed`,
    * with a copy of its error as the `cause`.
    */

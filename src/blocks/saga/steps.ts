@@ -48,7 +48,7 @@ export interface StepOptions<Result = unknown> {
   readonly undo?: Undo<NotInferred<Result>>
   /** How long the step is retried after its first failure. It replaces the saga's `retryForMs`. */
   readonly retryForMs?: number | undefined
-  /** Maximum attempts before the step fails (default 5, or no limit with `retryForMs`). With 1, a held run does not retry the step automatically. */
+  /** Maximum attempts before the step fails (default 5, or no limit with `retryForMs`). With 1, a stuck run does not retry the step automatically. */
   readonly attempts?: number
   /**
    * The delay before a retry: milliseconds, or a function of the failed attempt's number. The default is exponential

@@ -39,7 +39,7 @@ test.each<[string, string, (steps: Steps) => unknown, ((step: Step) => unknown)?
   ['runs a step', 'running', (steps) => steps.step('x', untilAborted)],
   ['waits in memory', 'waiting', (steps) => steps.sleep('x', 30_000)],
   ['is suspended', 'waiting', (steps) => steps.receive('x')],
-  ['is held', 'stuck', (steps) => steps.step('x', outage, { attempts: 1 })],
+  ['is stuck', 'stuck', (steps) => steps.step('x', outage, { attempts: 1 })],
   ['runs a compensation', 'undoing', decline, untilAborted],
   ['retries a compensation', 'waiting', decline, outage],
 ])('a run that %s is stopped, and nothing is compensated', (_, state, rest, undo) =>
@@ -176,7 +176,7 @@ test('a child that is stopped fails the step of its parent, which a bulk restart
     expect([await parent.retryMany({ state: 'undone' }), refunds]).toEqual([0, []])
   }))
 
-test('a held run shows whether it retries by itself', () =>
+test('a stuck run shows whether it retries by itself', () =>
   inVirtualTime(async (processes) => {
     const { saga } = billing(processes, (steps) =>
       steps.step('mail', outage, { attempts: 2, backoffMs: 0 }).catch(async (error) => {

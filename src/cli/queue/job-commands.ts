@@ -17,7 +17,7 @@ export function addJobCommands(program: Command, context: CommandContext): void 
     ['dure job list media --state failed --name resize', 'lists the failed jobs with one name'],
     ['dure job show exports export-17 --watch', 'prints its progress until it has ended'],
     ['dure job cancel exports export-17 --reason "wrong month"', 'also stops it if it is running'],
-    ['dure job retry mails welcome-alice', 'runs it now, if it is delayed or has failed'],
+    ['dure job retry mails welcome-alice', 'runs it now, if it is delayed or a dead letter'],
   ]).description('the jobs of a queue: list, show, cancel, retry')
   job
     .command('list <queue>')

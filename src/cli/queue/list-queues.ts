@@ -23,7 +23,7 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   }
   if (queues.length === 0) return say(context, 'no queue has jobs or a worker')
   const hasLimits = queues.some(({ perKey }) => perKey !== undefined)
-  const counted = ['WAITING', 'DELAYED', 'RUNNING', 'FAILED', 'LONGEST WAIT']
+  const counted = ['WAITING', 'DELAYED', 'RUNNING', 'DEAD LETTERS', 'LONGEST WAIT']
   const titles = ['QUEUE', ...counted, ...(hasLimits ? ['PER KEY'] : []), '']
   const columns = titles.map((title) => ({
     title,

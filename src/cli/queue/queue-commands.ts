@@ -14,7 +14,7 @@ import { showHistory } from './show-history.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [
-    ['dure queue list', 'counts the waiting, delayed, running and failed jobs'],
+    ['dure queue list', 'counts the waiting, delayed and running jobs, and the dead letters'],
     ['dure queue pause mails', 'workers claim no jobs until dure queue resume mails'],
     ['dure queue clear mails --yes', 'cancels all waiting and delayed jobs'],
     [

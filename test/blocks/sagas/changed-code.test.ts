@@ -62,7 +62,7 @@ test.for(Object.keys(rewrites))('%s behind steps.patched does not affect an olde
   expect([await run.result({ waitMs: 0 }), effects]).toEqual(['delivered', ['pay', 'ship', 'review']])
 })
 
-test('an operator can accept that a held run ends early', async () => {
+test('an operator can accept that a stuck run ends early', async () => {
   const { dure, deploy, order, run } = await shippedOrder()
   await deploy(order((steps) => steps.step('pay', () => fail(), { undo() {} }).then(() => 'return')))
   await dure.advance(2 * HOUR)

@@ -141,7 +141,7 @@ test('a run that continues as new leaves the dead letters of its earlier generat
 })
 
 test.for(['this release', '0.4.0'])(
-  'a retry of a held run uses the result of a replayed dead letter of %s',
+  'a retry of a stuck run uses the result of a replayed dead letter of %s',
   async (writer) => {
     await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
     if (writer === '0.4.0') {

@@ -47,7 +47,7 @@ test.for([
   },
 )
 
-test('a held run does not retry before the time that onError chose for the last attempt', async () => {
+test('a stuck run does not retry before the time that onError chose for the last attempt', async () => {
   const { dure, deploy } = await releases({ undoOn: [] })
   const startMs = Date.now()
   const minutes: number[] = []
@@ -85,7 +85,7 @@ test.for([
   },
 )
 
-test('a run that branches on the clock is held with advice that needs no deploy', async () => {
+test('a run that branches on the clock is stuck with advice that needs no deploy', async () => {
   const { dure, deploy } = await releases({ undoOn: [] })
   const saga = await deploy(async (steps, dueAtMs) => {
     if (Date.now() < dueAtMs) await steps.sleepUntil('due', dueAtMs)

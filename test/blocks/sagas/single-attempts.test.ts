@@ -9,7 +9,7 @@ test.for([
   'a job with one attempt',
   'a job that onError dead-letters',
   'a job that onError skips',
-  'a job that fails while its run is held',
+  'a job that fails while its run is stuck',
   'a job that fails together with one that may be retried',
 ] as const)('only an operator repeats %s', async (kind) => {
   const { dure, deploy } = await releases({ undoOn: [] })
@@ -43,7 +43,7 @@ test.for([
     'a job with one attempt': (steps) => steps.jobs('post', queue, ['plain'], { attempts: 1 }),
     'a job that onError dead-letters': (steps) => steps.jobs('post', queue, ['dead-letter']),
     'a job that onError skips': (steps) => steps.jobs('post', queue, ['skip']),
-    'a job that fails while its run is held': (steps) =>
+    'a job that fails while its run is stuck': (steps) =>
       besideOutage(steps, steps.jobs('post', queue, ['slow'], { attempts: 1 })),
     'a job that fails together with one that may be retried': (steps) =>
       steps.jobs('post', queue, ['other', 'dead-letter']),

@@ -21,7 +21,7 @@ test.for([20_000, 3 * HOUR])('runs finish by themselves after an outage of %d ms
   expect(logged('stuck')).toHaveLength(3)
 })
 
-test('a held run stops retrying before the keys of its steps expire, and waits for an operator', async () => {
+test('a stuck run stops retrying before the keys of its steps expire, and waits for an operator', async () => {
   const { dure, deploy } = await releases({ undoOn: [] })
   const attemptsAtMs: number[] = []
   let isBroken = true

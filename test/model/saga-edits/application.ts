@@ -23,7 +23,7 @@ export const sagaEdits: Feature<Setup, Operation> = {
 
 /** Deploys edits of one saga function while its runs are at any point, and repairs those runs. */
 class SagaEditsApplication implements Application<Operation> {
-  /** Held runs are never idle. This also keeps a scenario within the 23 hours for which they retry by themselves. */
+  /** Stuck runs are never idle. This also keeps a scenario within the 23 hours for which they retry by themselves. */
   readonly waitMsMax = 1_200_000
   readonly #world: World
   readonly #history: History

@@ -17,7 +17,7 @@ interface Task extends Input {
   readonly step: string
 }
 
-/** The errors of runs that are held because of their code, and not because a step has failed. */
+/** The errors of runs that are stuck because of their code, and not because a step has failed. */
 export const MISSING_UNDO: RegExp = /no longer calls it with an undo/
 export const isHeldByCode = (reason: string): boolean =>
   /before it is back|the replay failed/.test(reason) || MISSING_UNDO.test(reason)

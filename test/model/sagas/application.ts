@@ -205,7 +205,7 @@ class SagasApplication implements Application<Operation> {
     run.reply = follow(this.#world, run.name, run.handle.result())
   }
 
-  /** Resumes a held run or its held children a few times, and then gives up. */
+  /** Resumes a stuck run or its stuck children a few times, and then gives up. */
   async #repair(run: Run): Promise<void> {
     const { setup } = this.#history
     const child = this.#sagaOf(this.#world.observer, 'child')

@@ -123,7 +123,7 @@ export class StepKeys implements KeyScope {
   }
 }
 
-/** Tells the operator of a held run until when a retry is deduplicated. Empty if no step depends on that. */
+/** Tells the operator of a stuck run until when a retry is deduplicated. Empty if no step depends on that. */
 export function describeKeyExpiry({ steps }: Journal, failed: readonly number[]): string {
   const open = [...steps]
     .filter(([, { keyUsedAt, end, order }]) => keyUsedAt !== undefined && (!end || failed.includes(order)))

@@ -129,7 +129,7 @@ export interface RunRecord {
   readonly frontier?: Frontier | undefined
   /** The names of the classes in the `undoOn` of the parent, for a child that has no policy of its own. */
   readonly undoOn?: readonly string[] | undefined
-  /** Set while a held run retries by itself: since when, how often it was held, and the `order` at which it fails. */
+  /** Set while a stuck run retries by itself: since when, how often it has failed, and the `order` at which it fails. */
   readonly holds?: { readonly sinceMs: number; readonly count: number; readonly at: number } | undefined
   /** Set by a restart of the run or of an ancestor. */
   readonly keptKeys?: KeptKeys | undefined
@@ -156,7 +156,7 @@ export interface RunRecord {
   readonly trace?: string
 }
 
-/** Where the function had stopped when the run last waited or was held; see `execution/stop-point.ts`. */
+/** Where the function had stopped when the run last waited or became stuck; see `execution/stop-point.ts`. */
 export interface Frontier {
   readonly generation: number | undefined
   /** The recorded steps that it was waiting for, by `order`. */
@@ -355,7 +355,7 @@ export const roundOf = ({ run, steps }: Progress, step: string): number | undefi
   (steps.get(step) ?? run).round
 
 /**
- * The name of a journal row that is not a valid step. Earlier releases would compensate a held run, or repeat steps
+ * The name of a journal row that is not a valid step. Earlier releases would compensate a stuck run, or repeat steps
  * under their old keys. They cannot read this row, so they mark the run as stuck, with this name in the error.
  */
 export const REPAIR_MARKER = '(held or repaired run: retry it when all workers have Dure 0.4)'

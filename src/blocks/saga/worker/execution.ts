@@ -264,7 +264,7 @@ export class Execution implements SagaSteps {
     return this.#scheduler.inFlight.track(write)
   }
 
-  /** Prepares to hold the run. An aborted attempt may have had its effect, so its step needs a record to keep its key and its order. */
+  /** Prepares to mark the run as stuck. An aborted attempt may have had its effect, so its step needs a record to keep its key and its order. */
   async recordAborted(): Promise<void> {
     const { journal, aborted } = this.#scheduler
     for (const [name, record] of aborted) {

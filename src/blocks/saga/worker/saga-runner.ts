@@ -28,8 +28,8 @@ import { logUnreceived } from '../unreceived.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import type { Execution } from './execution.ts'
+import { FailedRuns } from './failed-runs.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
-import { HeldRuns } from './held-runs.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { repairJournal } from './repair.ts'
 import { REPLAY_MS, type Replayed, type Replayer, replayCompensations, replayerOf } from './replay.ts'
@@ -56,7 +56,7 @@ export class SagaRunner {
   readonly #ended: EndedSagas
   readonly #code: Replayer
   readonly #stuck: StuckSagas
-  readonly #held: HeldRuns
+  readonly #failed: FailedRuns
   readonly #residents: ResidentRuns
   readonly #journals = new JournalCache()
   /** The journals of the claimed sagas, by id. */
@@ -78,7 +78,7 @@ export class SagaRunner {
     this.#eagerStarts = eagerStarts
     this.#stuck = new StuckSagas(context, definition, health)
     this.#code = replayerOf(context, definition)
-    this.#held = new HeldRuns(context, definition, this.#stuck)
+    this.#failed = new FailedRuns(context, definition, this.#stuck)
     this.#residents = new ResidentRuns(context, definition)
     closed.addEventListener('abort', () => this.#stuck.clearHealth())
     this.#ended = new EndedSagas(context, definition)
@@ -190,7 +190,7 @@ export class SagaRunner {
         journal.stopSignal.throwIfAborted()
         await resident?.resume()
         const isCancelled = execution.isCancellation(outcome.error)
-        if (!isCancelled && (await this.#held.hold(journal, execution, outcome.error))) return true
+        if (!isCancelled && (await this.#failed.markStuck(journal, execution, outcome.error))) return true
         await this.#beginCompensation(journal, execution, outcome.error)
         // A cancellation may interrupt the replay before the function has the results that its compensations use.
         return this.#compensate(journal, isCancelled && execution.isBehind ? undefined : execution)

@@ -25,11 +25,11 @@ const RETRY_BACKOFF: JitteredBackoff = { firstMs: 30_000, maxMs: 10 * 60_000, ji
 const RETRIED_FOR_MS = 23 * 60 * 60_000
 const CLEANUP_STEPS_MAX = 5
 
-/** `retry` holds a run that retries by itself, and `stuck` one that waits for an operator. */
+/** With `retry` the run is stuck and retries by itself. With `stuck` it waits for an operator. */
 type Verdict = 'undo' | 'retry' | 'stuck'
 
-/** Holds the failed runs that `onError` or `undoOn` keep from being compensated. */
-export class HeldRuns {
+/** Marks a failed run as stuck if `onError` or `undoOn` keeps it from being compensated. */
+export class FailedRuns {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
   readonly #stuck: StuckSagas
@@ -43,7 +43,7 @@ export class HeldRuns {
   }
 
   /** Returns false if the run is to be compensated instead. */
-  async hold(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
+  async markStuck(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
     const { saga, id } = journal.claimed
     const { verdict, problem = '' } = await this.#decide(journal, execution, error)
     if (verdict === 'undo') return false
@@ -95,7 +95,7 @@ export class HeldRuns {
           problem: ` (onError returned ${described(action)}: return 'stuck' or 'undo')`,
         }
     } catch (thrown) {
-      // A compensation cannot be taken back, so a faulty `onError` holds the run.
+      // A compensation cannot be taken back, so a faulty `onError` leaves the run stuck.
       return { verdict: 'stuck', problem: ` (onError threw: ${errorText(thrown)})` }
     }
     return { verdict: undoOn === undefined || undoOn.match(error, steps) !== undefined ? 'undo' : 'retry' }
@@ -149,7 +149,7 @@ export class HeldRuns {
     return { dueAt, holds: { sinceMs, count: count + 1, at } }
   }
 
-  /** Reports the first hold and the last to the operator. `count` is set while the run retries by itself. */
+  /** Reports the first failure and the last to the operator. `count` is set while the run retries by itself. */
   #report(id: string, reason: string, err: unknown, count: number | undefined): void {
     if (count === undefined) return this.#stuck.report(id, reason, err)
     if (count === 1) return this.#stuck.report(id, reason, err, 'an automatic retry succeeds')
