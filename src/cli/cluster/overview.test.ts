@@ -152,3 +152,13 @@ test('a member that keeps self-healing off by never starting is reported', () =>
     expect.stringContaining('self-healing is off'),
   ])
 })
+
+test('no keyspace is called unavailable on the word of one side of a network partition', () => {
+  const side = (node: number, leader_id: number | null): NodeOverview => {
+    const keyspaces = [keyspaceInState('products', 'unavailable')]
+    const { status, ...rest } = running(node, '0.6.0')
+    return { ...rest, status: { ...status!, leader_id, unreachable: [3 - node], keyspaces } }
+  }
+  expect(textsOf(side(1, null), side(2, null))).toEqual([expect.stringContaining('check the network')])
+  expect(textsOf(side(1, 1), side(2, null))).toContain('keyspace products is unavailable')
+})

@@ -1,7 +1,13 @@
 import type { NodeAddress } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import type { ProcessInfo, ProcessState } from '../../cluster/supervisor/control-protocol.ts'
-import { authoritativeStatus, type NodeStatus, warningsOf } from '../../cluster/wire/node-status.ts'
+import {
+  authoritativeStatus,
+  isOneSided,
+  isPartitioned,
+  type NodeStatus,
+  warningsOf,
+} from '../../cluster/wire/node-status.ts'
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount, namedList } from '../../foundation/text/counted.ts'
@@ -128,26 +134,23 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
     notices.push({ text, tone: 'bad' })
   }
   notices.push(...partitionNotices(nodes))
-  const warnings = warningsOf(nodes.flatMap(({ status }) => status ?? [])).toSorted(bySeverity)
+  const statuses = nodes.flatMap(({ status }) => status ?? [])
+  const warnings = warningsOf(statuses).toSorted(bySeverity)
   // The critical ones come last, nearest to the prompt.
   for (const warning of warnings.toSorted((a, b) => Number(isCritical(a)) - Number(isCritical(b))))
     notices.push({ text: warning.message, tone: isCritical(warning) ? 'bad' : 'warn' })
   const status = clusterStatus(nodes)
-  if (status !== undefined) notices.push(...healthNotices(status))
-  notices.push(...networkNotices(nodes))
+  // One side of a network partition cannot tell whether a keyspace is unavailable. The table of what works covers all sides.
+  if (status !== undefined)
+    notices.push(...healthNotices(isOneSided(statuses) ? { ...status, keyspaces: [] } : status))
+  if (isPartitioned(statuses)) {
+    const text =
+      'running nodes cannot reach each other: check the network, or undo dure partition with dure heal'
+    notices.push({ text, tone: 'warn' })
+  }
   const versions = differentVersions(nodes)
   if (versions !== undefined) notices.push({ text: versions, tone: 'warn' })
   return notices
-}
-
-/** Reports running nodes that cannot reach each other. Only a client can see that, because it asks both sides. */
-function networkNotices(nodes: readonly NodeOverview[]): Cell[] {
-  const statuses = nodes.flatMap(({ status }) => status ?? [])
-  const unreachable = new Set(statuses.flatMap((status) => status.unreachable))
-  if (!statuses.some(({ node_id }) => unreachable.has(node_id))) return []
-  const text =
-    'running nodes cannot reach each other: check the network, or undo dure partition with dure heal'
-  return [{ text, tone: 'warn' }]
 }
 
 /** The partitions for which some replica knows no leader, and which no responding node leads. */
@@ -173,9 +176,13 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
   const total = Math.max(0, ...reported.map((node) => node.total))
   if (total === 0) return []
   // Nodes on the minority side can elect a partition's leader among themselves, but its `MapLease` stops it from serving.
-  const shares = reported.map(({ node, isCutOff, led }) =>
-    isCutOff ? `node ${node} cannot reach a majority` : `node ${node} leads ${led.length}`,
-  )
+  const cutOff = reported.filter(({ isCutOff }) => isCutOff).map(({ node }) => node)
+  const shares = [
+    ...(cutOff.length > 0 ? [`${namedList('node', cutOff)} cannot reach a majority`] : []),
+    ...reported
+      .filter(({ isCutOff }) => !isCutOff)
+      .map(({ node, led }) => `node ${node} leads ${led.length}`),
+  ]
   const notices: Cell[] = [{ text: `${counted(total, 'partition')}: ${shares.join(', ')}` }]
   // The warning of an unavailable keyspace already names its partitions.
   if (clusterStatus(nodes)?.keyspaces?.some(({ kind, state }) => kind === 'split' && state === 'unavailable'))

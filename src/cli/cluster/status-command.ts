@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { errorText } from '../../blocks/core/error-text.ts'
+import { accessOf } from '../../cluster/wire/keyspace-access.ts'
 import { keyspacesOf } from '../../cluster/wire/node-status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -9,6 +10,7 @@ import { type CommandContext, say, withStore, writeData, writeJson } from '../co
 import { exitCodes } from '../exit-code.ts'
 import { type GlobalOptions, localCluster, storeElsewhere } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
+import { accessColumns, accessRows } from './access-table.ts'
 import {
   clusterStatus,
   learnersOf,
@@ -31,7 +33,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     ['dure status --connect db1:7001 --certificates ./certificates', 'a remote cluster'],
     ['dure status --etcd 127.0.0.1:2379', 'the space that etcd has used; exit code 3 if it is full'],
   ])
-    .description('show each node, the keyspaces that lack replicas, and warnings')
+    .description('show each node, what works during an outage, and warnings')
     .option('--strict', 'exit with code 1 if a keyspace is under-replicated')
     .action(async (_own, command) => {
       const options: StatusOptions = command.optsWithGlobals()
@@ -60,6 +62,7 @@ async function localStatus(context: CommandContext, options: StatusOptions): Pro
   context.exitCode = statusExitCode(found, options)
   if (options.json) return writeJson(context, { nodes: found })
   await writeTable(context, found)
+  sayWhatWorks(context, found)
   sayBelowTable(context, [
     ...overviewNotices(found),
     ...(await checkSchedules(context, options)),
@@ -72,6 +75,7 @@ async function remoteStatus(context: CommandContext, options: StatusOptions): Pr
   context.exitCode = statusExitCode(found, options)
   if (options.json) return writeJson(context, { nodes: found })
   await writeTable(context, found)
+  sayWhatWorks(context, found)
   sayBelowTable(context, [
     ...remoteNotices(found),
     ...overviewNotices(found),
@@ -127,6 +131,12 @@ function writeTable(
     context,
     renderTable(overviewColumns.toSpliced(1, 0, ...extra), rows, context.styles.stdout),
   )
+}
+
+/** Goes to stderr like the notices, because scripts read the table of nodes from stdout. */
+function sayWhatWorks(context: CommandContext, nodes: readonly NodeOverview[]): void {
+  const rows = accessRows(accessOf(nodes.flatMap(({ status }) => status ?? [])))
+  if (rows.length > 0) say(context, `\n${renderTable(accessColumns, rows, context.styles.stderr).trimEnd()}`)
 }
 
 function sayBelowTable(context: CommandContext, lines: readonly Cell[]): void {

@@ -76,6 +76,18 @@ export interface KeyspaceStatus {
   readonly survives_zone_loss: boolean | null
   /** What is wrong and what to do; null if the keyspace is healthy. */
   readonly warning: string | null
+  /** What works for a client of this node. Older releases omit it. */
+  readonly serves?: ServedCalls
+}
+
+/** The keys of a keyspace for which a call succeeds. */
+export type KeyShare = 'all' | 'some' | 'none'
+
+export interface ServedCalls {
+  readonly writes: KeyShare
+  /** Reads with the keyspace's own consistency. */
+  readonly reads: KeyShare
+  readonly eventual_reads: KeyShare
 }
 
 export interface RebuildProgress {
@@ -142,3 +154,13 @@ export const warningsOf = (statuses: readonly Pick<NodeStatus, 'warnings'>[]): N
     statuses.flatMap(({ warnings = [] }) => warnings).map((each) => [warningId(each), each]),
   ).values(),
 ]
+
+/** Whether some of the nodes that respond cannot reach each other. Only a client can see that, because it asks both sides. */
+export function isPartitioned(statuses: readonly NodeStatus[]): boolean {
+  const unreachable = new Set(statuses.flatMap((status) => status.unreachable))
+  return statuses.some(({ node_id }) => unreachable.has(node_id))
+}
+
+/** Whether no status describes the whole cluster: the network is partitioned, and no side has a leader. */
+export const isOneSided = (statuses: readonly NodeStatus[]): boolean =>
+  statuses.every(({ leader_id }) => leader_id === null) && isPartitioned(statuses)

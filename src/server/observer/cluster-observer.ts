@@ -1,5 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { authoritativeStatus, type NodeStatus, warningsOf } from '../../cluster/wire/node-status.ts'
+import { accessOf } from '../../cluster/wire/keyspace-access.ts'
+import {
+  authoritativeStatus,
+  isOneSided,
+  type NodeStatus,
+  warningsOf,
+} from '../../cluster/wire/node-status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/network/tls.ts'
 import { ListHistory } from '../timeline/list-history.ts'
@@ -122,7 +128,6 @@ export class ClusterObserver {
       status && lives.last?.fact.life === 'running' ? [status] : [],
     )
     const current = authoritativeStatus(running)
-    const warnings = warningsOf(running)
     return {
       now_ms: nowMs(),
       began_ms: this.#beganMs,
@@ -131,7 +136,7 @@ export class ClusterObserver {
       voters: newest?.members.filter(({ role }) => role === 'voter').map(({ node_id }) => node_id) ?? [],
       commands: this.#options.commands,
       nodes: [...this.#nodes].map(([node, memory]) => nodeUpdate(node, memory, after)),
-      ...(current && { health: { ...healthOf(current), ...(warnings.length > 0 && { warnings }) } }),
+      ...(current && { health: healthOf(current, running) }),
     }
   }
 
@@ -394,11 +399,18 @@ function nodeUpdate(
   }
 }
 
-const healthOf = ({ keyspaces = [], members, maintenance = false }: NodeStatus): ClusterHealth => ({
-  keyspaces: keyspaces.filter(({ state }) => state === 'unavailable' || state === 'under-replicated'),
-  dead: members.filter(({ dead }) => dead).map(({ node_id }) => node_id),
-  maintenance,
-})
+function healthOf(current: NodeStatus, all: readonly NodeStatus[]): ClusterHealth {
+  const { keyspaces = [], members, maintenance = false } = current
+  const [access, warnings] = [accessOf(all), warningsOf(all)]
+  return {
+    keyspaces: keyspaces.filter(({ state }) => state === 'unavailable' || state === 'under-replicated'),
+    ...(access.length > 0 && { access }),
+    ...(isOneSided(all) && { is_one_sided: true }),
+    dead: members.filter(({ dead }) => dead).map(({ node_id }) => node_id),
+    maintenance,
+    ...(warnings.length > 0 && { warnings }),
+  }
+}
 
 const shown = ({ log_bytes, version, last_index, partitions }: NodeStatus) => ({
   log_bytes,

@@ -1,3 +1,4 @@
+import type { KeyspaceAccess } from '../../cluster/wire/keyspace-access.ts'
 import type { KeyspaceStatus, NodeStatus, NodeWarning } from '../../cluster/wire/node-status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockStatistics, SecondStatistics, StateChange } from '../timeline/timeline-json.ts'
@@ -53,6 +54,10 @@ export interface DashboardState {
 export interface ClusterHealth {
   /** The keyspaces with settings that are not healthy. */
   readonly keyspaces: readonly KeyspaceStatus[]
+  /** What works in each keyspace; absent if every call works through every node that responds. */
+  readonly access?: readonly KeyspaceAccess[]
+  /** Set if `keyspaces` counts only the replicas on one side of a network partition, because no side has a leader. */
+  readonly is_one_sided?: true
   readonly dead: readonly number[]
   readonly maintenance: boolean
   /** The warnings of all nodes that respond; absent if there are none. */

@@ -10,8 +10,9 @@ import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { majoritySize } from '../../../protocols/raft/quorum/majority.ts'
 import { endpoint, type Network } from '../../../runtime/network.ts'
+import { shareOf } from '../../wire/keyspace-access.ts'
 import { CLUSTER_LOST_MAJORITY } from '../../wire/lost-majority.ts'
-import type { NodeStatus } from '../../wire/node-status.ts'
+import type { KeyShare, NodeStatus, ServedCalls } from '../../wire/node-status.ts'
 import type { Group } from '../group/group.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
 import type { Keyspaces } from '../state-machine/catalog/keyspaces.ts'
@@ -25,6 +26,7 @@ import { type Assessment, adviseReturn, keyspaceStatus, liveReplicas } from './k
 export class KeyspaceHealth {
   readonly #keyspaces: Keyspaces
   readonly #leaderless: Leaderless
+  readonly #self: NodeId
   readonly #members: readonly NodeId[]
   readonly #voters: readonly NodeId[]
   readonly #live: readonly NodeId[]
@@ -34,6 +36,7 @@ export class KeyspaceHealth {
   constructor({ raft, stateMachine }: Group, leaderless: Leaderless, network: Network) {
     this.#keyspaces = stateMachine.keyspaces
     this.#leaderless = leaderless
+    this.#self = raft.id
     this.#members = membersOf(raft.membership)
     this.#voters = raft.membership.voters
     const hasLeader = raft.leader !== undefined
@@ -87,6 +90,7 @@ export class KeyspaceHealth {
       live: this.#countLive(this.#voters),
       configured: this.#voters.length,
       outage: this.#clusterOutage,
+      serves: this.#servedByLeaders('all', 'all'),
       candidates: this.#live.length,
       absent: this.#absent(this.#voters),
       survivesZoneLoss: () => survivesZoneLoss(this.#voters, this.#keyspaces.memberHealth.zones),
@@ -116,6 +120,10 @@ export class KeyspaceHealth {
       configured,
       // The cluster's outage comes first, so that a node in a minority never advises a recovery.
       outage: this.#clusterOutage ?? this.#splitOutage(name, lost, total),
+      serves: this.#servedByLeaders(
+        shareOf(partitions, (partition) => !lost.includes(partition)),
+        shareOf(partitions, (partition) => liveOf(partition) > 0),
+      ),
       rebuild: isActive ? { done: total - incomplete.length, total, unit: 'partitions' } : undefined,
       candidates,
       absent: this.#absent(assignable),
@@ -142,9 +150,12 @@ export class KeyspaceHealth {
       ? `no quorum until its rebuild ends (${liveReplicas(live, settings.copies)})`
       : this.#quorumOutage(live, settings, holders)
     const outage = this.#clusterOutage ?? (isLost ? noQuorum : undefined)
+    // A node without a replica forwards even an eventual read to the primary.
+    const isReadable = holders.includes(this.#self) || hasPrimary || (outage === undefined && live > 0)
     return {
       ...this.#assessReplicated(name, settings, live, this.#members),
       outage: outage ?? (holders.length === 0 ? 'it is being created' : undefined),
+      serves: this.#servedByLeaders(isLost || live === 0 ? 'none' : 'all', isReadable ? 'all' : 'none'),
       rebuild: isRebuilding ? { done: live, total: assigned, unit: 'replicas' } : undefined,
       survivesZoneLoss: () => survivesZoneLoss(holders, this.#keyspaces.memberHealth.zones, toFailOver),
     }
@@ -182,6 +193,7 @@ export class KeyspaceHealth {
     return {
       ...replicated,
       outage: health.isAvailable ? undefined : this.#quorumOutage(live, settings, this.#members),
+      serves: health.serves,
       rebuild: progress && { ...progress, unit: 'steps' },
       survivesZoneLoss: () => health.survivesZoneLoss,
     }
@@ -193,7 +205,7 @@ export class KeyspaceHealth {
     settings: ReplicatedSettings,
     live: number,
     nodes: readonly NodeId[],
-  ): Omit<Assessment, 'outage' | 'survivesZoneLoss'> {
+  ): Omit<Assessment, 'outage' | 'serves' | 'survivesZoneLoss'> {
     const assignable = staying(nodes, this.#keyspaces.leavingMembers)
     return {
       name,
@@ -204,6 +216,12 @@ export class KeyspaceHealth {
       candidates: this.#countLive(assignable),
       absent: this.#absent(assignable),
     }
+  }
+
+  /** `led` is the share of the keys whose group can have a leader, and `stored` of those with a live replica. */
+  #servedByLeaders(led: KeyShare, stored: KeyShare): ServedCalls {
+    const share = this.#clusterOutage === undefined ? led : 'none'
+    return { writes: share, reads: share, eventual_reads: stored }
   }
 
   #quorumOutage(live: number, { copy, copies }: ReplicatedSettings, nodes: readonly NodeId[]): string {

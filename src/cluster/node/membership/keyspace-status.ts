@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import { counted, namedList } from '../../../foundation/text/counted.ts'
-import type { KeyspaceStatus, RebuildProgress } from '../../wire/node-status.ts'
+import type { KeyspaceStatus, RebuildProgress, ServedCalls } from '../../wire/node-status.ts'
 
 /** What `KeyspaceHealth` finds out about a keyspace of any kind. */
 export interface Assessment extends Pick<KeyspaceStatus, 'name' | 'kind'> {
@@ -8,6 +8,7 @@ export interface Assessment extends Pick<KeyspaceStatus, 'name' | 'kind'> {
   readonly configured: number
   /** Why some key is unavailable, and what to do. */
   readonly outage: string | undefined
+  readonly serves: ServedCalls
   readonly rebuild?: RebuildProgress | undefined
   /** The warning if the cluster has fewer members than the keyspace has replicas, and all of them are live. */
   readonly shortage?: string | undefined
@@ -30,6 +31,7 @@ export function keyspaceStatus(found: Assessment, hasZones: boolean): KeyspaceSt
     rebuild: state === 'healthy' ? null : rebuild,
     survives_zone_loss: hasZones ? found.survivesZoneLoss() : null,
     warning: state === 'healthy' ? null : warningOf(found),
+    serves: found.serves,
   }
 }
 

@@ -1,8 +1,11 @@
 import { describe, expect, test } from 'vitest'
+import type { KeyspaceAccess } from '../../../cluster/wire/keyspace-access.ts'
+import type { KeyShare } from '../../../cluster/wire/node-status.ts'
+import { keyspaceInState } from '../../../cluster/wire/testing/keyspace-in-state.ts'
 import type { DashboardState, ProcessStateChange } from '../../../server/observer/dashboard-state.ts'
 import type { StateChange } from '../../../server/timeline/timeline-json.ts'
 import { commandLine } from './command-line.ts'
-import { conditionOf, conditionSince, reach, whyMinorityStopped } from './condition.ts'
+import { conditionOf, conditionSince, reach, whyMinorityStopped, withHealth } from './condition.ts'
 import { applyState, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
 import { en } from './messages/en.ts'
 import { ko } from './messages/ko.ts'
@@ -126,8 +129,9 @@ describe('the cluster at a moment', () => {
     )
     expect(at(dead, 700)).toMatchObject({
       level: 'stopped',
-      headline: 'No majority: nothing can be written',
-      meaning: '2 of 5 nodes reach each other, and 3 are needed. Nodes 3, 4 and 5 are stopped.',
+      headline: 'The cluster has no majority',
+      meaning:
+        '2 of 5 nodes reach each other, and 3 are needed. Nodes 3, 4 and 5 are stopped. Ordinary keyspaces, jobs, topics and sagas cannot be written.',
     })
   })
 })
@@ -175,8 +179,8 @@ describe('partitions without a leader', () => {
 
   test('are counted, and the page does not say that all reads and writes are served', () => {
     expect([en, ko].map((words) => told(3_000, many, words).meaning)).toEqual([
-      '44 partitions have no leader (1, 3, 5, 7, 9, …): their keys cannot be read or written. The other 3 nodes serve the remaining keys. Node 3 leads in term 2.',
-      '파티션 44개(1, 3, 5, 7, 9번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다. 그 밖의 키는 나머지 노드 3개가 처리합니다. 3번 노드가 리더입니다(임기 2).',
+      '44 partitions have no leader (1, 3, 5, 7, 9, …): their keys allow only eventual reads. The other 3 nodes serve the remaining keys. Node 3 leads in term 2.',
+      '파티션 44개(1, 3, 5, 7, 9번 등)에 리더가 없습니다. 그 안의 키에는 최종 일관성 읽기만 가능합니다. 그 밖의 키는 나머지 노드 3개가 처리합니다. 3번 노드가 리더입니다(임기 2).',
     ])
     expect(told(3_000, [4, 7]).meaning).toMatch(/^Partitions 4 and 7 have no leader/)
     expect(told(3_000, []).meaning).toBe('The other 3 serve reads and writes. Node 3 leads in term 2.')
@@ -228,4 +232,35 @@ test('a button says what to type', () => {
   expect(commandLine({ command: 'kill', node: 3 }, commands)).toBe('npx dure kill 3 --directory ./a')
   expect(commandLine({ command: 'partition', split: '1|2,3' }, null)).toBe('dure partition --split "1|2,3"')
   expect(commandLine({ command: 'heal' }, null)).toBe('dure heal')
+})
+
+describe('the headline with the health of the keyspaces', () => {
+  const nodes = { headline: 'Nodes', meaning: 'About the nodes.', groups: [], voters: VOTERS, needed: 3 }
+  const access = (name: string, writes: KeyShare): KeyspaceAccess => ({
+    name,
+    kind: name === '+system' ? 'system' : 'quorum',
+    through: [{ nodes: [1], writes, reads: writes, eventual_reads: 'all' }],
+  })
+  const health = (...all: KeyspaceAccess[]) => ({
+    keyspaces: [keyspaceInState('visits', 'unavailable')],
+    access: all,
+    dead: [],
+    maintenance: false,
+  })
+
+  test('names what is still written without a majority', () => {
+    const stopped = { ...nodes, level: 'stopped', leader: undefined, term: undefined } as const
+    const found = health(access('+system', 'none'), access('visits', 'none'), access('carts', 'all'))
+    expect(withHealth(stopped, found, en).meaning).toBe(
+      'About the nodes. Keyspace carts is still accepting writes.',
+    )
+  })
+
+  test.for([
+    ['none', 'Keyspace visits is unavailable'],
+    ['some', 'Keyspace visits is partly unavailable'],
+  ] as const)('says whether a keyspace serves %s of its keys', ([share, headline]) => {
+    const led = { ...nodes, level: 'going-on', leader: 1, term: 1 } as const
+    expect(withHealth(led, health(access('visits', share)), en).headline).toBe(headline)
+  })
 })

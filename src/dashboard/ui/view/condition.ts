@@ -61,7 +61,11 @@ export function conditionOf(
   if (main.length === 0) {
     const most = Math.max(0, ...groups.map((group) => votes(group, members)))
     const headline = moments.length === 0 ? messages.unknown : messages.stopped
-    const meaning = sentences(messages.reached(most, members.length, needed), also)
+    const meaning = sentences(
+      messages.reached(most, members.length, needed),
+      missing && `${missing}.`,
+      messages.needsMajority,
+    )
     return { ...common, level: 'stopped', headline, meaning }
   }
   if (leader === undefined) {
@@ -86,9 +90,18 @@ export function conditionOf(
 export function withHealth(
   nodes: Condition,
   health: ClusterHealth | undefined,
-  { replicas: messages }: Messages,
+  { replicas: messages, access: accessMessages }: Messages,
 ): Condition {
-  if (health === undefined || nodes.leader === undefined) return nodes
+  if (health === undefined || nodes.level === 'electing') return nodes
+  const { access = [] } = health
+  if (nodes.leader === undefined) {
+    const writable = access
+      .filter(({ kind, through }) => kind !== 'system' && through.some(({ writes }) => writes !== 'none'))
+      .map(({ name }) => name)
+    return writable.length === 0
+      ? nodes
+      : { ...nodes, meaning: sentences(nodes.meaning, accessMessages.stillWritten(writable)) }
+  }
   const namesIn = (wanted: string): string[] =>
     health.keyspaces.filter(({ state }) => state === wanted).map(({ name }) => name)
   const [unavailable, weakened] = [namesIn('unavailable'), namesIn('under-replicated')]
@@ -98,7 +111,13 @@ export function withHealth(
   )
   if (unavailable.length > 0) {
     const meaning = sentences(`${nodes.headline}.`, messages.othersServed, healing)
-    return { ...nodes, level: 'stopped', headline: messages.unavailable(unavailable), meaning }
+    const isPartial = access.some(
+      ({ name, through }) =>
+        unavailable.includes(name) &&
+        through.some(({ writes, reads }) => writes !== 'none' || reads !== 'none'),
+    )
+    const headline = isPartial ? messages.partlyUnavailable : messages.unavailable
+    return { ...nodes, level: 'stopped', headline: headline(unavailable), meaning }
   }
   const meaning = sentences(nodes.meaning, healing)
   if (weakened.length === 0) return { ...nodes, meaning }
@@ -141,7 +160,7 @@ export function conditionSince(
 }
 
 /**
- * Explains in one sentence why a minority accepts no writes, and names its former leader if it had one.
+ * Explains in one sentence why a minority has no leader, and names its former leader if it had one.
  */
 export function whyMinorityStopped(
   histories: readonly NodeHistory[],
@@ -154,7 +173,7 @@ export function whyMinorityStopped(
   const reached = [votes(minority, voters), voters.length, needed] as const
   const led = minority.find((node) => ledBefore(histories.find((history) => history.node === node)!, atMs))
   return led === undefined
-    ? messages.acceptNothing(minority, ...reached)
+    ? messages.cannotElect(minority, ...reached)
     : messages.steppedDown(led, ...reached)
 }
 

@@ -19,6 +19,8 @@ export const member = z.object({
   dead: z.boolean().optional().meta({ description: 'It was down for `--dead-after`.' }),
 })
 
+const keyShare = z.enum(['all', 'some', 'none'])
+
 const keyspace = z.object({
   name: z.string(),
   kind: z.enum(['system', 'split', 'primary', 'quorum', 'counter', 'set']),
@@ -31,6 +33,10 @@ const keyspace = z.object({
     .meta({ description: 'Null unless missing replicas are being rebuilt.' }),
   survives_zone_loss: z.boolean().nullable().meta({ description: 'Null if no node has a zone.' }),
   warning: z.string().nullable().meta({ description: 'What is wrong and what to do. Null if healthy.' }),
+  serves: z
+    .object({ writes: keyShare, reads: keyShare, eventual_reads: keyShare })
+    .optional()
+    .meta({ description: 'The keys for which each kind of call succeeds, for a client of this node.' }),
 })
 
 const warning = z.object({

@@ -5,6 +5,8 @@ import { placedMembers, reserveMembers, ringMembers } from '../../../../protocol
 import { survivesZoneLoss, type Zones, zoneOf } from '../../../../protocols/placement/zones.ts'
 import type { EarlierRing, RingRecord } from '../../../../protocols/quorum/ring-record.ts'
 import { placementOf } from '../../../client/rings.ts'
+import { shareOf } from '../../../wire/keyspace-access.ts'
+import type { KeyShare, ServedCalls } from '../../../wire/node-status.ts'
 
 /** The replicas of a key on one ring. */
 export interface Owners {
@@ -21,6 +23,7 @@ export interface LeaderlessHealth {
   /** Replicas that are still being built do not count. */
   readonly liveReplicas: number
   readonly isAvailable: boolean
+  readonly serves: ServedCalls
   readonly survivesZoneLoss: boolean
 }
 
@@ -72,9 +75,7 @@ export class KeyspaceRings {
 
   /** Whether every key has `needed` replicas among the nodes that `has` accepts, on each ring that counts for it. */
   covers(has: (node: NodeId) => boolean, needed: number): boolean {
-    return this.#counted(this.#rings).every(
-      ({ nodes, placed }) => placed.some(has) && nodes.filter(has).length >= Math.min(needed, nodes.length),
-    )
+    return this.#shareCovered(has, needed) === 'all'
   }
 
   /**
@@ -113,15 +114,26 @@ export class KeyspaceRings {
     const members = ringMembers(current.name, copies)
     const isSloppy = usesSloppyQuorum(this.#settings)
     const needed = isSloppy ? 1 : Math.max(read, write)
+    const stored = shareOf(this.#counted(complete), ({ placed }) => placed.some(isLive))
+    const hasFallbacks = members.filter(isLive).length >= Math.min(write, members.length)
+    const { writes, reads }: Omit<ServedCalls, 'eventual_reads'> = isSloppy
+      ? { writes: hasFallbacks ? 'all' : 'none', reads: stored }
+      : { writes: this.#shareCovered(isLive, write), reads: this.#shareCovered(isLive, read) }
     return {
       liveReplicas,
-      isAvailable: isSloppy
-        ? liveReplicas > 0 && members.filter(isLive).length >= Math.min(write, members.length)
-        : this.covers(isLive, needed),
+      isAvailable: writes === 'all' && reads === 'all',
+      serves: { writes, reads, eventual_reads: stored },
       survivesZoneLoss: distinctOwners(current).every(({ nodes }) =>
         survivesZoneLoss(nodes, zones, Math.min(needed, nodes.length)),
       ),
     }
+  }
+
+  #shareCovered(has: (node: NodeId) => boolean, needed: number): KeyShare {
+    return shareOf(
+      this.#counted(this.#rings),
+      ({ nodes, placed }) => placed.some(has) && nodes.filter(has).length >= Math.min(needed, nodes.length),
+    )
   }
 
   #counted(rings: readonly Ring[]): Owners[] {
@@ -165,9 +177,12 @@ export function estimateHealth(
   const copiesPerZone = Math.max(1, copies - countZones(members) + 1)
   const liveReplicas = copies - Math.min(copies, down.length, countZones(down) * copiesPerZone)
   const needed = usesSloppyQuorum(settings) ? 1 : Math.min(copies, Math.max(settings.read, settings.write))
+  const shareWith = (count: number): KeyShare =>
+    liveReplicas >= count ? 'all' : members.length - down.length >= count ? 'some' : 'none'
   return {
     liveReplicas,
     isAvailable: liveReplicas >= needed,
+    serves: { writes: shareWith(needed), reads: shareWith(needed), eventual_reads: shareWith(1) },
     survivesZoneLoss: copies - copiesPerZone >= needed,
   }
 }

@@ -5,6 +5,7 @@ import { ActionButton, CommandBar } from '../shell/commands.tsx'
 import { NotFound, type SectionProps } from '../shell/parts.tsx'
 import { dashboardState, lostSince, moments } from '../state.ts'
 import { Tour, TourButton } from '../tour/tour.tsx'
+import { AccessTable } from './access-table.tsx'
 import { Headline, LiveMark } from './headline.tsx'
 import { Lanes } from './lanes.tsx'
 import { NodesTable } from './nodes-table.tsx'
@@ -43,6 +44,7 @@ function Cluster() {
       {moments.value.length > 0 && <Nodes />}
       {/* Below the nodes, so that their buttons do not move when these appear. */}
       <Warnings />
+      <AccessTable />
       <Replicas />
       {isWhole && <Lanes />}
     </>

@@ -5,7 +5,7 @@ import { condition, health, lostSince } from '../state.ts'
 
 /** The keyspaces that are under-replicated or unavailable, each with the progress of its rebuild. */
 export function Replicas() {
-  const keyspaces = health.value?.keyspaces ?? []
+  const keyspaces = health.value?.is_one_sided ? [] : (health.value?.keyspaces ?? [])
   if (keyspaces.length === 0 || lostSince.value !== undefined || condition.value.level === 'electing')
     return null
   const text = messages.value.replicas

@@ -41,7 +41,8 @@ export const en = {
   units: { hours: ' h', minutes: ' min', seconds: ' s' },
   condition: {
     unknown: 'No node is known yet',
-    stopped: 'No majority: nothing can be written',
+    stopped: 'The cluster has no majority',
+    needsMajority: 'Ordinary keyspaces, jobs, topics and sagas cannot be written.',
     reached: (most: number, all: number, needed: number) =>
       `${most} of ${all} nodes reach each other, and ${needed} are needed.`,
     electing: 'The nodes are electing a leader',
@@ -63,12 +64,24 @@ export const en = {
     },
     steppedDown: (node: number, reached: number, all: number, needed: number) =>
       `Node ${node} stepped down because it reaches only ${reached} of ${all} nodes: ${rule(needed)}.`,
-    acceptNothing: (nodes: readonly number[], reached: number, all: number, needed: number) =>
+    cannotElect: (nodes: readonly number[], reached: number, all: number, needed: number) =>
       nodes.length === 1
-        ? `Node ${nodes[0]} accepts nothing because it reaches only ${reached} of ${all} nodes: ${rule(needed)}.`
-        : `Nodes ${listed(nodes)} accept nothing because they reach only ${reached} of ${all} nodes: ${rule(needed)}.`,
+        ? `Node ${nodes[0]} cannot elect a leader because it reaches only ${reached} of ${all} nodes: ${rule(needed)}.`
+        : `Nodes ${listed(nodes)} cannot elect a leader because they reach only ${reached} of ${all} nodes: ${rule(needed)}.`,
+  },
+  access: {
+    title: 'What works now',
+    through: 'Through nodes',
+    writes: 'Writes',
+    reads: 'Reads',
+    eventualReads: 'Eventual reads',
+    ordinary: 'Ordinary keyspaces, jobs, topics and sagas',
+    shares: { all: 'yes', some: 'some keys', none: 'no' },
+    hint: 'A row holds for a client of any one of its nodes. In a network partition, each side may serve other keys. An eventual read may return an old value.',
+    stillWritten: (names: readonly string[]) => `${keyspacesAre(names)} still accepting writes.`,
   },
   replicas: {
+    partlyUnavailable: (names: readonly string[]) => `${keyspacesAre(names)} partly unavailable`,
     unavailable: (names: readonly string[]) => `${keyspacesAre(names)} unavailable`,
     underReplicated: (names: readonly string[]) => `${keyspacesAre(names)} under-replicated`,
     othersServed: 'The other keyspaces serve reads and writes.',
@@ -79,7 +92,7 @@ export const en = {
     maintenance: 'Maintenance is on, so no rebuild starts.',
     title: 'Keyspaces that lack replicas',
     states: { healthy: 'healthy', 'under-replicated': 'under-replicated', unavailable: 'unavailable' },
-    live: (live: number, all: number) => `${live} of ${all} replicas live`,
+    live: (live: number, all: number) => `${live} of ${all} replicas reachable`,
     units: { partitions: 'partitions', replicas: 'replicas', steps: 'steps' },
     rebuilding: (done: number, total: number, unit: string) =>
       `Rebuilding: ${done} of ${total} ${unit} complete`,
@@ -260,10 +273,10 @@ export const en = {
       count === 1 ? 'Its partition has a leader.' : `All ${count} partitions have a leader.`,
     unled: (partitions: readonly number[]) =>
       partitions.length === 1
-        ? `Partition ${partitions[0]} has no leader: its keys cannot be read or written.`
+        ? `Partition ${partitions[0]} has no leader: its keys allow only eventual reads.`
         : partitions.length > NAMED_MAX
-          ? `${partitions.length} partitions have no leader (${partitions.slice(0, NAMED_MAX).join(', ')}, …): their keys cannot be read or written.`
-          : `Partitions ${listed(partitions)} have no leader: their keys cannot be read or written.`,
+          ? `${partitions.length} partitions have no leader (${partitions.slice(0, NAMED_MAX).join(', ')}, …): their keys allow only eventual reads.`
+          : `Partitions ${listed(partitions)} have no leader: their keys allow only eventual reads.`,
     absent: (count: number): string =>
       count === 1
         ? '1 partition is on no node that answers: its keys cannot be read or written.'

@@ -36,7 +36,8 @@ export const ko: Messages = {
   units: { hours: '시간', minutes: '분', seconds: '초' },
   condition: {
     unknown: '아직 알려진 노드가 없습니다',
-    stopped: '과반수가 없어 아무것도 쓸 수 없습니다',
+    stopped: '클러스터에 과반수가 없습니다',
+    needsMajority: '일반 키스페이스, 작업, 토픽, 사가에는 쓸 수 없습니다.',
     reached: (most, all, needed) =>
       `노드 ${all}개 중 ${most}개만 서로 연결되어 있고, ${needed}개가 필요합니다.`,
     electing: '노드들이 리더를 뽑고 있습니다',
@@ -49,10 +50,22 @@ export const ko: Messages = {
     missing: (all) => all.map(({ trouble, nodes }) => `${listed(nodes)}: ${troubles[trouble]}`).join(', '),
     steppedDown: (node, reached, all, needed) =>
       `${node}번 노드는 노드 ${all}개 중 ${reached}개에만 연결되어 리더에서 물러났습니다. ${rule(needed)}`,
-    acceptNothing: (nodes, reached, all, needed) =>
-      `${listed(nodes)}는 노드 ${all}개 중 ${reached}개에만 연결되어 아무것도 받지 않습니다. ${rule(needed)}`,
+    cannotElect: (nodes, reached, all, needed) =>
+      `${listed(nodes)}는 노드 ${all}개 중 ${reached}개에만 연결되어 리더를 뽑을 수 없습니다. ${rule(needed)}`,
+  },
+  access: {
+    title: '지금 되는 것',
+    through: '접속한 노드',
+    writes: '쓰기',
+    reads: '읽기',
+    eventualReads: '최종 일관성 읽기',
+    ordinary: '일반 키스페이스, 작업, 토픽, 사가',
+    shares: { all: '가능', some: '일부 키', none: '불가' },
+    hint: '각 행은 그 노드 중 하나에 접속한 클라이언트를 기준으로 합니다. 네트워크가 분할되면 처리할 수 있는 키가 쪽마다 다를 수 있습니다. 최종 일관성 읽기는 오래된 값을 돌려줄 수 있습니다.',
+    stillWritten: (names) => `${keyspaces(names)}에는 계속 쓸 수 있습니다.`,
   },
   replicas: {
+    partlyUnavailable: (names) => `${keyspaces(names)}의 일부를 사용할 수 없습니다`,
     unavailable: (names) => `${keyspaces(names)}를 사용할 수 없습니다`,
     underReplicated: (names) => `${keyspaces(names)}의 복제본이 부족합니다`,
     othersServed: '나머지 키스페이스는 읽고 쓸 수 있습니다.',
@@ -60,7 +73,7 @@ export const ko: Messages = {
     maintenance: '유지 보수 모드여서 재구축을 시작하지 않습니다.',
     title: '복제본이 부족한 키스페이스',
     states: { healthy: '정상', 'under-replicated': '복제본 부족', unavailable: '사용 불가' },
-    live: (live, all) => `복제본 ${all}개 중 ${live}개 정상`,
+    live: (live, all) => `복제본 ${all}개 중 ${live}개 연결됨`,
     units: { partitions: '파티션', replicas: '복제본', steps: '단계' },
     rebuilding: (done, total, unit) => `재구축 중: ${unit} ${total}개 중 ${done}개 완료`,
     waiting: '진행 중인 재구축이 없습니다.',
@@ -236,8 +249,8 @@ export const ko: Messages = {
     allLed: (count) => `파티션 ${count}개에 모두 리더가 있습니다.`,
     unled: (partitions) =>
       partitions.length > NAMED_MAX
-        ? `파티션 ${partitions.length}개(${partitions.slice(0, NAMED_MAX).join(', ')}번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`
-        : `${partitions.join(', ')}번 파티션에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
+        ? `파티션 ${partitions.length}개(${partitions.slice(0, NAMED_MAX).join(', ')}번 등)에 리더가 없습니다. 그 안의 키에는 최종 일관성 읽기만 가능합니다.`
+        : `${partitions.join(', ')}번 파티션에 리더가 없습니다. 그 안의 키에는 최종 일관성 읽기만 가능합니다.`,
     absent: (count) =>
       `파티션 ${count}개는 응답하는 노드에 복제본이 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
     copy: '복제본',
