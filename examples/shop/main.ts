@@ -26,7 +26,7 @@ const options = {
   port: { type: 'string' },
   /** Puts the page where it is beside `dure up` with this base port. `--port` overrides it. */
   'base-port': { type: 'string' },
-  /** Removes the fault controls. */
+  /** Removes the fault controls and the product form. */
   'read-only': { type: 'boolean', default: false },
   /** How the tour stops the payment service. With SIGTERM, the service first hands over its work. */
   signal: { type: 'string', default: 'SIGKILL' },
@@ -41,6 +41,8 @@ const cleanup = new AsyncDisposableStack()
 const interrupted = new Promise((resolve) => {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, resolve)
 })
+// `dure up` says this itself.
+if (DURE_DIRECTORY === undefined) process.once('SIGINT', () => console.error('\nstopping …'))
 try {
   await Promise.race([run(), interrupted])
 } catch (error) {

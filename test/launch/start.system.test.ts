@@ -58,6 +58,12 @@ test('npm start -- --idle runs five nodes with real places and no shop, until Ct
   await expect(fetch(`http://127.0.0.1:${basePort}/status`)).rejects.toThrow()
 })
 
+test('a Ctrl-C while the nodes start is acknowledged, and the rest of the start is skipped', async () => {
+  await using started = await npmStart([...flags, '--nodes=1'], /starting 1 node/)
+  expect(await started.interrupt()).toEqual({ code: 0, signal: null })
+  await expect.poll(started.output, SOON).toMatch(/starting 1 node in .*\n+stopping …\nstopped\n$/)
+})
+
 test('Ctrl-C ends every process of the shop, and a second start continues its orders', async () => {
   await using first = await npmStart(flags, SHOP_IS_OPEN)
   const processes = new Descendants(first.pid)

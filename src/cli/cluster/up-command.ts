@@ -191,10 +191,22 @@ async function run(
   })
   killed.addEventListener('abort', () => void supervisor.kill(), { once: true })
 
+  let hasSaidStopping = false
+  const sayStopping = (): void => {
+    if (hasSaidStopping) return
+    hasSaidStopping = true
+    // The terminal or the reader of a pipe may be gone. A message that cannot be shown must not abort the shutdown.
+    context.shell.stderr.on('error', () => {})
+    say(context, `\n${stderr('quiet', 'stopping …')}`)
+  }
+  // Nodes that are starting finish that first, which can take a while, so Ctrl-C is acknowledged at once.
+  interrupted.addEventListener('abort', sayStopping, { once: true })
+
   const beganMs = performance.now()
   try {
     await supervisor.start()
     isUp = true
+    if (interrupted.aborted) return
     await showNodes(context, nodes, performance.now() - beganMs, options)
     await openDashboard()
     const peers = nodes.map(({ peer }) => peer)
@@ -209,9 +221,8 @@ async function run(
     }
     await stopping
   } finally {
-    // The terminal or the reader of a pipe may be gone. A message that cannot be shown must not abort the shutdown.
-    context.shell.stderr.on('error', () => {})
-    if (isUp) say(context, `\n${stderr('quiet', 'stopping …')}`)
+    interrupted.removeEventListener('abort', sayStopping)
+    if (isUp) sayStopping()
     await program?.stop()
     await dashboard?.close()
     await supervisor.stop()
