@@ -1,15 +1,17 @@
 import { type Dure, DureError } from 'dure'
 import type { Order } from '../order/orders.ts'
 import { type Books, booksReader } from './books.ts'
-import { type Comparison, compareMoney, compareOrders, compareStock } from './rules.ts'
+import { DeletedOrders } from './deleted-orders.ts'
+import { type Comparison, compareMoney, compareOrders, compareStock, plus } from './rules.ts'
 
+/** The totals include the orders that have been deleted since the `Audit` was created, so retention does not lower them. */
 export interface CompletedAudit {
   readonly verdict: 'balanced' | 'unbalanced'
   readonly orders: Comparison
   readonly money: Comparison
   readonly stock: Comparison
   readonly problems: readonly string[]
-  /** The number of stored orders in each state. */
+  /** The number of orders in each state. */
   readonly states: Readonly<Record<Order['state'], number>>
 }
 
@@ -21,6 +23,10 @@ export class Audit {
   readonly #readBooks: () => Promise<Books>
   /** By customer and order id. They are kept in memory, because a store that loses an order could lose them too. */
   readonly #acknowledged = new Map<string, Map<string, Order>>()
+  /** The number of acknowledged orders of customers who have closed their accounts. */
+  #forgotten = 0
+  readonly #deleted = new DeletedOrders()
+  #checking: Promise<AuditReport> | undefined
 
   constructor(dure: Dure) {
     this.#readBooks = booksReader(dure)
@@ -34,12 +40,20 @@ export class Audit {
 
   /** Records that a customer has asked for their orders to be deleted. */
   forget(customer: string): void {
+    this.#forgotten += this.#acknowledged.get(customer)?.size ?? 0
     this.#acknowledged.delete(customer)
   }
 
-  async check(): Promise<AuditReport> {
+  /** Concurrent calls share one check, because each check continues the totals of the one before it. */
+  check(): Promise<AuditReport> {
+    this.#checking ??= this.#check().finally(() => (this.#checking = undefined))
+    return this.#checking
+  }
+
+  async #check(): Promise<AuditReport> {
     // An order that is acknowledged later may be missing from the books without being lost.
     const acknowledged = [...this.#acknowledged.values()].flatMap((orders) => [...orders.values()])
+    const forgotten = this.#forgotten
     let books: Books
     try {
       books = await this.#readBooks()
@@ -49,11 +63,13 @@ export class Audit {
     }
     for (const [customer, state] of books.buyers) if (state === 'closed') this.forget(customer)
 
-    const orders = compareOrders(books, acknowledged)
-    const money = compareMoney(books)
-    const stock = compareStock(books)
+    this.#deleted.update(books)
+
+    const orders = plus(compareOrders(books, acknowledged), { expected: forgotten, found: forgotten })
+    const money = plus(compareMoney(books), this.#deleted.money)
+    const stock = plus(compareStock(books), this.#deleted.stock)
     const problems = [...orders.problems, ...money.problems, ...stock.problems]
-    const states = { open: 0, shipped: 0, cancelled: 0 }
+    const states = { open: 0, ...this.#deleted.states }
     for (const { state } of books.orders.values()) states[state]++
     return {
       verdict: problems.length === 0 ? 'balanced' : 'unbalanced',

@@ -2,20 +2,30 @@
 import type { Order } from '../order/orders.ts'
 import type { Books } from './books.ts'
 
-/** Two totals that come from different records. `problems` also has differences that cancel out in the totals. */
-export interface Comparison {
+/** Two totals that come from different records. */
+export interface Totals {
   expected: number
   found: number
+}
+
+export interface Comparison extends Totals {
+  /** Also has the differences that cancel out in the totals. */
   readonly problems: string[]
 }
 
-/** Every order that a customer was told is accepted is stored, with the same price. */
+export const plus = <Sum extends Totals>(sum: Sum, { expected, found }: Totals): Sum => ({
+  ...sum,
+  expected: sum.expected + expected,
+  found: sum.found + found,
+})
+
+/** Every order that a customer was told is accepted is stored, with the same price, until the account is closed. */
 export function compareOrders({ orders, buyers }: Books, acknowledged: readonly Order[]): Comparison {
-  const expected = acknowledged.filter(({ customer }) => buyers.get(customer) !== 'closed')
-  const problems = expected
+  const problems = acknowledged
+    .filter(({ customer }) => buyers.get(customer) !== 'closed')
     .filter(({ id, total }) => orders.get(id)?.total !== total)
     .map(({ id, total }) => `order ${id} was acknowledged for ${total} coins, and is missing or has changed`)
-  return { expected: expected.length, found: expected.length - problems.length, problems }
+  return { expected: acknowledged.length, found: acknowledged.length - problems.length, problems }
 }
 
 /** Shipped orders are paid once, nothing else is paid, and the projection agrees with the events. */

@@ -4,12 +4,13 @@ import type { Context } from 'hono'
 import { z } from 'zod'
 import { accountEvents, Id, Lines } from '../common/contract.ts'
 import { bodyOf, idOf, newApp } from '../common/http.ts'
+import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
 import { UNTIL_DONE } from '../common/settings.ts'
-import { Product, Products } from './products.ts'
+import { Product, Products, type StoredProduct } from './products.ts'
 import { OrderLine, Stock } from './stock.ts'
 
-export interface ListedProduct extends Product {
+export interface ListedProduct extends StoredProduct {
   readonly sku: string
   readonly available: number
 }
@@ -22,7 +23,9 @@ export interface ProductPage {
 }
 
 const RESTOCK_EVERY_MS = 20_000
-const Search = z.object({ q: z.string().max(100), category: Id, after: z.string() }).partial()
+const Search = z
+  .object({ q: z.string().max(100), category: Id, sort: z.enum(['cheapest', 'newest']), after: z.string() })
+  .partial()
 const Return = z.object({ customer: Id, lines: Lines })
 
 const skuOf = (c: Context): string => `${idOf(c, 'category')}/${idOf(c, 'product')}`
@@ -40,6 +43,13 @@ export async function catalogueService(dure: Dure): Promise<Service> {
     return c.json({ products: listed, next, missing } satisfies ProductPage)
   })
 
+  app.get('/products/:category/:product', async (c) => {
+    const product = await products.get(skuOf(c))
+    if (product === undefined) throw new Refusal('not-found', `there is no product ${skuOf(c)}`)
+    return c.json(product)
+  })
+
+  // The stock comes first, so that a new product is never listed without it.
   app.put('/products/:category/:product', async (c) => {
     const product = await bodyOf(c, Product)
     await stock.fill(skuOf(c), product.shelfSize)

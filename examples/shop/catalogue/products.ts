@@ -5,7 +5,7 @@ import { createPartitioned } from '../common/store.ts'
 import { wordsOf } from '../common/words.ts'
 
 /** A condition compares code points, so names are normalized in the same way as the words of a search. */
-const Name = z.string().normalize('NFKC').min(1).max(100)
+const Name = z.string().normalize('NFKC').trim().min(1).max(100)
 const SEARCH_WORDS_MAX = 50
 
 export const Product = z.object({
@@ -16,9 +16,17 @@ export const Product = z.object({
 })
 export type Product = z.infer<typeof Product>
 
+export interface StoredProduct extends Product {
+  /** An edit keeps it. Products of an earlier release have none, and count as the oldest. */
+  readonly addedAtMs?: number | undefined
+}
+
+const sorts = { cheapest: 'price', newest: 'addedAtMs:desc' } as const
+
 export interface ProductSearch {
   readonly q?: string
   readonly category?: string
+  readonly sort?: keyof typeof sorts
   /** The `next` of the previous page. */
   readonly after?: string
 }
@@ -26,7 +34,7 @@ export interface ProductSearch {
 /** Products under keys such as `tea/green`. Each category is stored in one partition. */
 export class Products {
   readonly #dure: Dure
-  readonly #products: Keyspace<Product>
+  readonly #products: Keyspace<StoredProduct>
   readonly #events: Topic<ProductEvent>
 
   private constructor(dure: Dure) {
@@ -42,10 +50,15 @@ export class Products {
 
   /** The change and its event commit together, although they are in different Raft groups. */
   save(sku: string, product: Product): Promise<void> {
-    return this.#dure.transact((tx) => {
-      tx.put(this.#products, sku, product)
+    return this.#dure.transact(async (tx) => {
+      const { value: before = { addedAtMs: Date.now() } } = await tx.get(this.#products, sku)
+      tx.put(this.#products, sku, { ...product, addedAtMs: before.addedAtMs })
       tx.publish(this.#events, { type: 'saved', sku, price: product.price })
     })
+  }
+
+  async get(sku: string): Promise<StoredProduct | undefined> {
+    return (await this.#products.get(sku)).value
   }
 
   remove(sku: string): Promise<void> {
@@ -57,18 +70,23 @@ export class Products {
   }
 
   /**
-   * Queries the partition of one category, or all partitions (scatter-gather), cheapest first. The nodes filter and sort.
-   * A stale or partial list is better than none, so any replica may answer, and `missing` lists the partitions that
-   * have none left.
+   * Queries the partition of one category, or all partitions (scatter-gather). Each partition filters and sorts its
+   * products, and their lists are merged. A stale or partial list is better than none, so any replica may answer, and
+   * `missing` lists the partitions that have none left.
    */
-  search({ q = '', category, after }: ProductSearch = {}): Promise<QueryPage<Product>> {
+  search({
+    q = '',
+    category,
+    sort = 'cheapest',
+    after,
+  }: ProductSearch = {}): Promise<QueryPage<StoredProduct>> {
     const conditions = wordsOf(q)
       .slice(0, SEARCH_WORDS_MAX)
       .map((word) => condition`(name.en contains ${word} or name.ko contains ${word})`)
     return this.#products.query({
       prefix: category === undefined ? '' : `${category}/`,
       where: conditions.join(' and ') || undefined,
-      sort: 'price',
+      sort: sorts[sort],
       after,
       consistency: 'eventual',
       partial: true,

@@ -1,7 +1,9 @@
-import type { Hono } from 'hono'
+import type { Hono, MiddlewareHandler } from 'hono'
 import { z } from 'zod'
 import type { AuditReport } from '../audit/audit.ts'
-import { bodyOf, limitBody, newApp } from '../common/http.ts'
+import { Product } from '../catalogue/products.ts'
+import { bodyOf, idOf, limitBody, newApp } from '../common/http.ts'
+import type { JsonClient } from '../common/json-client.ts'
 import { Refusal } from '../common/refusal.ts'
 import { type ServiceName, serviceNames } from '../common/service.ts'
 import { clusterFaults, type LocalCluster, type NodeView } from './local-cluster.ts'
@@ -27,14 +29,25 @@ export interface Controlled {
   readonly cluster: LocalCluster | undefined
   readonly audit: () => Promise<AuditReport>
   readonly probe: () => Promise<Probe[]>
+  readonly catalogue: JsonClient
   readonly log: RecentLog
-  /** The secret that only the page receives. Without one, no fault is accepted. */
+  /** The secret that only the page receives. Without one, no fault and no change of a product is accepted. */
   readonly token: string | undefined
 }
 
-/** The routes with which the page observes and breaks the demo. A real shop has none of them. */
-export function controls({ services, cluster, audit, probe, log, token }: Controlled): Hono {
+/** The routes with which the page observes and breaks the demo, and edits its products. A real shop has none of them. */
+export function controls({ services, cluster, audit, probe, catalogue, log, token }: Controlled): Hono {
   const app = newApp()
+
+  const pageOnly: MiddlewareHandler = (c, next) => {
+    if (token === undefined) throw new Refusal('forbidden', 'the shop was started with --read-only')
+    if (c.req.header('x-shop-token') !== token || c.req.header('origin') !== new URL(c.req.url).origin)
+      throw new Refusal(
+        'forbidden',
+        'only the page of this shop may inject faults or edit products: reload it',
+      )
+    return next()
+  }
 
   app.get('/audit', async (c) => c.json(await audit()))
 
@@ -48,11 +61,12 @@ export function controls({ services, cluster, audit, probe, log, token }: Contro
     } satisfies Processes),
   )
 
-  app.post('/faults', limitBody, async (c) => {
-    if (token === undefined) throw new Refusal('forbidden', 'the shop was started with --read-only')
-    if (c.req.header('x-shop-token') !== token || c.req.header('origin') !== new URL(c.req.url).origin)
-      throw new Refusal('forbidden', 'only the page of this shop may inject faults: reload it')
+  app.put('/products/:category/:product', pageOnly, limitBody, async (c) => {
+    const path = `/products/${idOf(c, 'category')}/${idOf(c, 'product')}`
+    return c.json(await catalogue<Product>('PUT', path, await bodyOf(c, Product)))
+  })
 
+  app.post('/faults', pageOnly, limitBody, async (c) => {
     const fault = await bodyOf(c, Fault)
     if ('service' in fault) {
       const service = services.find(({ name }) => name === fault.service)!

@@ -1,6 +1,6 @@
-import type { ProductPage } from '../catalogue/catalogue-service.ts'
 import type { Product } from '../catalogue/products.ts'
 import type { JsonClient } from '../common/json-client.ts'
+import { Refusal } from '../common/refusal.ts'
 import type { NewReview } from '../user/reviews.ts'
 
 const product = (en: string, ko: string, price: number, shelfSize = 30): Product => ({
@@ -36,10 +36,12 @@ export const sampleReviews: readonly NewReview[] = [
   { sku: 'gifts/tea-book', text: 'Three pots of tea long.' },
 ]
 
-/** Adds the sample products that the catalogue lacks. */
+/** Adds the sample products that the catalogue lacks. Each is read by its key, because a search may omit one that you have edited. */
 export async function addSampleProducts(catalogue: JsonClient): Promise<void> {
-  const { products } = await catalogue<ProductPage>('GET', '/products')
   for (const [sku, sample] of Object.entries(sampleProducts)) {
-    if (!products.some((listed) => listed.sku === sku)) await catalogue('PUT', `/products/${sku}`, sample)
+    await catalogue('GET', `/products/${sku}`).catch((error: unknown) => {
+      if (!(error instanceof Refusal && error.code === 'not-found')) throw error
+      return catalogue('PUT', `/products/${sku}`, sample)
+    })
   }
 }

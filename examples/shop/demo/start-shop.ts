@@ -52,13 +52,15 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   const auditor = new Audit(dure)
   const audit = () => auditor.check()
   const api = gateway(dure, auditor)
+  const catalogue = jsonClient(dure.service('catalogue').fetch)
+  const probe = () => probeFeatures(dure)
   const token = readOnly ? undefined : randomUUID()
   const services: ServiceProcess[] = []
   const app = newApp()
     .use(loopbackOnly, sameOriginOnly)
     .route('/', pageRoutes({ dashboardUrl, hasTraces, token, orderSaga: ORDER_SAGA, keepMs: KEEP_MS }))
     .route('/', api)
-    .route('/demo', controls({ services, cluster, log, token, audit, probe: () => probeFeatures(dure) }))
+    .route('/demo', controls({ services, cluster, log, token, audit, probe, catalogue }))
   if (options.dashboardUrl === undefined)
     app.use('/dashboard/*', adminApp(dure, { authorize: () => true, readOnly }))
   const { server, url } = await listen(app, port)
@@ -79,7 +81,7 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
     await Promise.all(services.map((service) => service.stop()))
   })
   await Promise.all(services.map((service) => service.start()))
-  await retryDuringOutage(() => addSampleProducts(jsonClient(dure.service('catalogue').fetch)), log.write)
+  await retryDuringOutage(() => addSampleProducts(catalogue), log.write)
 
   return {
     url,

@@ -11,9 +11,9 @@ export interface PageSettings {
   readonly dashboardUrl: string
   readonly hasTraces: boolean
   readonly orderSaga: string
-  /** How long an order's saga can be inspected. */
+  /** How long reviews and finished sagas are kept. */
   readonly keepMs: number
-  /** Authorizes the fault controls, which are hidden without it. */
+  /** Authorizes the fault controls and the product form. */
   readonly token: string | undefined
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { Audit } from '../../../examples/shop/audit/audit.ts'
 import { type Level, Stock } from '../../../examples/shop/catalogue/stock.ts'
+import { KEEP_MS } from '../../../examples/shop/common/settings.ts'
 import { Orders } from '../../../examples/shop/order/orders.ts'
 import { Wallets } from '../../../examples/shop/payment/wallets.ts'
 import type { Dure } from '../../../src/entries/index.ts'
@@ -82,6 +83,24 @@ test('the audit raises no false alarm while orders run and an account is erased'
   }
   expect([...verdicts]).toEqual(['balanced'])
   expect(await shop.api('GET', '/customers/alice/orders')).toEqual([])
+})
+
+test('the totals of the audit do not fall while an account is closed and its orders are deleted', async () => {
+  await using shop = await testShop()
+  await shop.order('paid', { 'tea/green': 2 })
+  await shop.order('refunded', { 'tea/green': 1 }, 'NO/Tromsø')
+  const before = await shop.audit.check()
+  expect(before).toMatchObject({
+    orders: { found: 2 },
+    money: { found: 24 },
+    states: { shipped: 1, cancelled: 1 },
+  })
+  await shop.api('DELETE', '/customers/alice')
+  for (const ms of [0, 100, 1_000, KEEP_MS]) {
+    await shop.dure.advance(ms)
+    expect(await Promise.all([shop.audit.check(), shop.audit.check()])).toEqual([before, before])
+  }
+  expect(await new Audit(shop.dure).check()).toMatchObject({ money: { found: 0 }, states: { shipped: 0 } })
 })
 
 test('the audit says that it cannot check without a majority of the nodes', async ({ onTestFailed }) => {

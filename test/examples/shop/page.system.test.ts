@@ -183,6 +183,39 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     for (const line of ['1 × Teapot', '1 × Barley tea']) await see('Cart', line)
   })
 
+  test('a visitor adds a product, which comes first and is shown as text, and then changes its price', async () => {
+    const name = '<b>Oolong</b>'
+    const dialog = page.getByRole('dialog')
+    const first = region('Products').getByRole('listitem').first()
+    await press('New product')
+    await dialog.getByLabel('English name').fill(name)
+    await dialog.getByLabel('Korean name').fill('우롱차')
+    await dialog.getByLabel('Price in coins').fill('1.5')
+    await press('Save')
+    expect(
+      await dialog.getByLabel('Price in coins').evaluate((input) => Reflect.get(input, 'validationMessage')),
+    ).toBe('Enter a whole number from 1 to 100,000.')
+    expect(await violations()).toEqual([])
+    const closed = page.locator('body:not(:has(dialog))')
+    await dialog.getByLabel('Price in coins').fill('15')
+    await pressUntil('Save', closed)
+    await first.getByText(name).waitFor()
+    await first.getByText('15 coins · 30 left').waitFor()
+
+    await press(`Edit ${name}`)
+    await dialog.getByLabel('Price in coins').fill('17')
+    await pressUntil('Save', closed)
+    await first.getByText('17 coins · 30 left').waitFor()
+  })
+
+  test('a service without a label is shown by its name', async () => {
+    await using other = await page.context().newPage()
+    const json = { services: [{ name: 'shipping', state: 'running' }], nodes: [], log: [] }
+    await other.route('**/demo/processes', (route) => route.fulfill({ json }))
+    await other.goto(page.url())
+    await other.getByRole('button', { name: 'Kill the shipping service' }).waitFor()
+  })
+
   test('the page keeps its cart after a reload, and works in Korean, in the dark and on a phone', async () => {
     await press('한국어')
     await page.emulateMedia({ colorScheme: 'dark' })

@@ -1,5 +1,5 @@
 import { testCluster } from 'dure/testing'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { catalogueService } from '../../../examples/shop/catalogue/catalogue-service.ts'
 import { type ProductSearch, Products } from '../../../examples/shop/catalogue/products.ts'
 import { productEvents } from '../../../examples/shop/common/contract.ts'
@@ -30,6 +30,35 @@ test('each change of a product has its event, and a search shows the cheapest fi
     { type: 'saved', sku: 'music/3', price: 7 },
     { type: 'saved', sku: 'toys/2', price: 6 },
     { type: 'removed', sku: 'music/3' },
+  ])
+})
+
+test('the newest products come first across partitions and pages, and an edit does not make one newer', async ({
+  onTestFailed,
+}) => {
+  await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
+  const dure = await cluster.open()
+  const products = await Products.open(dure)
+  const product = sampleProducts['tea/green']!
+  let nowMs = Date.now()
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => nowMs)
+  onTestFinished(() => clock.mockRestore())
+  await dure.keyspace('shop-products').put('tea/of-an-earlier-release', product)
+  const skus = Array.from(
+    { length: 104 },
+    (_, i) => `${['tea', 'ceramics', 'desserts', 'gifts'][i % 4]}/${i}`,
+  )
+  for (const sku of [...skus, skus[0]!, 'tea/of-an-earlier-release']) {
+    nowMs++
+    await products.save(sku, product)
+  }
+  await cluster.sleep(1_000)
+
+  const first = await products.search({ sort: 'newest' })
+  const second = await products.search({ sort: 'newest', after: first.next! })
+  expect([...first.entries, ...second.entries].map(({ key }) => key)).toEqual([
+    ...skus.toReversed(),
+    'tea/of-an-earlier-release',
   ])
 })
 

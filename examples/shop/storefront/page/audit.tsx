@@ -56,6 +56,7 @@ function Totals(report: CompletedAudit): VNode {
         </tbody>
       </table>
       <small>{words.states(open, shipped, cancelled)}</small>
+      <small>{words.scope}</small>
       {report.problems.slice(0, PROBLEMS_SHOWN).map((problem) => (
         <p key={problem} class="notice bad" lang="en">
           {problem}

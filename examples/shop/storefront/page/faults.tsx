@@ -37,10 +37,12 @@ export function Faults(): VNode {
       <ul class="services">
         {services.map(({ name, state }) => {
           const next = state === 'stopped' ? 'start' : 'kill'
-          const label = words.serviceAction(words.serviceActions[next], words.services[name].toLowerCase())
+          // A service that you add is shown by its name until it has a label.
+          const title = (words.services as Partial<Record<string, string>>)[name] ?? name
+          const label = words.serviceAction(words.serviceActions[next], title.toLowerCase())
           return (
             <li key={name} class={serviceTones[state]}>
-              <span>{words.services[name]}</span> <strong>{words.serviceStates[state]}</strong>
+              <span>{title}</span> <strong>{words.serviceStates[state]}</strong>
               <button
                 type="button"
                 aria-label={label}

@@ -1,13 +1,15 @@
-import { type Signal, signal } from '@preact/signals'
+import { type Signal, signal, useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import type { ListedProduct, ProductPage } from '../../catalogue/catalogue-service.ts'
 import { Notice } from './action.tsx'
-import { call, poll } from './api.ts'
+import { call, poll, settings } from './api.ts'
 import { language, text } from './language.ts'
+import { ProductForm } from './product-form.tsx'
 import { changeCart } from './visitor.ts'
 
 const query = signal('')
 const category = signal('')
+const sort = signal('cheapest')
 
 /** Every product that a search has returned, because the cart also needs those that the current search hides. */
 export const knownProducts = signal<ReadonlyMap<string, ListedProduct>>(new Map())
@@ -15,9 +17,14 @@ export const knownProducts = signal<ReadonlyMap<string, ListedProduct>>(new Map(
 export const nameOf = (sku: string): string => knownProducts.value.get(sku)?.name[language.value] ?? sku
 
 const found = poll(async () => {
-  const search = new URLSearchParams({ q: query.value })
+  const search = new URLSearchParams({ q: query.value, sort: sort.value })
   if (category.value !== '') search.set('category', category.value)
-  const page = await call<ProductPage>('GET', `/products?${search}`)
+  let page = await call<ProductPage>('GET', `/products?${search}`)
+  while (page.next !== undefined) {
+    search.set('after', page.next)
+    const { products, next, missing } = await call<ProductPage>('GET', `/products?${search}`)
+    page = { products: [...page.products, ...products], next, missing: [...page.missing, ...missing] }
+  }
   const known = new Map(knownProducts.value)
   for (const product of page.products) known.set(product.sku, product)
   knownProducts.value = known
@@ -30,13 +37,34 @@ function search(field: Signal<string>, value: string): void {
 }
 
 export function Products(): VNode {
-  const { products: words, coins, stale } = text.value
+  const { products: words, stale } = text.value
   const page = found.data.value
+  const edited = useSignal<ListedProduct | 'new'>()
+  const canEdit = settings.token !== undefined
+
+  function showSaved(): void {
+    // The newest product comes first, so the visitor sees the one that they have added.
+    if (edited.value === 'new') [query.value, category.value, sort.value] = ['', '', 'newest']
+    void found.refresh()
+  }
+
   return (
     <section class="wide" aria-label={words.title}>
       <div class="heading">
         <h2>{words.title}</h2>
-        <select aria-label={words.category} onChange={(event) => search(category, event.currentTarget.value)}>
+        <select
+          aria-label={words.sort}
+          value={sort.value}
+          onChange={(event) => search(sort, event.currentTarget.value)}
+        >
+          <option value="cheapest">{words.cheapest}</option>
+          <option value="newest">{words.newest}</option>
+        </select>
+        <select
+          aria-label={words.category}
+          value={category.value}
+          onChange={(event) => search(category, event.currentTarget.value)}
+        >
           <option value="">{words.all}</option>
           {Object.entries(words.categories).map(([id, name]) => (
             <option key={id} value={id}>
@@ -49,32 +77,66 @@ export function Products(): VNode {
           maxLength={100}
           aria-label={words.search}
           placeholder={words.search}
+          value={query.value}
           onInput={(event) => search(query, event.currentTarget.value)}
         />
+        {canEdit && (
+          <button type="button" onClick={() => (edited.value = 'new')}>
+            {words.create}
+          </button>
+        )}
       </div>
       <ul class="products">
-        {page?.products.map(({ sku, price, available }) => (
-          <li key={sku} data-category={sku.split('/')[0]}>
-            <div>
-              <strong>{nameOf(sku)}</strong>
-              <small>
-                {coins(price)} · {words.left(available)}
-              </small>
-            </div>
-            <button
-              type="button"
-              class="round"
-              aria-label={words.add(nameOf(sku))}
-              onClick={() => changeCart(sku, 1)}
-            >
-              +
-            </button>
-          </li>
+        {page?.products.map((product) => (
+          <ProductCard
+            key={product.sku}
+            product={product}
+            onEdit={canEdit ? () => (edited.value = product) : undefined}
+          />
         ))}
       </ul>
+      {edited.value && (
+        <ProductForm
+          product={edited.value === 'new' ? undefined : edited.value}
+          onSaved={showSaved}
+          onClose={() => (edited.value = undefined)}
+        />
+      )}
       {page?.products.length === 0 && <p class="quiet">{words.none}</p>}
       {page !== undefined && page.missing.length > 0 && <p class="notice">{words.partial}</p>}
       <Notice summary={stale} detail={found.error.value} />
     </section>
+  )
+}
+
+function ProductCard({
+  product,
+  onEdit,
+}: {
+  product: ListedProduct
+  onEdit: (() => void) | undefined
+}): VNode {
+  const { products: words, coins } = text.value
+  const { sku, price, available } = product
+  return (
+    <li data-category={sku.split('/')[0]}>
+      <strong>{nameOf(sku)}</strong>
+      <button
+        type="button"
+        class="round"
+        aria-label={words.add(nameOf(sku))}
+        onClick={() => changeCart(sku, 1)}
+      >
+        +
+      </button>
+      <small>
+        {coins(price)} · {words.left(available)}
+      </small>
+      {onEdit && (
+        <button type="button" class="link" aria-label={words.editNamed(nameOf(sku))} onClick={onEdit}>
+          {words.edit}
+        </button>
+      )}
+    </li>
   )
 }

@@ -2,7 +2,7 @@ import { signal, useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import type { Review } from '../../user/reviews.ts'
 import { Notice, useAction } from './action.tsx'
-import { call, poll } from './api.ts'
+import { call, poll, settings } from './api.ts'
 import { text } from './language.ts'
 import { knownProducts, nameOf } from './products.tsx'
 import { createOnce } from './visitor.ts'
@@ -48,7 +48,9 @@ export function Reviews(): VNode {
   return (
     <section class="wide" aria-label={words.title}>
       <div class="heading">
-        <h2>{words.title}</h2>
+        <h2>
+          {words.title} <small>{words.kept(settings.keepMs / 60_000)}</small>
+        </h2>
         <input
           type="search"
           maxLength={100}

@@ -14,10 +14,29 @@ export const en = {
     category: 'Category',
     all: 'All categories',
     categories: { tea: 'Tea', ceramics: 'Ceramics', desserts: 'Desserts', gifts: 'Gifts' },
+    sort: 'Sort by',
+    cheapest: 'Cheapest first',
+    newest: 'Newest first',
+    create: 'New product',
+    edit: 'Edit',
+    editNamed: (name: string): string => `Edit ${name}`,
     left: (count: number): string => (count === 0 ? 'sold out' : `${count} left`),
     add: (name: string): string => `Add ${name} to the cart`,
     none: 'No product matches.',
     partial: 'Some partitions do not respond, so their products are missing.',
+  },
+  productForm: {
+    edit: 'Edit product',
+    en: 'English name',
+    ko: 'Korean name',
+    price: 'Price in coins',
+    shelfSize: 'Shelf size',
+    hint: 'Saving fills the shelf. Orders use the price a moment later, when its event reaches the order service.',
+    nameRule: 'Enter a name.',
+    numberRule: (min: number, max: number): string =>
+      `Enter a whole number from ${min} to ${max.toLocaleString('en')}.`,
+    save: 'Save',
+    cancel: 'Cancel',
   },
   cart: {
     title: 'Cart',
@@ -50,6 +69,7 @@ export const en = {
     product: 'Product',
     write: 'Write a review',
     post: 'Post',
+    kept: (minutes: number): string => `of the last ${minutes} minutes`,
     posted: 'Your review is stored.',
     none: 'No review matches. A new review is found once it has been indexed.',
   },
@@ -68,7 +88,9 @@ export const en = {
       stock: ['Items', 'shipped', 'taken'],
     },
     states: (open: number, shipped: number, cancelled: number): string =>
-      `Recent orders: ${shipped} shipped, ${cancelled} cancelled, ${open} in progress`,
+      `${shipped} orders shipped, ${cancelled} cancelled, ${open} in progress`,
+    scope:
+      'Acknowledged orders are counted from the shop’s last start. No total includes the orders that were deleted before it.',
   },
   features: {
     title: 'What works now',
