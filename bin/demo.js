@@ -31,6 +31,8 @@ if (flags.includes('--help') || flags.includes('-h')) {
 } else {
   const postgres = takeFlag('--postgres')
   const kafka = takeFlag('--kafka')
+  // Each of the shop's processes would let its young generation grow to a size that suits a busy server.
+  process.env.NODE_OPTIONS = `--max-semi-space-size=8 ${process.env.NODE_OPTIONS ?? ''}`
   if (postgres.length > 0) {
     requirePostgresFlags()
     await run(SHOP, ['--live', ...postgres, ...kafka, ...flags])
