@@ -3,11 +3,13 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { getLink, putLink, putLinkState } from '../../src/blocks/link/admin.ts'
+import { InstanceRecords } from '../../src/blocks/service/instance-records.ts'
 import { GroupRows } from '../../src/blocks/topic/group/storage/group-rows.ts'
 import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import type { RunningDashboard } from '../../src/dashboard/api/serve-on-loopback.ts'
 import { startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/cluster/keyspace-settings.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -186,6 +188,16 @@ describe.runIf(requireChromium())('the sections of a cluster with data', () => {
     })
     await column('Error').toEqual([MARKUP])
     await column('Outgoing changes').toEqual([expect.stringMatching(/^2 h.* behind$/)])
+  })
+
+  test('a service whose process has ended needs attention, and is listed as down until it is back', async () => {
+    const instance = { id: 'a', url: 'http://127.0.0.1:1', by: MARKUP, since: 0 }
+    await new InstanceRecords(dure[internal].context, 'stock').write(instance)
+    await open('overview')
+    await page.getByRole('link', { name: /^Service stock Down/ }).click()
+    await page.getByRole('row', { name: `stock Down ${MARKUP} ${instance.url}` }).waitFor()
+    await dure.service('stock').register({ url: 'http://127.0.0.1:2' })
+    await page.getByRole('row', { name: /^stock Registered/ }).waitFor()
   })
 
   test('a link to a trace waits until the trace arrives', async () => {

@@ -15,6 +15,7 @@ const notWritten: Readonly<Record<string, string>> = {
   '+breaker': 'the state of a circuit breaker, which expires',
   '+priority': 'the order of contended transactions, which expires',
   '+service': 'a registration, which ends with its process',
+  '+instance': 'the record of a registration, which expires',
   '+request': 'needs an HTTP framework',
   '+retention': 'carried out by the server process',
   '+keep': 'exists only until the events of a topic have expired',

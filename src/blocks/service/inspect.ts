@@ -3,11 +3,14 @@ import type { KeyValueStore, RangeOptions, ReadOptions } from '../../ports/key-v
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { BREAKERS, type BreakerChange } from './breaker-rows.ts'
+import { RECORDS, readRecords } from './instance-records.ts'
 import { type Instance, instancesRange, readInstance, SERVICES, withoutCredentials } from './service-rows.ts'
 
 export interface ServiceSummary {
   readonly name: string
   readonly instances: readonly Instance[]
+  /** If the service is down, its last instances. See `downServices`. */
+  readonly down: readonly Instance[]
   /** The circuit breakers that are not closed. */
   readonly breakers: readonly BreakerChange[]
 }
@@ -17,14 +20,33 @@ export const serviceNames = (store: KeyValueStore, options?: ReadOptions): Async
   listNames(store, SERVICES, options)
 
 /**
+ * The services that are down, with their last instances. A service is down if no instance is registered, and the last
+ * one ended without deregistering.
+ */
+export async function downServices(
+  store: KeyValueStore,
+  options: ReadOptions,
+): Promise<ReadonlyMap<string, readonly Instance[]>> {
+  const down = new Map<string, readonly Instance[]>()
+  for await (const name of listNames(store, RECORDS, options)) {
+    let isRegistered = false
+    for await (const _ of store.range(instancesRange(name), { ...options, limit: 1 })) isRegistered = true
+    const last = isRegistered ? [] : await readRecords(store, name, options)
+    if (last.length > 0) down.set(name, last)
+  }
+  return down
+}
+
+/**
  * Lists services, and functions wrapped with `guard`, in name order. An entry is listed only if it has a registered
- * instance or an open or half-open circuit breaker.
+ * instance, is down, or has an open or half-open circuit breaker.
  */
 export async function* listServices(
   store: KeyValueStore,
   options: ReadOptions,
 ): AsyncGenerator<ServiceSummary> {
-  const names = new Set<string>()
+  const allDown = await downServices(store, options)
+  const names = new Set(allDown.keys())
   for (const prefix of [SERVICES, BREAKERS]) {
     for await (const name of listNames(store, prefix, options)) names.add(name)
   }
@@ -35,7 +57,8 @@ export async function* listServices(
     const breakers: BreakerChange[] = []
     for await (const breaker of listBreakers(store, options, name))
       if (breaker.state !== 'closed') breakers.push(breaker)
-    if (instances.length + breakers.length > 0) yield { name, instances, breakers }
+    const down = instances.length === 0 ? (allDown.get(name) ?? []) : []
+    if (instances.length + down.length + breakers.length > 0) yield { name, instances, down, breakers }
   }
 }
 

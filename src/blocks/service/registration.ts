@@ -5,6 +5,7 @@ import { type BlockContext, backoffTimers, pause, unlessAborted } from '../core/
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { closable } from '../core/graceful-close.ts'
+import { InstanceRecords } from './instance-records.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
 
 /** The time for every caller's watch to report that an instance has left, and for the last requests to arrive. */
@@ -12,14 +13,15 @@ const PROPAGATION_MS = 1_000
 
 /**
  * Keeps one instance in the service registry. Its row is attached to the lease of the process, and is written again
- * after the lease was lost.
+ * after the lease was lost. Its record shows the service as down if the process ends without deregistering.
  */
 export class Registration {
   readonly #service: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #key: Uint8Array
-  readonly #value: Uint8Array
+  readonly #instance: Instance
+  readonly #records: InstanceRecords
   readonly #closing = new AbortController()
   readonly #registered = withResolvers<void>()
   readonly #ended: Promise<void>
@@ -29,7 +31,8 @@ export class Registration {
     this.#context = context
     this.#session = session
     this.#key = instanceKey(service, instance.id)
-    this.#value = encodeInstance(instance)
+    this.#instance = instance
+    this.#records = new InstanceRecords(context, service)
     this.#ended = this.#run(service)
   }
 
@@ -42,7 +45,7 @@ export class Registration {
     const released = new AbortController()
     const { signal } = released
     return closable(this.#context, `service ${this.#service}`, {
-      stop: () => Promise.race([this.#deregister(signal), untilAborted([signal])]),
+      stop: () => Promise.race([this.#deregister(signal), untilAborted(signal)]),
       release: (reason) => released.abort(reason),
     })
   }
@@ -51,7 +54,10 @@ export class Registration {
   async #deregister(released: AbortSignal): Promise<void> {
     this.#closing.abort(new DureError('closed', 'the instance was deregistered'))
     await this.#ended
-    await this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key))
+    await Promise.all([
+      this.#records.remove(this.#instance.id),
+      this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key)),
+    ])
     // A stopped test clock would never end this wait.
     await pause(backoffTimers(this.#context.runtime), PROPAGATION_MS, released)
   }
@@ -67,8 +73,9 @@ export class Registration {
         if (lost === undefined) return
         wasRegistered = true
         task.succeeded()
+        const renewInMs = await this.#records.write(this.#instance)
         this.#registered.resolve()
-        await untilAborted([lost, signal])
+        await this.#records.renew(this.#instance, renewInMs, AbortSignal.any([lost, signal]))
       } catch (error) {
         if (!wasRegistered && !isTransient(error)) {
           this.#registered.reject(error)
@@ -89,7 +96,7 @@ export class Registration {
     try {
       const result = await this.#context.store.commit({
         comparisons: [fencingRow],
-        operations: [{ kind: 'put', key: this.#key, value: this.#value, lease }],
+        operations: [{ kind: 'put', key: this.#key, value: encodeInstance(this.#instance), lease }],
       })
       if (result.committed) return lease.signal
       await this.#session.recoverFromMismatch(session, result.found[0])
@@ -103,14 +110,8 @@ export class Registration {
   }
 }
 
-/** Resolves when any of the signals aborts. */
-function untilAborted(signals: readonly AbortSignal[]): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      for (const signal of signals) signal.removeEventListener('abort', end)
-      resolve()
-    }
-    for (const signal of signals) signal.addEventListener('abort', end)
-    if (signals.some(({ aborted }) => aborted)) end()
+const untilAborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    if (signal.aborted) resolve()
+    else signal.addEventListener('abort', () => resolve(), { once: true })
   })
-}

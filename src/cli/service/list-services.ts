@@ -1,21 +1,37 @@
 import { Dure } from '../../app/dure.ts'
-import { type ServiceSummary, serviceNames } from '../../blocks/service/inspect.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
+import { downServices, type ServiceSummary, serviceNames } from '../../blocks/service/inspect.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 
+interface ListServicesOptions extends GlobalOptions {
+  readonly down?: boolean
+}
+
+interface ListedService {
+  readonly name: string
+  /** The registered instances, or the last ones of a service that is down. */
+  readonly instances: ServiceSummary['instances']
+  readonly isDown: boolean
+}
+
 /** Implements `dure service list`. */
-export async function listServices(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const { timeoutMs } = options
+export async function listServices(context: CommandContext, options: ListServicesOptions): Promise<void> {
   const services = await withStore(context, options, 'service list', async (store) => {
-    const dure = new Dure(store)
-    const found: Omit<ServiceSummary, 'breakers'>[] = []
-    for await (const name of serviceNames(store, { timeoutMs })) {
-      found.push({ name, instances: await dure.service(name).instances({ timeoutMs }) })
-    }
-    return found
+    if (options.down) return readDown(store, options)
+    const registered = await readRegistered(store, options)
+    // Scripts take each line of JSON for a live instance.
+    if (options.json) return registered
+    const down = await readDown(store, options).catch((error: unknown) => {
+      if (!hasCode(error, 'forbidden')) throw error
+      say(context, 'services that are down are not listed, because this user may not read their records')
+      return []
+    })
+    return [...down, ...registered]
   })
   if (options.json) {
     for (const { name, instances } of services) {
@@ -25,18 +41,36 @@ export async function listServices(context: CommandContext, options: GlobalOptio
     }
     return
   }
-  if (services.length === 0) return say(context, 'no service instance is registered')
+  if (services.length === 0)
+    return say(context, options.down ? 'no service is down' : 'no service instance is registered')
   const columns = ['SERVICE', 'URL', 'PROCESS', 'FOR'].map((title, at) => ({
     title,
     align: at === 3 ? ('right' as const) : ('left' as const),
   }))
-  const rows = services.flatMap(({ name, instances }) =>
-    instances.map(({ url, by, since }, at): Cell[] => [
-      { text: at === 0 ? printable(name) : '' },
-      { text: printable(url) },
-      { text: printable(by) },
-      { text: formatDuration(Math.max(0, Date.now() - since)) },
-    ]),
-  )
-  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  await writeData(context, renderTable(columns, services.flatMap(rowsOf), context.styles.stdout))
+  if (services.some(({ isDown }) => isDown))
+    say(context, 'a service is down if its last instance stopped without deregistering')
 }
+
+async function readRegistered(store: KeyValueStore, { timeoutMs }: GlobalOptions): Promise<ListedService[]> {
+  const dure = new Dure(store)
+  const found: ListedService[] = []
+  for await (const name of serviceNames(store, { timeoutMs }))
+    found.push({ name, instances: await dure.service(name).instances({ timeoutMs }), isDown: false })
+  return found
+}
+
+const readDown = async (store: KeyValueStore, { timeoutMs }: GlobalOptions): Promise<ListedService[]> =>
+  [...(await downServices(store, { timeoutMs }))].map(([name, instances]) => ({
+    name,
+    instances,
+    isDown: true,
+  }))
+
+const rowsOf = ({ name, instances, isDown }: ListedService): Cell[][] =>
+  instances.map(({ url, by, since }, at) => [
+    { text: at === 0 ? printable(name) : '' },
+    { text: printable(url) },
+    { text: printable(by) },
+    isDown ? { text: 'down', tone: 'bad' } : { text: formatDuration(Math.max(0, Date.now() - since)) },
+  ])

@@ -1,16 +1,23 @@
+import type { DownMarker } from '../../blocks/service/admin.ts'
+
+interface Registry extends DownMarker {
+  register(): Promise<AsyncDisposable>
+}
+
 /** Registers and deregisters a program in the background, so that its supervision never waits for the store. */
 export class Listing implements AsyncDisposable {
-  readonly #register: () => Promise<AsyncDisposable>
+  readonly #registry: Registry
   readonly #failure = new AbortController()
   /** Aborts with a permanent error of the store. */
   readonly failed: AbortSignal = this.#failure.signal
   #isWanted = false
   #isDisposed = false
+  #markedDown: Promise<unknown> | undefined
   #registration: AsyncDisposable | undefined
   #updates: Promise<void> = Promise.resolve()
 
-  constructor(register: () => Promise<AsyncDisposable>) {
-    this.#register = register
+  constructor(registry: Registry) {
+    this.#registry = registry
   }
 
   set(isWanted: boolean): void {
@@ -20,9 +27,16 @@ export class Listing implements AsyncDisposable {
   }
 
   async #update(): Promise<void> {
+    const wasRegistered = this.#registration !== undefined
     await this.#registration?.[Symbol.asyncDispose]()
     this.#registration = undefined
-    if (this.#isWanted) this.#registration = await this.#register()
+    if (this.#isWanted) {
+      this.#registration = await this.#registry.register()
+      this.#markedDown = undefined
+    } else if (wasRegistered && !this.#isDisposed) {
+      this.#markedDown = this.#registry.markDown()
+      await this.#markedDown
+    }
   }
 
   /** Does not wait for a pending registration, which ends when the store is closed. */
@@ -30,5 +44,6 @@ export class Listing implements AsyncDisposable {
     this.set(false)
     this.#isDisposed = true
     if (this.#registration !== undefined) await this.#updates
+    await this.#markedDown?.then(() => this.#registry.unmarkDown())
   }
 }

@@ -1,6 +1,8 @@
 import { Dure } from '../../app/dure.ts'
+import { downMarker } from '../../blocks/service/admin.ts'
 import { checkedUrl } from '../../blocks/service/service.ts'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
+import { internal } from '../../foundation/internal.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { FaultAgent } from '../chaos/fault-agent.ts'
 import { isResponding } from '../chaos/is-responding.ts'
@@ -39,9 +41,8 @@ export async function runService(
   const { interrupted } = context.shell
   const { stderr } = context.styles
   await withStore(context, options, 'service run', async (store) => {
-    const service = new Dure(store).service(name)
     await using agent = options.allowFaults ? new FaultAgent(store, name) : undefined
-    await using listing = new Listing(() => service.register({ url: options.url! }))
+    await using listing = listingOf(new Dure(store), name, options.url!)
     const stopping = new AbortController()
     const deregisterAndStop = (): void =>
       void Promise.race([listing[Symbol.asyncDispose](), pause(DEREGISTER_MS, stopping.signal)]).then(() =>
@@ -79,6 +80,12 @@ export async function runService(
     context.exitCode = exitCodes.interrupted
   })
 }
+
+const listingOf = (dure: Dure, name: string, url: string): Listing =>
+  new Listing({
+    register: () => dure.service(name).register({ url }),
+    ...downMarker(dure[internal].context, name, url),
+  })
 
 /**
  * Health check: keeps the program registered only while it responds, so that no caller reaches one that is starting

@@ -50,6 +50,31 @@ test('a program that responds is listed until it exits, even while its database 
   await dure.close()
 })
 
+test('a supervised program that crashed is down until it is back, or until the command is stopped', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-service-'))
+  const [port] = await freePorts(1)
+  const url = `http://127.0.0.1:${port}`
+  const program = `const fs = require('fs'), crashed = ${JSON.stringify(join(directory, 'crashed'))}
+    const crash = () => { fs.writeFileSync(crashed, ''); process.exit(1) }
+    if (fs.existsSync(crashed)) crash()
+    require('http').createServer(({ url }, response) => url === '/crash' ? response.end(crash) : response.end()).listen(${port}, '127.0.0.1')`
+  const interrupted = new AbortController()
+  const ended = run(
+    ['service', 'run', 'bank', '--url', url, '--', process.execPath, '-e', program],
+    interrupted.signal,
+  )
+  const list = async (...flags: string[]) => (await run(['service', 'list', ...flags])).stdout
+  await expect.poll(() => list(), { timeout: 30_000 }).toContain(url)
+  await fetch(`${url}/crash`)
+  await expect.poll(() => list(), { timeout: 30_000 }).toMatch(/\nbank .* down\n/)
+  expect(await list('--json')).toBe('')
+  expect(JSON.parse(await list('--json', '--down'))).toMatchObject({ service: 'bank', url })
+  interrupted.abort()
+  await ended
+  expect((await run(['service', 'list', '--down'])).stderr).toContain('no service is down')
+  rmSync(directory, { recursive: true })
+})
+
 test('an interrupted command deregisters its program before it stops it', async () => {
   const [port] = await freePorts(1)
   const program = `require('http').createServer((_, response) => response.end()).listen(${port}, '127.0.0.1')`

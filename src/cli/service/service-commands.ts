@@ -17,7 +17,8 @@ export function addServiceCommands(program: Command, context: CommandContext): v
   ]).description('list, graph and supervise services')
   service
     .command('list')
-    .description('list the registered instances of each service')
+    .description('list the registered instances of each service, and the services that are down')
+    .option('--down', 'list only the services that are down, which --json otherwise omits')
     .action((_own, command) => listServices(context, command.optsWithGlobals()))
   service
     .command('graph')

@@ -65,7 +65,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
   ],
   '+limiter': (name, access) => [rowsOf('+priority\0+limiter', name, access)],
   '+blob': (name, access) => [keysWithPrefix(blobKeyspace(withSuffixes(name, '\0').slice(0, -1)), access)],
-  '+service': (name, access) => [rowsOf('+breaker', name, access)],
+  '+service': (name, access) => [rowsOf('+instance', name, access), rowsOf('+breaker', name, access)],
   '+two-phase': (name, access) => (name === '*' ? [rowsOf('+election', 'dure-databases/*', access)] : []),
   // A role for a sharded database needs the status rows of its shards. Those rows are keyed by each shard's address
   // rather than by `name`, so the role covers the status rows of all databases.

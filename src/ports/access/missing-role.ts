@@ -51,7 +51,8 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
       return of && (kind === 'schedule' || kind === 'projection') ? block(`+${kind}`, of) : `locker:${name}`
     }
     case '+service':
-      return isWrite ? block(space) : `caller:${name}`
+    case '+instance':
+      return isWrite ? block('+service') : `caller:${name}`
     case '+breaker':
       return `caller:${name}`
     case '+limiter':

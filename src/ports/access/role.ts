@@ -91,7 +91,11 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   publisher: publisherOf,
   consumer: consumerOf,
   worker: (queue) => [rowsOf('+queue', queue, 'write')],
-  caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
+  caller: (service) => [
+    rowsOf('+service', service, 'read'),
+    rowsOf('+instance', service, 'read'),
+    rowsOf('+breaker', service, 'write'),
+  ],
   // The role with which another cluster's nodes replicate a keyspace into this one. They also read this cluster's
   // settings for the link, to check that both sides agree.
   linker: (keyspace) =>

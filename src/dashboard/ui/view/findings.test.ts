@@ -19,8 +19,13 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     sagas: [{ ...idle, name: 'trip', due: 0, stuck: 4, failed: 3, has_more_failed: false }],
     topics: [{ name: 'orders', events: 5, is_external: false, groups }],
     schedules: [{ name: 'new', when: 'every 1000 ms', runs: [] }],
+    services: [
+      { name: 'bank', processes: [], breakers: [], down: [{ url: 'http://a', by: 'p', since: 7 }] },
+      { name: 'stock', processes: [{ url: 'http://b', by: 'q', since: 7 }], breakers: [] },
+    ],
   }
   expect(findingsOf(blocks, 1_000_000).map(({ what, href }) => `${what} ${href}`)).toEqual([
+    'serviceDown #/services',
     'stuckRuns #/sagas/trip?state=stuck',
     'failedRuns #/sagas/trip?state=failed',
     'deadLetters #/queues/mails?state=failed',

@@ -2,6 +2,7 @@ import type { QueueSummary } from '../../../server/api/blocks/queue-routes.ts'
 import type { SagaCounts } from '../../../server/api/blocks/saga-routes.ts'
 import type { DeclaredSchedule } from '../../../server/api/blocks/schedule-routes.ts'
 import type { TopicSummary } from '../../../server/api/blocks/topic-routes.ts'
+import type { Contents } from '../../../server/api/console/lists.ts'
 import { href } from './address.ts'
 
 /** Work that has been ready to run for this long is reported as a backlog on the overview page. */
@@ -10,6 +11,7 @@ const LATE_MS = 60_000
 /** Something on the overview that needs an operator's attention. */
 export interface Finding {
   readonly what:
+    | 'serviceDown'
     | 'deadLetters'
     | 'stuckRuns'
     | 'failedRuns'
@@ -19,7 +21,7 @@ export interface Finding {
     | 'dueRuns'
     | 'noMembers'
     | 'lag'
-  readonly section: 'queues' | 'sagas' | 'topics' | 'schedules'
+  readonly section: 'queues' | 'sagas' | 'topics' | 'schedules' | 'services'
   readonly name: string
   readonly href: string
   readonly count: number
@@ -34,10 +36,14 @@ export interface Blocks {
   readonly sagas: readonly SagaCounts[]
   readonly topics: readonly TopicSummary[]
   readonly schedules: readonly DeclaredSchedule[]
+  readonly services: readonly Contents['services'][]
 }
 
-/** Lists the problems to show on the overview page: failures first, largest on top, then backlogs, oldest on top. */
-export function findingsOf({ queues, sagas, topics, schedules }: Blocks, nowMs: number): Finding[] {
+/**
+ * Lists the problems to show on the overview page: services that are down, then failures, largest on top, then backlogs,
+ * oldest on top.
+ */
+export function findingsOf({ queues, sagas, topics, schedules, services }: Blocks, nowMs: number): Finding[] {
   const all = [
     ...queues.flatMap(ofQueue),
     ...sagas.flatMap(ofSaga),
@@ -45,6 +51,7 @@ export function findingsOf({ queues, sagas, topics, schedules }: Blocks, nowMs: 
     ...schedules.map(ofSchedule),
   ].filter(({ what, count, waitMs = LATE_MS }) => count > 0 && (waitMs >= LATE_MS || what === 'paused'))
   return [
+    ...services.filter(({ down }) => down !== undefined).map(ofDownService),
     ...all.filter(({ waitMs }) => waitMs === undefined).sort((left, right) => right.count - left.count),
     ...all.filter(({ waitMs }) => waitMs !== undefined).sort((left, right) => right.waitMs! - left.waitMs!),
   ]
@@ -99,6 +106,14 @@ const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
       },
     ]
   })
+
+const ofDownService = ({ name }: Contents['services']): Finding => ({
+  what: 'serviceDown',
+  section: 'services',
+  name,
+  href: href(['services']),
+  count: 1,
+})
 
 const ofSchedule = ({ name, runs: [last] }: DeclaredSchedule): Finding => ({
   what: 'failedSchedule',

@@ -17,7 +17,7 @@ export const hasUnknownLag = (topics: Blocks['topics']): boolean =>
   topics.some(({ is_external, groups }) => is_external && groups.length > 0)
 
 /** The totals of the overview. Each counts the same things as the timeline's statistic of the same name. */
-export function totalsOf({ queues, sagas, topics }: Omit<Blocks, 'schedules'>): Totals {
+export function totalsOf({ queues, sagas, topics }: Omit<Blocks, 'schedules' | 'services'>): Totals {
   const groups = topics.flatMap((topic) => topic.groups)
   const storedGroups = topics.flatMap((topic) => (topic.is_external ? [] : topic.groups))
   const storedLag = sum(storedGroups, ({ lag }) => lag)

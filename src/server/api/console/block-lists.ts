@@ -3,7 +3,7 @@ import { type Contender, type LockKind, listLocks } from '../../../blocks/lock/i
 import { countQueues } from '../../../blocks/queue/inspect.ts'
 import { listSagas, readSaga, sagaNames } from '../../../blocks/saga/inspect.ts'
 import { inspectSchedule, scheduleNames } from '../../../blocks/schedule/inspect.ts'
-import { listServices } from '../../../blocks/service/inspect.ts'
+import { listServices, type ServiceSummary } from '../../../blocks/service/inspect.ts'
 import { inspectTopic, topicNames } from '../../../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { stringifyAnyDepth } from '../../../foundation/json/json-depth.ts'
@@ -115,10 +115,12 @@ export const blockLists = {
   services: list({
     access: 'view',
     async *find(store) {
-      for await (const { name, instances, breakers } of listServices(store, READING)) {
+      const toJson = ({ url, by, since }: ServiceSummary['instances'][number]) => ({ url, by, since })
+      for await (const { name, instances, down, breakers } of listServices(store, READING)) {
         yield {
           name,
-          processes: instances.map(({ url, by, since }) => ({ url, by, since })),
+          processes: instances.map(toJson),
+          ...(down.length > 0 && { down: down.map(toJson) }),
           breakers: breakers.map(({ url, route, state, by }) => ({ url, route, state, by })),
         }
       }

@@ -10,6 +10,7 @@ import { overviewMessages } from '../../view/messages/overview-messages.ts'
 import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
 import { Warnings } from '../cluster/warnings.tsx'
 import { localized, messages, shellText, Text } from '../language.tsx'
+import { useContents } from '../polling/use-contents.ts'
 import { runHref, runsRequest } from '../sagas/saga-state.tsx'
 import { type Page, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
@@ -29,7 +30,8 @@ export function OverviewSection() {
   const sagas = useApi<SagaPage>('/v1/sagas', QUERY, INTERVAL_MS)
   const topics = useApi<TopicPage>('/v1/topics', QUERY, INTERVAL_MS)
   const schedules = useApi<DeclaredSchedulePage>('/v1/declared-schedules', QUERY, INTERVAL_MS)
-  const lists = [queues, sagas, topics, schedules]
+  const services = useServices()
+  const lists = [queues, sagas, topics, schedules, services]
   const error = lists.find((list) => list.error !== undefined)?.error
   const isSettled = lists.every((list) => list.found !== undefined || list.error !== undefined)
   const blocks: Blocks = {
@@ -37,6 +39,7 @@ export function OverviewSection() {
     sagas: sagas.found?.items ?? [],
     topics: topics.found?.items ?? [],
     schedules: schedules.found?.items ?? [],
+    services: services.found?.items ?? [],
   }
   const isWhole = lists.every(({ found }) => found !== undefined)
   const isPartial = lists.some(({ found }) => found?.next != null)
@@ -64,6 +67,12 @@ export function OverviewSection() {
       )}
     </>
   )
+}
+
+/** The first page of services, in the form of the other lists. */
+function useServices() {
+  const { items, hasMore, error } = useContents('services', { intervalMs: INTERVAL_MS })
+  return { found: items && { items, next: hasMore ? items.at(-1)!.name : null }, error }
 }
 
 /** The health of the cluster or the database, if the server observes it. */
@@ -142,7 +151,7 @@ function Attention({ blocks, isCertain }: { readonly blocks: Blocks; readonly is
   const findings = findingsOf(blocks, now.value)
   if (findings.length === 0) {
     if (!isCertain) return null
-    const isUnused = Object.values(blocks).every((items) => items.length === 0)
+    const isUnused = Object.values({ ...blocks, services: [] }).every((items) => items.length === 0)
     return isUnused ? <Empty text={text.value.nothingYet} /> : <p class="banner good">{text.value.allWell}</p>
   }
   return (

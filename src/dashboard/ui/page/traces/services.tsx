@@ -11,7 +11,7 @@ import { useRoute } from '../polling/use-polled.ts'
 import { hasTraces } from '../shell/console-info.ts'
 import { ContentsTable } from '../shell/contents-table.tsx'
 import { Loaded } from '../shell/loaded.tsx'
-import { Count, PageHead } from '../shell/parts.tsx'
+import { Badge, Count, PageHead } from '../shell/parts.tsx'
 import { type Column, Table } from '../shell/table.tsx'
 import { selectedAt, shownAt } from '../state.ts'
 import { rangeBefore } from './traces.tsx'
@@ -20,35 +20,50 @@ type Call = ServiceGraphJson['calls'][number]
 
 /** `#/services`: the service instances, the open circuit breakers, and the calls between services. */
 export function ServicesSection() {
-  const { services: names, contents, store } = messages.value
+  const { services: names, store } = messages.value
+  const services = useContents('services')
+  const down = services.items?.filter(({ down }) => down !== undefined).map(({ name }) => name) ?? []
   return (
     <>
       <PageHead title={shellText.value.sections.services} />
       <ContentsTable
-        of={useContents('services')}
+        of={services}
         empty={store.noServices}
         columns={[
           { title: names.service, kind: 'name', cell: ({ name }) => name },
-          {
-            title: names.process,
-            cell: ({ processes }) =>
-              processes.map(({ url, by, since }) => (
-                <div key={url}>
-                  {by} <span class="quiet">{contents.for(age(shownAt.value - since))}</span>
-                </div>
-              )),
-          },
+          { title: names.state, cell: stateOf },
+          { title: names.process, cell: processesOf },
           {
             title: names.address,
-            cell: ({ processes }) => processes.map(({ url }) => <div key={url}>{url}</div>),
+            cell: ({ processes, down }) =>
+              (down ?? processes).map(({ url, since }) => (
+                <div key={`${url} ${since}`} class={down && 'quiet'}>
+                  {url}
+                </div>
+              )),
           },
           { title: names.breakers, kind: 'sentence', cell: breakersOf },
         ]}
       />
+      {down.length > 0 && <p class="footnote">{names.downMeans}</p>}
       {hasTraces.value && <Calls />}
     </>
   )
 }
+
+/** A function that is wrapped with `guard` has no instances, and so no state. */
+function stateOf({ processes, down }: Contents['services']) {
+  const names = messages.value.services
+  if (down !== undefined) return <Badge tone="bad">{names.down}</Badge>
+  return processes.length > 0 && <Badge tone="good">{names.up}</Badge>
+}
+
+const processesOf = ({ processes, down }: Contents['services']) =>
+  (down ?? processes).map(({ url, by, since }) => (
+    <div key={`${url} ${since}`} class={down && 'quiet'}>
+      {by} {!down && <span class="quiet">{messages.value.contents.for(age(shownAt.value - since))}</span>}
+    </div>
+  ))
 
 function breakersOf({ breakers }: Contents['services']) {
   const names = messages.value.services

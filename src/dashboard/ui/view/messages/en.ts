@@ -328,6 +328,11 @@ export const en = {
     most: 'p99',
     someFailed: (failed: string, calls: string) => `${failed} of ${calls} failed`,
     service: 'Service',
+    state: 'State',
+    up: 'Registered',
+    down: 'Down',
+    downMeans:
+      'A service is down if its last instance stopped without deregistering. It stays in this list until an instance registers, or for about a day.',
     process: 'Process',
     address: 'Address',
     since: 'Since',

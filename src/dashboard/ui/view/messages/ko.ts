@@ -300,6 +300,11 @@ export const ko: Messages = {
     most: 'p99',
     someFailed: (failed, calls) => `${calls}번 중 ${failed}번 실패`,
     service: '서비스',
+    state: '상태',
+    up: '등록됨',
+    down: '다운',
+    downMeans:
+      '마지막 인스턴스가 등록을 해제하지 않고 멈춘 서비스는 다운으로 표시됩니다. 인스턴스가 다시 등록되거나 약 하루가 지날 때까지 목록에 남습니다.',
     process: '프로세스',
     address: '주소',
     since: '시작',

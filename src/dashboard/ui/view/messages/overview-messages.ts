@@ -10,9 +10,10 @@ export const overviewMessages = sectionMessages(
     allWell: 'Nothing has failed or is stuck, and nothing has waited for more than a minute.',
     nothingYet: 'There are no queues, topics or sagas yet. `dure.queue(name).add(data)` adds a first job.',
     isPartial:
-      'This store has more than one page of queues, topics or sagas. The overview covers the first page of each.',
+      'This store has more than one page of queues, topics, sagas or services. The overview covers the first page of each.',
     more: (count: number) => `${count} more`,
     findings: {
+      serviceDown: (_: string) => 'Down: its last instance stopped without deregistering',
       deadLetters: (count: string) => withNoun(count, 'dead letter'),
       stuckRuns: (count: string) => withNoun(count, 'stuck run'),
       failedRuns: (count: string) => `${withNoun(count, 'failed run')} in the last 24 hours`,
@@ -24,16 +25,17 @@ export const overviewMessages = sectionMessages(
       lag: (count: string) => `${withNoun(count, 'event')} behind`,
     },
     oldest: (age: string) => `oldest: ${age}`,
-    kinds: { queues: 'Queue', sagas: 'Saga', topics: 'Group', schedules: 'Schedule' },
+    kinds: { queues: 'Queue', sagas: 'Saga', topics: 'Group', schedules: 'Schedule', services: 'Service' },
   },
   {
     runningJobs: '실행 중인 작업',
     attention: '확인이 필요한 것',
     allWell: '실패하거나 막힌 것이 없고, 1분 넘게 기다린 것도 없습니다.',
     nothingYet: '아직 큐, 토픽, 사가가 없습니다. `dure.queue(name).add(data)`로 첫 작업을 넣습니다.',
-    isPartial: '큐, 토픽 또는 사가가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
+    isPartial: '큐, 토픽, 사가 또는 서비스가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
     more: (count) => `${count}개 더 보기`,
     findings: {
+      serviceDown: () => '다운: 마지막 인스턴스가 등록을 해제하지 않고 멈췄습니다',
       deadLetters: (count) => `데드 레터 ${count}개`,
       stuckRuns: (count) => `막힌 실행 ${count}개`,
       failedRuns: (count) => `최근 24시간 동안 실패한 실행 ${count}개`,
@@ -45,6 +47,6 @@ export const overviewMessages = sectionMessages(
       lag: (count) => `밀린 이벤트 ${count}개`,
     },
     oldest: (age) => `최장 ${age}`,
-    kinds: { queues: '큐', sagas: '사가', topics: '그룹', schedules: '스케줄' },
+    kinds: { queues: '큐', sagas: '사가', topics: '그룹', schedules: '스케줄', services: '서비스' },
   },
 )
