@@ -96,7 +96,7 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     await open('')
     await link('payments').press('Enter')
     await rows().toEqual(['later', AWKWARD_ID])
-    await link('Failed 1').press('Enter')
+    await link('Dead letters 1').press('Enter')
     await rows().toEqual([AWKWARD_ID])
     const failures = page.getByRole('slider', { name: 'Failed attempts' })
     expect(await failures.getAttribute('aria-valuetext')).toBe('Last hour: 1 (100% of attempts)')
@@ -197,7 +197,7 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
 
     await open('/media?state=done')
     await rows().toEqual([`resize ${done}`])
-    await link('Failed 2').click()
+    await link('Dead letters 2').click()
     await rows().toEqual([`${MARKUP} ${taken}`, `scan ${scan}`])
     await page.getByRole('textbox', { name: 'Name' }).fill(MARKUP)
     await button('Filter').click()
@@ -205,7 +205,7 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     await expectNoOverflow()
     await expectAccessibleText()
     await button('Retry all').click()
-    const dialog = page.getByRole('dialog', { name: `Retry all failed jobs named ${MARKUP}?` })
+    const dialog = page.getByRole('dialog', { name: `Retry all dead letters named ${MARKUP}?` })
     await confirm()
     expect(await dialog.getByRole('alert').textContent()).toBe(
       'Retried 0 jobs. Did not retry 1 job whose unique key belongs to another job that has not ended.',

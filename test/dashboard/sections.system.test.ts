@@ -112,7 +112,7 @@ describe.runIf(requireChromium())('the sections of a cluster with data', () => {
     for (const [name, value] of Object.entries(totals))
       await expect.poll(() => lane(name)).toMatchObject({ value })
     await click('Queues')
-    await column('Failed').toEqual(['2'])
+    await column('Dead letters').toEqual(['2'])
     await column('Waiting').toEqual(['7'])
     await click('Topics')
     await column('Dead letters').toEqual(['1'])

@@ -138,9 +138,10 @@ interface StateActionsProps {
 /** Bulk action buttons that apply to all jobs matching the current filter, including jobs beyond the displayed page. */
 export function StateActions({ queue, state, filter: { name, key } }: StateActionsProps) {
   const { actions, changes, states } = queueText.value
+  const which = state === 'failed' ? changes.deadLetters : changes.inState(states[state])
   const button = (action: Action) => {
     const progress: Progress = { jobs: signal(undefined), isShown: false }
-    const asked = confirmation(action, changes.all(states[state], name, key && shortKey(key)))
+    const asked = confirmation(action, changes.all(which, name, key && shortKey(key)))
     const fields = (
       <>
         {asked.fields}

@@ -11,7 +11,7 @@ import { address, hrefWith } from '../shell/location.ts'
 import { Count, LinkTabs, Time } from '../shell/parts.tsx'
 import { type Column, PagedTable, usePage } from '../shell/table.tsx'
 import { actionsOf, JobActions, SelectionActions, StateActions } from './job-actions.tsx'
-import { COUNTED_STATES, isCounted, queueText, StateBadge } from './job-state.tsx'
+import { COUNTED_STATES, isCounted, queueText, StateBadge, titleOf } from './job-state.tsx'
 
 const ENDED_STATES = ['done', 'cancelled', 'expired'] as const
 const STATES = [...COUNTED_STATES, ...ENDED_STATES] as const
@@ -27,7 +27,7 @@ interface JobListProps {
 
 /** Lists a queue's jobs, filtered by the `state`, `name` and `key` parameters of the URL. */
 export function JobList({ queue, counts }: JobListProps) {
-  const { list, job, states } = queueText.value
+  const { list, job } = queueText.value
   const { state, name, key } = address.value.query
   const ended = useApi<EndedJobs>(apiPath`/v1/queues/${queue}/history`, {}, HISTORY_POLL_MS).found
   const history = Object.values(ended ?? {}).some((count) => count > 0) ? ended : undefined
@@ -58,7 +58,7 @@ export function JobList({ queue, counts }: JobListProps) {
       <LinkTabs
         label={list.byState}
         tabs={[undefined, ...STATES].map((each) => ({
-          text: each === undefined ? shellText.value.all : states[each],
+          text: each === undefined ? shellText.value.all : titleOf(each),
           href: hrefWith({ state: each }),
           isCurrent: each === state,
           count: countOf(each),

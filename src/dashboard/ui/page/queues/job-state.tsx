@@ -13,6 +13,10 @@ export type CountedState = (typeof COUNTED_STATES)[number]
 export const isCounted = (state: string | undefined): state is CountedState =>
   COUNTED_STATES.some((each) => each === state)
 
+/** The title of the jobs in a state. Of the failed jobs, the counts and lists include only the dead letters. */
+export const titleOf = (state: JobState): string =>
+  state === 'failed' ? queueText.value.deadLetters : queueText.value.states[state]
+
 const tones: Readonly<Record<JobState, Tone>> = {
   waiting: 'warn',
   delayed: 'neutral',

@@ -6,7 +6,7 @@ import { ChangeButton } from '../shell/change-button.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { Badge, Count, Facts, PageHead, span } from '../shell/parts.tsx'
 import { JobList } from './job-list.tsx'
-import { COUNTED_STATES, type CountedState, queueText } from './job-state.tsx'
+import { COUNTED_STATES, type CountedState, queueText, titleOf } from './job-state.tsx'
 import { QueueActivity } from './queue-activity.tsx'
 
 /**
@@ -34,7 +34,7 @@ export function QueuePage({ queue }: { readonly queue: string }) {
                 of={[
                   ...COUNTED_STATES.map(
                     (state) =>
-                      [text.states[state], <JobCount key={state} queue={details} state={state} />] as const,
+                      [titleOf(state), <JobCount key={state} queue={details} state={state} />] as const,
                   ),
                   [text.oldestWait, details.waiting > 0 && span(details.oldest_wait_ms)],
                   [text.keyConcurrency, details.per_key?.concurrency],

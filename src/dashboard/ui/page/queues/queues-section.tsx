@@ -4,7 +4,7 @@ import { shellText } from '../language.tsx'
 import { Badge, NotFound, PageHead, type SectionProps, span } from '../shell/parts.tsx'
 import { PagedTable, usePage } from '../shell/table.tsx'
 import { JobPage } from './job-page.tsx'
-import { COUNTED_STATES, queueText } from './job-state.tsx'
+import { COUNTED_STATES, queueText, titleOf } from './job-state.tsx'
 import { JobCount, PauseButton, QueuePage } from './queue-page.tsx'
 
 /** Routes the URLs of the Queues section: `#/queues`, `#/queues/NAME?state=&key=` and `#/queues/NAME/jobs/ID`. */
@@ -36,7 +36,7 @@ function QueueList() {
             ),
           },
           ...COUNTED_STATES.map((state) => ({
-            title: text.states[state],
+            title: titleOf(state),
             kind: 'number' as const,
             cell: (queue: QueueSummary) => <JobCount queue={queue} state={state} />,
           })),

@@ -12,6 +12,7 @@ export const queueMessages = sectionMessages(
     oldestWait: 'Oldest wait',
     keyConcurrency: 'Concurrency per key',
     keyRate: 'Jobs per second per key',
+    deadLetters: 'Dead letters',
     states: {
       waiting: 'Waiting',
       delayed: 'Delayed',
@@ -126,8 +127,10 @@ export const queueMessages = sectionMessages(
     changes: {
       job: (id: string) => `the job ${id}`,
       jobs,
-      all: (state: string, name: string | undefined, key: string | undefined) =>
-        `all ${state.toLowerCase()} jobs${name === undefined ? '' : ` named ${name}`}${key === undefined ? '' : ` with the key ${key}`}`,
+      inState: (state: string) => `${state.toLowerCase()} jobs`,
+      deadLetters: 'dead letters',
+      all: (which: string, name: string | undefined, key: string | undefined) =>
+        `all ${which}${name === undefined ? '' : ` named ${name}`}${key === undefined ? '' : ` with the key ${key}`}`,
       allPages: 'This applies to all pages, and to jobs that reach this state while it runs.',
       reason: 'Reason (optional)',
       keepKeys: 'Keep idempotency keys',
@@ -155,6 +158,7 @@ export const queueMessages = sectionMessages(
     oldestWait: '최장 대기',
     keyConcurrency: '키별 동시 실행 수',
     keyRate: '키별 초당 작업 수',
+    deadLetters: '데드 레터',
     states: {
       waiting: '대기',
       delayed: '지연',
@@ -270,8 +274,10 @@ export const queueMessages = sectionMessages(
     changes: {
       job: (id) => `${id} 작업을`,
       jobs: (n) => `작업 ${count(n)}개를`,
-      all: (state, name, key) =>
-        `${key === undefined ? '' : `${key} 키의 `}${name === undefined ? '' : `이름이 ${name}인 `}모든 ${state} 작업을`,
+      inState: (state) => `${state} 작업을`,
+      deadLetters: '데드 레터를',
+      all: (which, name, key) =>
+        `${key === undefined ? '' : `${key} 키의 `}${name === undefined ? '' : `이름이 ${name}인 `}모든 ${which}`,
       allPages: '모든 페이지의 작업과, 처리하는 동안 이 상태가 되는 작업에도 적용됩니다.',
       reason: '사유 (선택)',
       keepKeys: '멱등성 키 유지',
