@@ -327,11 +327,11 @@ describe.runIf(requireChromium())('in a browser', () => {
       .toContain('stock lock <b>busy</b>')
     await expect
       .poll(() => page.locator('.banner').allTextContents())
-      .toEqual(['orders → stock, lock failed: <b>busy</b>'])
+      .toEqual(['The call "lock" from orders to stock failed: <b>busy</b>'])
     await page.getByRole('link', { name: 'Services' }).click()
     await page.getByRole('row', { name: 'orders stock 8' }).waitFor()
     await page.getByRole('link', { name: 'Traces' }).click()
-    await page.getByRole('row', { name: 'lock failed: <b>busy</b>' }).waitFor()
+    await page.getByRole('row', { name: 'to stock failed: <b>busy</b>' }).waitFor()
     expect(problems).toEqual([])
   })
 

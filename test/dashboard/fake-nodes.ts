@@ -105,8 +105,12 @@ const trace: TraceJson = {
   started_ms: Date.now() - 1_000,
   took_ms: 480,
   error: 'stock, lock: <b>busy</b>',
-  finding: 'orders → stock, lock failed: <b>busy</b>',
-  finding_parts: { call: 'orders → stock, lock', error: '<b>busy</b>' },
+  finding: 'The call "lock" from orders to stock failed: <b>busy</b>',
+  finding_parts: {
+    call: 'orders → stock, lock',
+    subject: { name: 'lock', service: 'stock', caller: 'orders' },
+    error: '<b>busy</b>',
+  },
   found_in: 'b',
   parts: [
     partOf('a', null, { service: 'orders', name: 'POST /orders', error: null }),

@@ -206,7 +206,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
 
   test('ships the licence of each package that it bundles', async () => {
     const notices = await readFile(join(project, 'node_modules/dure/dist/THIRD-PARTY-LICENSES.md'), 'utf8')
-    for (const name of ['commander', 'hono', 'lru-cache', 'preact', 'zod'])
+    for (const name of ['@dagrejs/dagre', 'commander', 'hono', 'lru-cache', 'preact', 'zod'])
       expect(notices).toContain(`## ${name} `)
   })
 

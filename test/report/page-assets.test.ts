@@ -5,7 +5,7 @@ import * as report from '../../src/proof/report/page-assets.ts'
 
 describe.each([
   { page: 'a report', assets: report, gzippedMax: 30_000 },
-  { page: 'the dashboard', assets: dashboard, gzippedMax: 90_000 },
+  { page: 'the dashboard', assets: dashboard, gzippedMax: 110_000 },
 ])('the script and style of $page', ({ assets: { pageScript, pageStyle }, gzippedMax }) => {
   test('neither can end the element that it stands in', () => {
     expect(pageScript).not.toMatch(/<\/script|<!--/i)

@@ -1,6 +1,7 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
+import { RESERVATION_SAGA } from '../../foundation/internal-sagas.ts'
 import { toJson } from '../../foundation/json/to-json.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
@@ -27,7 +28,6 @@ import { describeParticipant, type HoldRequest, requestHold } from './hold-reque
 import { type Retention, retentionOf } from './retention.ts'
 import { Tries, type TryChain } from './tries.ts'
 
-const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
 const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
@@ -128,7 +128,9 @@ export class Reservations {
   constructor(context: BlockContext, session: ClaimSession, serviceOf: (name: string) => Service) {
     this.#context = context
     this.#serviceOf = serviceOf
-    this.#saga = new Saga(context, session, SAGA, (steps, terms) => this.#coordinate(steps, terms))
+    this.#saga = new Saga(context, session, RESERVATION_SAGA, (steps, terms) =>
+      this.#coordinate(steps, terms),
+    )
   }
 
   /** Starts the coordinator's worker, which also finishes the reservations of processes that have died. */
@@ -298,7 +300,7 @@ export class Reservations {
   async #send(run: SagaRun, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
     const call = { key, timeoutMs, identity: run[internal].identity }
-    if (!(await sendMessage(this.#context, SAGA, run.id, { name: 'told', data: message }, call)))
+    if (!(await sendMessage(this.#context, RESERVATION_SAGA, run.id, { name: 'told', data: message }, call)))
       throw alreadyDecided(run.id)
   }
 

@@ -1,6 +1,7 @@
 import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
+import { isInternalSaga } from '../../foundation/internal-sagas.ts'
 import { described } from '../../foundation/text/described.ts'
 import { countRange } from '../../ports/key-value/count-rows.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
@@ -274,6 +275,19 @@ export const sagaNames = (
   options?: CallOptions,
   after?: string,
 ): AsyncIterable<string> => listNames(store, '+saga\0', options, after)
+
+/** The names of all sagas for a list of runs, in which Dure's own must not crowd out those of the application. */
+export async function* sagaNamesInternalLast(
+  store: KeyValueStore,
+  options?: CallOptions,
+): AsyncIterable<string> {
+  const internal: string[] = []
+  for await (const name of sagaNames(store, options)) {
+    if (isInternalSaga(name)) internal.push(name)
+    else yield name
+  }
+  yield* internal
+}
 
 /** Counts of the sagas with one name that have not ended. */
 export interface OpenSagas {

@@ -1,6 +1,6 @@
 import { Dure } from '../../app/dure.ts'
 import { renderTable } from '../../terminal/table.ts'
-import { type CommandContext, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 
 /** Implements `dure queue history`. */
@@ -18,4 +18,5 @@ export async function showHistory(
   )
   const row = Object.values(counts).map((count) => ({ text: String(count) }))
   await writeData(context, renderTable(columns, [row], context.styles.stdout))
+  say(context, 'only the jobs that the queue still retains are counted; see its options keepMs and history')
 }

@@ -1,4 +1,4 @@
-import { listSagas as readSagas, type SagaSummary, sagaNames } from '../../blocks/saga/inspect.ts'
+import { listSagas as readSagas, type SagaSummary, sagaNamesInternalLast } from '../../blocks/saga/inspect.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -28,7 +28,7 @@ export async function listSagas(
   let count = 0
   await withStore(context, options, 'saga list', async (store) => {
     const { timeoutMs, state, key, after, newestFirst, json, limit } = options
-    for await (const name of only === undefined ? sagaNames(store, { timeoutMs }) : [only]) {
+    for await (const name of only === undefined ? sagaNamesInternalLast(store, { timeoutMs }) : [only]) {
       for await (const saga of readSagas({ store, runtime: nodeTime }, name, {
         timeoutMs,
         state,

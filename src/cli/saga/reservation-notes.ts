@@ -1,7 +1,5 @@
 import type { StepState } from '../../blocks/saga/inspect.ts'
 
-export const RESERVATION_SAGA = 'dure-reserve'
-
 /** The stored message that a step named `told N` has received. */
 interface Told {
   readonly url?: string

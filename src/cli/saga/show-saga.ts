@@ -1,5 +1,6 @@
 import { isPatch, readSaga, type StepState } from '../../blocks/saga/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
+import { RESERVATION_SAGA } from '../../foundation/internal-sagas.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -19,7 +20,7 @@ import {
   withFlags,
 } from './format-saga.ts'
 import { sagaToJson } from './list-sagas.ts'
-import { RESERVATION_SAGA, reservationNotes } from './reservation-notes.ts'
+import { reservationNotes } from './reservation-notes.ts'
 import type { SagaName } from './saga-name.ts'
 
 /** A stack frame of Dure, of its tracing or of Node. Such frames hide the application's own, so only `--json` has them. */

@@ -49,7 +49,7 @@ export async function listServices(context: CommandContext, options: ListService
   }))
   await writeData(context, renderTable(columns, services.flatMap(rowsOf), context.styles.stdout))
   if (services.some(({ isDown }) => isDown))
-    say(context, 'a service is down if its last instance stopped without deregistering')
+    say(context, 'a service is down if its last instance disappeared without deregistering')
 }
 
 async function readRegistered(store: KeyValueStore, { timeoutMs }: GlobalOptions): Promise<ListedService[]> {

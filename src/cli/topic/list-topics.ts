@@ -58,7 +58,10 @@ export async function listTopics(
     return say(context, only === undefined ? 'there is no topic yet' : `there is no topic called ${only}`)
   }
   const { stdout } = context.styles
-  if (only === undefined) return writeData(context, renderTable(columns, topics.flatMap(rowsOf), stdout))
+  if (only === undefined) {
+    await writeData(context, renderTable(columns, topics.flatMap(rowsOf), stdout))
+    return say(context, 'EVENTS counts the events that a topic still retains')
+  }
   const members = topics[0]!.groups.flatMap(membersOf)
   if (members.length === 0) return say(context, `${only} has no consumer groups`)
   await writeData(context, renderTable(memberColumns, members, stdout))

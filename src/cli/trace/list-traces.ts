@@ -39,7 +39,7 @@ export async function listTraces(context: CommandContext, options: ListOptions):
   if (traces.length === 0) {
     const advice =
       'set OTEL_EXPORTER_OTLP_ENDPOINT to the HTTP address of a node, see docs/operating/traces.md'
-    return say(context, errors ? 'no trace has an error' : `no program has sent traces: ${advice}`)
+    return say(context, errors ? 'no retained trace has an error' : `no program has sent traces: ${advice}`)
   }
   const titles = ['TRACE', ...(errors ? ['TIMES', 'FIRST'] : []), 'AGO', 'TOOK']
   const columns = [
@@ -62,7 +62,10 @@ export async function listTraces(context: CommandContext, options: ListOptions):
       ]
     })
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  if (errors) await showOutages(context, outagesIn(traces))
+  if (errors) {
+    await showOutages(context, outagesIn(traces))
+    say(context, 'the counts and times cover only the traces that the nodes still retain')
+  }
   if (dropped_spans > 0)
     say(context, `${formatCount(dropped_spans)} spans were dropped to make room for newer ones`)
 }

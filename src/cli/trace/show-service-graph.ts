@@ -25,6 +25,7 @@ export async function showServiceGraph(context: CommandContext, options: GlobalO
   }))
   await writeData(context, renderTable(columns, calls.map(rowOf), context.styles.stdout))
   await showOrigins(context, options)
+  say(context, 'each node counts the calls since it last started')
 }
 
 /**

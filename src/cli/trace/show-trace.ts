@@ -8,7 +8,7 @@ import { type CommandContext, writeData, writeJson } from '../command-context.ts
 import type { GlobalOptions } from '../options.ts'
 import { queryNodes } from './query-nodes.ts'
 
-/** Implements `dure trace show`: prints a one-sentence diagnosis of the trace, then its tree of spans. */
+/** Implements `dure trace show`: prints the finding of the trace, then its tree of spans. */
 export async function showTrace(context: CommandContext, id: string, options: GlobalOptions): Promise<void> {
   if (!/^[\da-f]{1,32}$/i.test(id)) {
     throw new DureError('invalid', `${JSON.stringify(id)} is not a trace id: use one from dure trace list`)

@@ -56,12 +56,13 @@ test('received traces are listed, shown with a summary of their failure, and cou
   const sent = await send({ resourceSpans: [stock, exported('orders', '1', '', { name: 'POST /orders' })] })
   expect([sent.status, await sent.json()]).toEqual([200, {}])
 
-  const { stdout } = await run('trace', 'list', '--errors')
+  const { stdout, stderr } = await run('trace', 'list', '--errors')
+  expect(stderr).toContain('only the traces that the nodes still retain')
   expect(stdout).toMatch(
-    /^TRACE +TIMES .*\n4bf92f3577b3 +1 .* 480 ms +orders +POST \/orders +orders → stock, GET \/items\/\*/,
+    /^TRACE +TIMES .*\n4bf92f3577b3 +1 .* 480 ms +orders +POST \/orders +The call "GET \/items\/\*/,
   )
   const shown = await run('trace', 'show', '4bf92')
-  expect(shown.stdout).toMatch(/^orders → stock, GET .* failed: status 500\n\nSERVICE /)
+  expect(shown.stdout).toMatch(/^The call "GET .*" from orders to stock failed: status 500\n\nSERVICE /)
   expect(shown.stdout).toMatch(/\norders +POST \/orders .*\nstock + {2}GET \/items/)
   expect(shown.stdout).not.toContain('\u001b')
   expect((await run('service', 'graph')).stdout).toMatch(

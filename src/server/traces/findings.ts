@@ -93,7 +93,7 @@ function ownMs({ startMs, tookMs }: CollectedSpan, children: readonly CollectedS
 const kindOf = ({ service, name }: CollectedSpan): string => `${service}\0${name}`
 
 export interface Finding {
-  /** One sentence that says where the error originated or where the time was spent. */
+  /** Says in complete sentences where the error originated or where the time was spent. */
   readonly text: string
   /** The span that the finding is about. */
   readonly span: CollectedSpan
@@ -104,14 +104,14 @@ export interface Finding {
 export function diagnose(trace: Trace, usual: UsualTimes): Finding {
   const failed = errorSpan(trace)
   if (failed !== undefined) {
-    const parts = { call: describeCall(trace, failed), error: failed.error! }
-    return { text: `${parts.call} failed: ${parts.error}`, span: failed, parts }
+    const parts = { ...describe(trace, failed), error: failed.error! }
+    return { text: `${inWords(parts.subject)} failed: ${parts.error}`, span: failed, parts }
   }
   const found = [...ownTimes(trace)]
     .map(([id, own]) => ({ span: trace.get(id)!, own, usual: usual.get(kindOf(trace.get(id)!)) }))
     .reduce((most, each) => (each.own - (each.usual ?? 0) > most.own - (most.usual ?? 0) ? each : most))
   const parts = {
-    call: describeCall(trace, found.span),
+    ...describe(trace, found.span),
     self_ms: rounded(found.own),
     // A job or a saga step can take longer than the request that started it.
     total_ms: rounded(
@@ -119,9 +119,9 @@ export function diagnose(trace: Trace, usual: UsualTimes): Finding {
     ),
     ...(found.usual !== undefined && { usual_ms: rounded(found.usual) }),
   }
-  const usually = parts.usual_ms === undefined ? '' : `, usually ${parts.usual_ms}`
+  const usually = parts.usual_ms === undefined ? '' : ` It usually takes ${parts.usual_ms} ms.`
   return {
-    text: `${parts.call}: ${parts.self_ms} of ${parts.total_ms} ms${usually}`,
+    text: `${inWords(parts.subject)} took ${parts.self_ms} ms of the total ${parts.total_ms} ms.${usually}`,
     span: found.span,
     parts,
   }
@@ -160,14 +160,26 @@ export function usualTimes(
   )
 }
 
-/**
- * Describes a call, for example `orders → stock, GET /items/*`. It accepts either the caller's or the callee's span.
- */
-function describeCall(trace: Trace, { service, name, parentId, details }: CollectedSpan): string {
+type Subject = NonNullable<FindingParts['subject']>
+
+/** What a span stands for. A call between services is recognized from either the caller's or the callee's span. */
+function subjectOf(trace: Trace, { service, name, parentId, details }: CollectedSpan): Subject {
   const called = details['peer.service']
-  if (called !== undefined) return `${service} → ${called}, ${name}`
+  if (called !== undefined) return { name, service: called, caller: service }
   const caller = parentId === undefined ? undefined : trace.get(parentId)?.service
-  return `${caller === undefined || caller === service ? '' : `${caller} → `}${service}, ${name}`
+  return { name, service, ...(caller !== undefined && caller !== service && { caller }) }
 }
+
+/** Adds the short form of the subject, such as `orders → stock, GET /items/*`. */
+function describe(trace: Trace, span: CollectedSpan): { readonly call: string; readonly subject: Subject } {
+  const subject = subjectOf(trace, span)
+  const { name, service, caller } = subject
+  return { call: `${caller === undefined ? '' : `${caller} → `}${service}, ${name}`, subject }
+}
+
+const inWords = ({ name, service, caller }: Subject): string =>
+  caller === undefined
+    ? `The span "${name}" in ${service}`
+    : `The call "${name}" from ${caller} to ${service}`
 
 const rounded = (ms: number): number => (ms >= 10 ? Math.round(ms) : Number(ms.toPrecision(2)))

@@ -92,8 +92,10 @@ test('the sentence names the deepest failure, or else the part that took longer 
   }
   // The root span spends 300 ms itself, but that is normal for it. So the diagnosis names the unusually slow `stock`
   // call.
-  expect(finding(1)).toBe('orders → stock, GET /: 250 of 550 ms, usually 9')
-  expect(finding(10)).toBe('orders → stock, GET / failed: sold out')
+  expect(finding(1)).toBe(
+    'The call "GET /" from orders to stock took 250 ms of the total 550 ms. It usually takes 9 ms.',
+  )
+  expect(finding(10)).toBe('The call "GET /" from orders to stock failed: sold out')
 })
 
 test('a span without a valid id is rejected, and the others are taken', () => {

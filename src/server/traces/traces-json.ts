@@ -4,10 +4,19 @@ import type { JsonOf } from '../transport/json-of.ts'
 /** The responses of the trace routes. */
 
 const call = z.string().meta({ description: 'The services and the name of the span.' })
+const subject = z
+  .object({
+    name: z.string(),
+    service: z.string(),
+    caller: z.string().optional().meta({ description: 'Set if the span is a call to `service`.' }),
+  })
+  .optional()
+  .meta({ description: 'The values in `call`. Older nodes omit them.' })
 const findingParts = z.union([
-  z.object({ call, error: z.string() }),
+  z.object({ call, subject, error: z.string() }),
   z.object({
     call,
+    subject,
     self_ms: z.number().meta({ description: 'The duration of the span without its children.' }),
     total_ms: z.number(),
     usual_ms: z.number().optional().meta({ description: 'The median `self_ms` of spans with this name.' }),

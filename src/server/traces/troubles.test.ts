@@ -39,7 +39,9 @@ test('a step that takes longer than its request is the total of its finding', ()
   const collector = new TraceCollector()
   const step = span(1, 2, { name: 'step', startMs: 20, tookMs: 646 })
   collector.add([span(1, 1), step, span(1, 3, { parentId: hex(2, 16), startMs: 30, tookMs: 217 })])
-  expect(diagnose(collector.traces[0]![1], new Map()).text).toBe('shop, step: 429 of 646 ms')
+  expect(diagnose(collector.traces[0]![1], new Map()).text).toBe(
+    'The span "step" in shop took 429 ms of the total 646 ms.',
+  )
 })
 
 test('names with ids in them take no more room than others, and what is slow is still known', () => {
@@ -56,7 +58,7 @@ test('a clock that is two seconds ahead moves no blame: times stay as they came'
   collector.add([span(1, 2, { service: 'stock', startMs: 2_001, tookMs: 8 }), span(1, 1)])
   const [, trace] = collector.traces[0]!
   expect(trace.get(hex(2, 16))).toMatchObject({ startMs: 2_001, tookMs: 8 })
-  expect(diagnose(trace, new Map()).text).toBe('shop, GET /: 10 of 10 ms')
+  expect(diagnose(trace, new Map()).text).toBe('The span "GET /" in shop took 10 ms of the total 10 ms.')
 })
 
 test('an unanswered call is a failed one, and counts once even if the service reports it later', () => {

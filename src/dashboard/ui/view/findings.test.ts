@@ -16,7 +16,10 @@ test('failures come before backlogs, and work that is moving is no finding', () 
       { ...queue, name: 'held', waiting: 1, paused: true },
       { ...queue, name: 'mails', failed: 2, waiting: 3, oldest_wait_ms: 61_000 },
     ],
-    sagas: [{ ...idle, name: 'trip', due: 0, stuck: 4, failed: 3, has_more_failed: false }],
+    sagas: [
+      { ...idle, name: 'dure-reserve', due: 0, stuck: 0, failed: 9, has_more_failed: false },
+      { ...idle, name: 'trip', due: 0, stuck: 4, failed: 3, has_more_failed: false },
+    ],
     topics: [{ name: 'orders', events: 5, is_external: false, groups }],
     schedules: [{ name: 'new', when: 'every 1000 ms', runs: [] }],
     services: [
@@ -29,6 +32,7 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     'stuckRuns #/sagas/trip?state=stuck',
     'failedRuns #/sagas/trip?state=failed',
     'deadLetters #/queues/mails?state=failed',
+    'failedRuns #/sagas/dure-reserve?state=failed',
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',
     'paused #/queues/held?state=waiting',

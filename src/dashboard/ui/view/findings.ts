@@ -1,3 +1,4 @@
+import { isInternalSaga } from '../../../foundation/internal-sagas.ts'
 import type { QueueSummary } from '../../../server/api/blocks/queue-routes.ts'
 import type { SagaCounts } from '../../../server/api/blocks/saga-routes.ts'
 import type { DeclaredSchedule } from '../../../server/api/blocks/schedule-routes.ts'
@@ -52,10 +53,15 @@ export function findingsOf({ queues, sagas, topics, schedules, services }: Block
   ].filter(({ what, count, waitMs = LATE_MS }) => count > 0 && (waitMs >= LATE_MS || what === 'paused'))
   return [
     ...services.filter(({ down }) => down !== undefined).map(ofDownService),
-    ...all.filter(({ waitMs }) => waitMs === undefined).sort((left, right) => right.count - left.count),
+    ...all
+      .filter(({ waitMs }) => waitMs === undefined)
+      .sort((left, right) => rank(left) - rank(right) || right.count - left.count),
     ...all.filter(({ waitMs }) => waitMs !== undefined).sort((left, right) => right.waitMs! - left.waitMs!),
   ]
 }
+
+/** A failure of Dure's own saga is usually part of a failure of the application, which says more. */
+const rank = ({ section, name }: Finding): number => Number(section === 'sagas' && isInternalSaga(name))
 
 function ofQueue({ name, failed, waiting, paused, oldest_wait_ms }: QueueSummary): Finding[] {
   const common = { section: 'queues', name } as const

@@ -1,7 +1,7 @@
 import { findDeadLetters } from '../../../app/find-dead-letters.ts'
 import { type Contender, type LockKind, listLocks } from '../../../blocks/lock/inspect.ts'
 import { countQueues } from '../../../blocks/queue/inspect.ts'
-import { listSagas, readSaga, sagaNames } from '../../../blocks/saga/inspect.ts'
+import { listSagas, readSaga, sagaNamesInternalLast } from '../../../blocks/saga/inspect.ts'
 import { inspectSchedule, scheduleNames } from '../../../blocks/schedule/inspect.ts'
 import { listServices, type ServiceSummary } from '../../../blocks/service/inspect.ts'
 import { inspectTopic, topicNames } from '../../../blocks/topic/inspect.ts'
@@ -81,7 +81,7 @@ export const blockLists = {
     access: 'view',
     async *find(store) {
       const context = { store, runtime: nodeTime }
-      for await (const name of sagaNames(store, READING)) {
+      for await (const name of sagaNamesInternalLast(store, READING)) {
         const runs = listSagas(context, name, { timeoutMs: READING.timeoutMs }, READING)
         for await (const { saga, id, version: _, ...run } of runs) yield { name: `${saga}/${id}`, ...run }
       }

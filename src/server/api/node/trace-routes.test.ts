@@ -22,7 +22,7 @@ test('slow traces, which are retained longer than others, do not skew the usual 
   }
   const routes = routerOf(traceRoutes, { dependenciesOf: () => ({ traces: { collector } }) as never })
   const get = async (path: string) => (await routes.request(path)).json()
-  const finding = 'stock, GET /: 400 of 400 ms, usually 9'
+  const finding = 'The span "GET /" in stock took 400 ms of the total 400 ms. It usually takes 9 ms.'
   expect(await get(`/v1/traces/${idOf(30_000)}`)).toMatchObject({
     finding,
     finding_parts: { call: 'stock, GET /', self_ms: 400, total_ms: 400, usual_ms: 9 },

@@ -11,7 +11,7 @@ import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
 import { Warnings } from '../cluster/warnings.tsx'
 import { localized, messages, shellText, Text } from '../language.tsx'
 import { useContents } from '../polling/use-contents.ts'
-import { runHref, runsRequest } from '../sagas/saga-state.tsx'
+import { runHref, runsRequest, sagaText } from '../sagas/saga-state.tsx'
 import { type Page, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
 import { Badge, Count, PageHead, span, Time } from '../shell/parts.tsx'
@@ -61,6 +61,9 @@ export function OverviewSection() {
             <p class="quiet">
               <Text of={topicText.value.someExternal} />
             </p>
+          )}
+          {blocks.sagas.some((saga) => saga.has_more_failed) && (
+            <p class="footnote">{sagaText.value.retainedFailures}</p>
           )}
           {isPartial && <p class="quiet">{text.value.isPartial}</p>}
         </>

@@ -1,10 +1,11 @@
+import { applicationSagasFirst, isInternalSaga } from '../../../../foundation/internal-sagas.ts'
 import type { RunSummary, SagaCounts } from '../../../../server/api/blocks/saga-routes.ts'
 import { href } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
 import { apiPath } from '../shell/api.ts'
 import { KeyFilter, Search } from '../shell/list-filters.tsx'
 import { address, hrefWith } from '../shell/location.ts'
-import { Count, LinkTabs, NotFound, PageHead, type SectionProps, span, Time } from '../shell/parts.tsx'
+import { Badge, Count, LinkTabs, NotFound, PageHead, type SectionProps, span, Time } from '../shell/parts.tsx'
 import { type Column, PagedTable, usePage } from '../shell/table.tsx'
 import { RetryAllButton } from './run-actions.tsx'
 import { RunPage } from './run-page.tsx'
@@ -23,6 +24,8 @@ export function SagasSection({ path: [saga, kind, id] }: SectionProps) {
 
 function SagaList() {
   const text = sagaText.value
+  const page = usePage<SagaCounts>('/v1/sagas')
+  const sagas = applicationSagasFirst(page.found?.items ?? [])
   const count = (state: 'running' | 'waiting' | 'stuck') => ({
     title: text.states[state],
     kind: 'number' as const,
@@ -34,11 +37,20 @@ function SagaList() {
     <>
       <PageHead title={shellText.value.sections.sagas} />
       <PagedTable
-        of={usePage<SagaCounts>('/v1/sagas')}
+        of={{ ...page, found: page.found && { ...page.found, items: sagas } }}
         keyOf={({ name }) => name}
         empty={text.none}
         columns={[
-          { title: text.saga, kind: 'name', cell: ({ name }) => <a href={href(['sagas', name])}>{name}</a> },
+          {
+            title: text.saga,
+            kind: 'name',
+            cell: ({ name }) => (
+              <>
+                <a href={href(['sagas', name])}>{name}</a>{' '}
+                {isInternalSaga(name) && <Badge tone="neutral">{text.internal}</Badge>}
+              </>
+            ),
+          },
           {
             title: text.due,
             kind: 'number',
@@ -66,6 +78,7 @@ function SagaList() {
           },
         ]}
       />
+      {sagas.length > 0 && <p class="footnote">{text.retainedFailures}</p>}
     </>
   )
 }

@@ -62,7 +62,7 @@ function TopicList() {
               )),
           },
           {
-            title: text.events,
+            title: text.retained,
             kind: 'number',
             cell: (topic) => (topic.is_external ? text.inKafka : <Count of={topic.events} />),
           },

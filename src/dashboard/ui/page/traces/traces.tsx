@@ -69,6 +69,7 @@ function TraceList() {
           />
         )}
       </Loaded>
+      <p class="footnote">{names.retained}</p>
     </>
   )
 }

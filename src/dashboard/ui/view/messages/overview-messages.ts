@@ -13,7 +13,7 @@ export const overviewMessages = sectionMessages(
       'This store has more than one page of queues, topics, sagas or services. The overview covers the first page of each.',
     more: (count: number) => `${count} more`,
     findings: {
-      serviceDown: (_: string) => 'Down: its last instance stopped without deregistering',
+      serviceDown: (_: string) => 'Down: its last instance disappeared without deregistering',
       deadLetters: (count: string) => withNoun(count, 'dead letter'),
       stuckRuns: (count: string) => withNoun(count, 'stuck run'),
       failedRuns: (count: string) => `${withNoun(count, 'failed run')} in the last 24 hours`,
@@ -35,7 +35,7 @@ export const overviewMessages = sectionMessages(
     isPartial: '큐, 토픽, 사가 또는 서비스가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
     more: (count) => `${count}개 더 보기`,
     findings: {
-      serviceDown: () => '다운: 마지막 인스턴스가 등록을 해제하지 않고 멈췄습니다',
+      serviceDown: () => '다운: 마지막 인스턴스가 등록을 해제하지 않고 사라졌습니다',
       deadLetters: (count) => `데드 레터 ${count}개`,
       stuckRuns: (count) => `막힌 실행 ${count}개`,
       failedRuns: (count) => `최근 24시간 동안 실패한 실행 ${count}개`,

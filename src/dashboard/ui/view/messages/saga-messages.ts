@@ -28,6 +28,9 @@ export const sagaMessages = sectionMessages(
     patch: 'Patch',
     patchNote: 'The run uses the new code from here on.',
     recentlyFailed: 'Failed in 24 h',
+    retainedFailures:
+      'Failures are counted among the runs that are still retained, and a saga may retain them for less than 24 hours.',
+    internal: 'Run by Dure',
     failuresNote:
       'Up to 50 of the latest failures. The Compensated tab has all of them, and the cancelled runs.',
     runs: 'Runs',
@@ -198,6 +201,8 @@ export const sagaMessages = sectionMessages(
     patch: '패치',
     patchNote: '여기서부터 새 코드를 사용합니다.',
     recentlyFailed: '24시간 내 실패',
+    retainedFailures: '실패는 아직 보관 중인 실행만 셉니다. 보관 기간은 24시간보다 짧을 수 있습니다.',
+    internal: 'Dure 내부용',
     failuresNote: '최근 실패를 50개까지 표시합니다. 전체와 취소된 실행은 보상됨 탭에 있습니다.',
     runs: '실행',
     parent: '부모',
