@@ -48,6 +48,7 @@ export class Components {
   readonly caches = new Map<string, CacheState>()
   readonly #externalLog: ExternalLog | undefined
   readonly #outbox: Outbox | undefined
+  readonly #registry: Components | undefined
   readonly #services = new Map<string, Service>()
   #reservations: Reservations | undefined
   #remoteConsumers: RemoteConsumers | undefined
@@ -56,9 +57,11 @@ export class Components {
 
   /**
    * If `externalLog` (such as Kafka) is given, topics are stored there instead of in the store. `close` closes it too.
+   * If `registry` is given, services register and are discovered there. Its owner closes it.
    */
-  constructor(context: BlockContext, externalLog: ExternalLog | undefined) {
+  constructor(context: BlockContext, externalLog: ExternalLog | undefined, registry?: Components) {
     this.context = context
+    this.#registry = registry
     this.session = new ClaimSession(context)
     this.#externalLog = externalLog
     this.#outbox = externalLog && new Outbox(context, this.session, externalLog)
@@ -96,6 +99,7 @@ export class Components {
    * Returns the `Service` with this name. Callers without options share one instance, including its circuit breakers.
    */
   service(name: string, options: ServiceOptions | undefined): Service {
+    if (this.#registry !== undefined) return this.#registry.service(name, options)
     const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
     this.#services.set(name, service)
     return options === undefined ? service : new Service(this.context, this.session, name, options, service)

@@ -121,18 +121,20 @@ export class Dure implements AsyncDisposable {
       logger = runtime.logger,
       livenessTimeoutMs,
       around,
+      registry,
     }: {
       readonly tracing?: boolean | undefined
       readonly events?: (EventLog & AsyncDisposable) | undefined
       readonly logger?: Logger | undefined
       readonly livenessTimeoutMs?: number | undefined
       readonly around?: Around | undefined
+      readonly registry?: Dure | undefined
     } = {},
   ) {
     this.store = store
     const monitor = new Monitor(logger)
     this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs, around }
-    this.#components = new Components(this.#context, events)
+    this.#components = new Components(this.#context, events, registry?.[internal])
   }
 
   /**

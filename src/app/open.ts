@@ -16,6 +16,7 @@ import { endPreviousSessions } from './end-previous-sessions.ts'
 export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) &
   OpenTracing &
   OpenEvents &
+  OpenRegistry &
   OpenWorkers
 
 export interface OpenWorkers {
@@ -38,6 +39,14 @@ export interface OpenWorkers {
 export interface OpenEvents {
   /** An external log that holds the topics instead of the store, such as `kafka({ brokers })` from `dure/engines/kafka`. */
   readonly events?: EventEngine
+}
+
+export interface OpenRegistry {
+  /**
+   * Another client, whose store holds the service registry, so that services with separate stores find each other.
+   * `service` and the participants of `reserve` use it. Close it after this client.
+   */
+  readonly registry?: Dure | undefined
 }
 
 export interface OpenTracing {
@@ -90,12 +99,13 @@ export async function open(options: OpenOptions): Promise<Dure> {
   const checked = checkOpenOptions(options)
   const store = await openStore(checked)
   try {
-    const { tracing, logger, livenessTimeoutMs, around } = checked
+    const { tracing, logger, livenessTimeoutMs, around, registry } = checked
     return new Dure(store, undefined, {
       tracing,
       logger,
       livenessTimeoutMs,
       around,
+      registry,
       events: await checked.events?.open(),
     })
   } catch (error) {
@@ -129,7 +139,7 @@ async function openStore({
 }
 
 type AnyOptions = Partial<
-  OpenDirectory & OpenConnection & OpenEngine & OpenTracing & OpenEvents & OpenWorkers
+  OpenDirectory & OpenConnection & OpenEngine & OpenTracing & OpenEvents & OpenRegistry & OpenWorkers
 >
 
 const optionNames: Names<AnyOptions> = {
@@ -140,6 +150,7 @@ const optionNames: Names<AnyOptions> = {
   token: true,
   tracing: true,
   events: true,
+  registry: true,
   logger: true,
   livenessTimeoutMs: true,
   around: true,
@@ -151,7 +162,7 @@ const LIVENESS_MS_MAX = 3_600_000
 /** Requires exactly one of `directory`, `connect` and `engine`, and checks the type of each option. */
 function checkOpenOptions(options: AnyOptions): AnyOptions {
   checkNames('the options of open', options, optionNames)
-  const { directory, connect, engine, tls, token, tracing, events } = options
+  const { directory, connect, engine, tls, token, tracing, events, registry } = options
   const storeCount = [directory, connect, engine].filter((each) => each !== undefined).length
   if (storeCount !== 1) {
     // The error message lists the names of the options but not their values, which may contain passwords.
@@ -186,6 +197,10 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
       `events is ${described(events)}`,
       'pass the result of an engine factory, for example kafka({ brokers })',
     )
+  }
+  if (registry !== undefined && !(registry instanceof Dure)) {
+    // The message omits the value, which may be a URL with a password.
+    refuseArgument('registry is not a Dure client', 'pass the awaited result of another call of open')
   }
   if (tracing !== undefined && typeof tracing !== 'boolean') {
     refuseArgument(`tracing is ${described(tracing)}`, 'use true or false')

@@ -17,6 +17,7 @@ export {
   type OpenEngine,
   type OpenEvents,
   type OpenOptions,
+  type OpenRegistry,
   type OpenTracing,
   type OpenWorkers,
   open,
