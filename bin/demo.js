@@ -10,13 +10,15 @@ const HELP = `npm start runs dure up with the example shop. Besides the options 
   --idle             run only the cluster, without the shop
   --postgres [url]   run the shop on PostgreSQL instead of a cluster (default: a temporary server)
   --kafka [brokers]  keep the shop's topics in Kafka (default: a broker from KAFKA_HOME)
+  --database <service[=url]>
+                     with both: give a service its own PostgreSQL (default: a temporary server)
 
-With --postgres there is no cluster, so only --base-port, --read-only and --kafka apply,
+With --postgres there is no cluster, so only --base-port, --read-only, --kafka and --database apply,
 and --port <port> sets the port of the shop's page.
 `
 
 const SHOP = join(root, 'examples/shop/main.ts')
-const POSTGRES_FLAGS = ['--base-port', '--port', '--read-only', '--kafka']
+const POSTGRES_FLAGS = ['--base-port', '--port', '--read-only', '--kafka', '--database']
 const EXIT_USAGE = 64
 const flags = process.argv.slice(2)
 

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, styleText } from 'node:util'
 import { z } from 'zod'
+import { parseDatabases } from './common/databases.ts'
+import type { ServiceName } from './common/service.ts'
 import { isPostgresUrl } from './common/store.ts'
 import { LocalCluster } from './demo/local-cluster.ts'
 import { runLive } from './demo/run-live.ts'
@@ -18,6 +20,12 @@ const options = {
   'broker-port': { type: 'string' },
   /** Uses PostgreSQL instead of a cluster: at the URL that follows, or in a temporary server. */
   postgres: { type: 'boolean', default: false },
+  /** Gives a service its own PostgreSQL: `payment=URL`, or `payment` for a temporary server. */
+  database: { type: 'string', multiple: true },
+  /** Like `--live`, but the services run elsewhere, as in `compose.yaml`. */
+  'storefront-only': { type: 'boolean', default: false },
+  /** The name or address at which the page is served. By default, loopback. */
+  host: { type: 'string' },
   /** Keeps the shop open after the tour, until Ctrl-C. */
   stay: { type: 'boolean', default: false },
   /** Like `--stay`, without the tour. */
@@ -56,7 +64,12 @@ async function run(): Promise<void> {
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
   const stray = positionals.find((address) => !(isPostgresUrl(address) ? values.postgres : values.kafka))
   if (stray !== undefined) throw new Error('an address needs --kafka HOST:PORT or --postgres postgres://…')
-  const staysOpen = values.live || values.stay
+  const wanted = parseDatabases(values.database)
+  if (wanted.size > 0 && !(values.postgres && values.kafka))
+    throw new Error('--database needs --postgres for the service registry, and --kafka for the events')
+  const { host, 'storefront-only': storefrontOnly, 'read-only': readOnly } = values
+  const isLive = values.live || storefrontOnly
+  const staysOpen = isLive || values.stay
   const port = pagePort(values.port, values['base-port'] ?? (staysOpen ? DURE_BASE_PORT : undefined))
   const brokerPort = values['broker-port'] === undefined ? undefined : Number(values['broker-port'])
   if (brokerPort !== undefined && !z.int().min(1).max(65_535).safeParse(brokerPort).success)
@@ -65,8 +78,10 @@ async function run(): Promise<void> {
   const cluster =
     !values.postgres && DURE_DIRECTORY && DURE_HTTP ? new LocalCluster(DURE_DIRECTORY, DURE_HTTP) : undefined
   const connect = values.postgres
-    ? await postgresAt(positionals.find(isPostgresUrl))
+    ? [await postgresAt(positionals.find(isPostgresUrl))]
     : await clusterAt(DURE_CONNECT)
+  const databases = new Map<ServiceName, string>()
+  for (const [name, url] of wanted) databases.set(name, await postgresAt(url))
   const kafka = positionals.filter((address) => !isPostgresUrl(address)).flatMap((list) => list.split(','))
   if (values.kafka && kafka.length === 0) {
     const directory = join(cluster?.directory ?? temporaryDirectory(), 'kafka')
@@ -76,10 +91,10 @@ async function run(): Promise<void> {
 
   const dashboardUrl = cluster && DURE_DASHBOARD
   const shop = await startShop(
-    { store: { connect, kafka }, port, cluster, dashboardUrl, readOnly: values['read-only'] },
+    { store: { connect, kafka }, databases, storefrontOnly, host, port, cluster, dashboardUrl, readOnly },
     cleanup,
   )
-  if (!values.live) await tour(shop, values.signal as NodeJS.Signals)
+  if (!isLive) await tour(shop, values.signal as NodeJS.Signals)
   if (!staysOpen)
     return console.log('\nThe code is in examples/shop. To use its page and break it yourself: npm start')
   cleanup.use(runLive(shop))
@@ -99,10 +114,10 @@ function parsePort(flag: string, text: string, min: number, max: number): number
   return port
 }
 
-async function postgresAt(url: string | undefined): Promise<readonly string[]> {
-  if (url !== undefined) return [url]
+async function postgresAt(url: string | undefined): Promise<string> {
+  if (url !== undefined) return url
   const { testPostgres } = await import('dure/testing')
-  return cleanup.use(await testPostgres()).urls
+  return cleanup.use(await testPostgres()).urls[0]!
 }
 
 async function clusterAt(addresses: string | undefined): Promise<readonly string[]> {
@@ -115,9 +130,11 @@ function temporaryDirectory(): string {
   return cleanup.adopt(mkdtempSync(join(tmpdir(), 'dure-shop-')), (path) => rmSync(path, { recursive: true }))
 }
 
-function announce({ url, dashboardUrl }: Shop): void {
+function announce({ url, dashboardUrl, ownDashboardUrls }: Shop): void {
   const bold = (text: string): string => styleText('bold', text, { stream: process.stderr })
   console.error(`\n${bold('The shop is open')}, and simulated customers order once a second\n`)
   console.error(`  shop       ${bold(url)}`)
-  console.error(`  dashboard  ${bold(dashboardUrl.replace(/\/$/, ''))}\n`)
+  console.error(`  dashboard  ${bold(dashboardUrl.replace(/\/$/, ''))}`)
+  for (const [name, own] of ownDashboardUrls) console.error(`  ${name.padEnd(9)}  ${own}`)
+  console.error()
 }

@@ -1,6 +1,6 @@
 import { type Dure, DureError } from 'dure'
 import type { Order } from '../order/orders.ts'
-import { type Books, booksReader } from './books.ts'
+import { type Books, booksReader, type OwnStores } from './books.ts'
 import { DeletedOrders } from './deleted-orders.ts'
 import { type Comparison, compareMoney, compareOrders, compareStock, plus } from './rules.ts'
 
@@ -28,8 +28,8 @@ export class Audit {
   readonly #deleted = new DeletedOrders()
   #checking: Promise<AuditReport> | undefined
 
-  constructor(dure: Dure) {
-    this.#readBooks = booksReader(dure)
+  constructor(dure: Dure, own: OwnStores = new Map()) {
+    this.#readBooks = booksReader(dure, own)
   }
 
   /** Records that a customer was told that this order is accepted. */

@@ -1,7 +1,11 @@
 import type { Dure, Stream } from 'dure'
 import { type Allocation, type Level, Stock } from '../catalogue/stock.ts'
+import type { ServiceName } from '../common/service.ts'
 import { type Order, Orders } from '../order/orders.ts'
 import { type Balance, type Wallet, Wallets } from '../payment/wallets.ts'
+
+/** The clients of the services that have a database of their own. */
+export type OwnStores = ReadonlyMap<ServiceName, Dure>
 
 /** The records of the order, payment and catalogue services. */
 export interface Books {
@@ -22,13 +26,13 @@ const toMap = async <Value>(
   new Map(await Array.fromAsync(rows, ({ key, value }) => [key, value] as const))
 
 /**
- * Returns a function that reads the books from the store, so it neither needs nor trusts the services. The shop keeps
+ * Returns a function that reads the books from the stores, so it neither needs nor trusts the services. The shop keeps
  * running, so the orders are read first and last, to find those that have changed in between.
  */
-export function booksReader(dure: Dure): () => Promise<Books> {
-  const orders = new Orders(dure)
-  const stock = new Stock(dure)
-  const wallets = new Wallets(dure)
+export function booksReader(dure: Dure, own: OwnStores): () => Promise<Books> {
+  const orders = new Orders(own.get('order') ?? dure)
+  const stock = new Stock(own.get('catalogue') ?? dure)
+  const wallets = new Wallets(own.get('payment') ?? dure)
 
   return async () => {
     const before = await toMap(orders.rows.list())

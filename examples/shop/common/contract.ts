@@ -2,6 +2,7 @@
 import type { Dure, Topic } from 'dure'
 import { z } from 'zod'
 import { KEEP_MS } from './settings.ts'
+import { isSeparated } from './store.ts'
 
 /** An id is part of keys and URLs, so it cannot contain their separators. */
 export const Id = z.string().regex(/^[\w-]{1,64}$/, 'use 1 to 64 letters, digits, "-" and "_"')
@@ -31,11 +32,14 @@ export type AccountEvent = z.infer<typeof AccountEvent>
 export type OrderEvent = z.infer<typeof OrderEvent>
 export type ProductEvent = z.infer<typeof ProductEvent>
 
+/** `keepMs` waits only for the consumer groups in the same store, so it could delete what another service still needs. */
+const retention = (dure: Dure) => (isSeparated(dure) ? {} : { keepMs: KEEP_MS })
+
 export const accountEvents = (dure: Dure): Topic<AccountEvent> =>
-  dure.topic('shop-accounts', { schema: AccountEvent, key: ({ customer }) => customer, keepMs: KEEP_MS })
+  dure.topic('shop-accounts', { schema: AccountEvent, key: ({ customer }) => customer, ...retention(dure) })
 
 export const orderEvents = (dure: Dure): Topic<OrderEvent> =>
-  dure.topic('shop-orders', { schema: OrderEvent, key: ({ order }) => order, keepMs: KEEP_MS })
+  dure.topic('shop-orders', { schema: OrderEvent, key: ({ order }) => order, ...retention(dure) })
 
 /** Products rarely change, so their events are kept, and a projection of them can be rebuilt at any time. */
 export const productEvents = (dure: Dure): Topic<ProductEvent> =>

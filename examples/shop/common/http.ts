@@ -10,6 +10,7 @@ import { Id } from './contract.ts'
 import { Refusal } from './refusal.ts'
 
 const BODY_BYTES_MAX = 64 * 1024
+const LOOPBACK = '127.0.0.1'
 
 export const newApp = (): Hono => new Hono().onError(errorResponse)
 
@@ -35,10 +36,13 @@ export const limitBody: MiddlewareHandler = bodyLimit({
 })
 
 /** Refuses a website that has pointed its own host name at this machine (DNS rebinding). */
-export const loopbackOnly: MiddlewareHandler = (c, next) => {
-  const { hostname } = new URL(c.req.url)
-  if (hostname === '127.0.0.1' || hostname === 'localhost') return next()
-  throw new Refusal('forbidden', `the shop is not served as ${hostname}: use 127.0.0.1 or localhost`)
+export function servedAs(host = LOOPBACK): MiddlewareHandler {
+  const names = [...new Set([host.toLowerCase(), LOOPBACK, 'localhost'])]
+  return (c, next) => {
+    const { hostname } = new URL(c.req.url)
+    if (names.includes(hostname)) return next()
+    throw new Refusal('forbidden', `the shop is not served as ${hostname}: use ${names.join(' or ')}`)
+  }
 }
 
 export async function bodyOf<Body>(c: Context, schema: z.ZodType<Body>): Promise<Body> {
@@ -51,15 +55,19 @@ export async function bodyOf<Body>(c: Context, schema: z.ZodType<Body>): Promise
 /** Validates and returns a path parameter. */
 export const idOf = (c: Context, name: string): string => z.object({ [name]: Id }).parse(c.req.param())[name]!
 
-/** Serves `app` on loopback. If `port` is in use, it takes a free one. */
-export async function listen(app: Hono, port: number): Promise<{ server: Server; url: string }> {
+/** Serves `app` at `host`. If `port` is in use, it takes a free one. */
+export async function listen(
+  app: Hono,
+  port: number,
+  host = LOOPBACK,
+): Promise<{ server: Server; url: string }> {
   const server = createAdaptorServer({ fetch: app.fetch }) as Server
   try {
-    await once(server.listen(port, '127.0.0.1'), 'listening')
+    await once(server.listen(port, host), 'listening')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
     console.error(`port ${port} is in use, so another one is chosen`)
-    await once(server.listen(0, '127.0.0.1'), 'listening')
+    await once(server.listen(0, host), 'listening')
   }
-  return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+  return { server, url: `http://${host}:${(server.address() as AddressInfo).port}` }
 }

@@ -13,16 +13,25 @@ const REPLICAS_MAX = 5
 
 export const isPostgresUrl = (address = ''): boolean => /^postgres(ql)?:/.test(address)
 
-/** The only place that knows which engines the shop runs on. */
+const separated = new WeakSet<Dure>()
+
+/** Whether other services read this client's topics, but keep their consumer groups in other databases. */
+export const isSeparated = (dure: Dure): boolean => separated.has(dure)
+
+/** The only place that knows which engines the shop runs on. With `registry`, the store is one of several. */
 export async function openStore(
   { connect, kafka: brokers = [] }: StoreOptions,
-  options: Pick<OpenOptions, 'logger' | 'tracing'> = {},
+  options: Pick<OpenOptions, 'logger' | 'tracing' | 'registry'> = {},
 ): Promise<Dure> {
+  if (options.registry && brokers.length === 0)
+    throw new Error('services with their own databases exchange their events through Kafka: add --kafka')
   const store = isPostgresUrl(connect[0])
     ? { engine: (await import('dure/engines/postgres')).postgres({ url: connect[0]! }) }
     : { connect }
   const events = brokers.length > 0 && { events: (await import('dure/engines/kafka')).kafka({ brokers }) }
-  return open({ ...store, ...events, livenessTimeoutMs: LIVENESS_TIMEOUT_MS, ...options })
+  const dure = await open({ ...store, ...events, livenessTimeoutMs: LIVENESS_TIMEOUT_MS, ...options })
+  if (options.registry) separated.add(dure)
+  return dure
 }
 
 /** Logs one line for each warning or error. An application would pass pino. */

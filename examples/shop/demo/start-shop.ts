@@ -2,10 +2,10 @@ import { randomUUID } from 'node:crypto'
 import { type Dure, sendTraces } from 'dure'
 import { adminApp } from 'dure/hono'
 import { Audit, type AuditReport } from '../audit/audit.ts'
-import { listen, loopbackOnly, newApp } from '../common/http.ts'
+import { listen, newApp, servedAs } from '../common/http.ts'
 import { type JsonClient, jsonClient } from '../common/json-client.ts'
 import { retryDuringOutage } from '../common/outage.ts'
-import { serviceNames } from '../common/service.ts'
+import { type ServiceName, serviceNames } from '../common/service.ts'
 import { KEEP_MS } from '../common/settings.ts'
 import { lineLogger, openStore, type StoreOptions } from '../common/store.ts'
 import { ORDER_SAGA } from '../order/order-saga.ts'
@@ -20,6 +20,12 @@ import { ServiceProcess } from './service-process.ts'
 
 export interface ShopOptions {
   readonly store: StoreOptions
+  /** The URLs of the services that have their own database. `store` has the registry, and the data of the others. */
+  readonly databases?: ReadonlyMap<ServiceName, string>
+  /** Starts no services, because they run elsewhere. */
+  readonly storefrontOnly?: boolean
+  /** Where the page is served. By default, on loopback. */
+  readonly host?: string | undefined
   /** The page's port. The services take the next four. With 0, all take free ports. */
   readonly port: number
   readonly cluster: LocalCluster | undefined
@@ -31,6 +37,8 @@ export interface ShopOptions {
 export interface Shop {
   readonly url: string
   readonly dashboardUrl: string
+  /** The dashboard of each service that has its own database. */
+  readonly ownDashboardUrls: ReadonlyMap<ServiceName, string>
   readonly dure: Dure
   /** Calls the gateway. */
   readonly api: JsonClient
@@ -39,17 +47,28 @@ export interface Shop {
   readonly log: RecentLog
 }
 
+const dashboardPath = (name: ServiceName): string => `/dashboards/${name}/`
+
 /** Starts the storefront in this process, and each service in its own. `cleanup` stops them, even while they start. */
 export async function startShop(options: ShopOptions, cleanup: AsyncDisposableStack): Promise<Shop> {
-  const { store, port, cluster, readOnly, dashboardUrl = '/dashboard/' } = options
+  const { store, port, host, cluster, readOnly, dashboardUrl = '/dashboard/' } = options
   const hasTraces = cluster !== undefined
   const log = new RecentLog()
-  const dure = await openStore(store, { tracing: hasTraces, logger: lineLogger(log.write) })
-  cleanup.defer(() => dure.close({ timeoutMs: 0 }))
-  // Reports a wrong address now. The services would wait for the store indefinitely.
-  await dure.cursor({ timeoutMs: 15_000 })
 
-  const auditor = new Audit(dure)
+  async function openAt(connect: readonly string[]): Promise<Dure> {
+    const dure = await openStore({ ...store, connect }, { tracing: hasTraces, logger: lineLogger(log.write) })
+    cleanup.defer(() => dure.close({ timeoutMs: 0 }))
+    // Reports a wrong address now. The services would wait for the store indefinitely.
+    await dure.cursor({ timeoutMs: 15_000 })
+    return dure
+  }
+  const dure = await openAt(store.connect)
+  // Only the audit and the dashboards use these.
+  const own = new Map<ServiceName, Dure>()
+  for (const [name, url] of options.databases ?? []) own.set(name, await openAt([url]))
+  const sagasUrl = own.has('order') ? dashboardPath('order') : dashboardUrl
+
+  const auditor = new Audit(dure, own)
   const audit = () => auditor.check()
   const api = gateway(dure, auditor)
   const catalogue = jsonClient(dure.service('catalogue').fetch)
@@ -57,27 +76,29 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   const token = readOnly ? undefined : randomUUID()
   const services: ServiceProcess[] = []
   const app = newApp()
-    .use(loopbackOnly, sameOriginOnly)
-    .route('/', pageRoutes({ dashboardUrl, hasTraces, token, orderSaga: ORDER_SAGA, keepMs: KEEP_MS }))
+    .use(servedAs(host), sameOriginOnly)
+    .route(
+      '/',
+      pageRoutes({ dashboardUrl, sagasUrl, hasTraces, token, orderSaga: ORDER_SAGA, keepMs: KEEP_MS }),
+    )
     .route('/', api)
     .route('/demo', controls({ services, cluster, log, token, audit, probe, catalogue }))
-  if (options.dashboardUrl === undefined)
-    app.use('/dashboard/*', adminApp(dure, { authorize: () => true, readOnly }))
-  const { server, url } = await listen(app, port)
+  const admin = { authorize: () => true, readOnly }
+  if (options.dashboardUrl === undefined) app.use('/dashboard/*', adminApp(dure, admin))
+  for (const [name, client] of own) app.use(`${dashboardPath(name)}*`, adminApp(client, admin))
+  const { server, url } = await listen(app, port, host)
   cleanup.defer(() => server.close().closeAllConnections())
 
-  const args = store.connect.map((address) => `--connect=${address}`)
-  for (const broker of store.kafka ?? []) args.push(`--kafka=${broker}`)
-  if (hasTraces) {
-    // Sends its last spans after the services have stopped, and before the server that forwards them closes.
-    cleanup.use(sendTraces({ service: 'storefront', url: `${url}/demo/v1/traces` }))
-    args.push(`--traces=${url}/demo/v1/traces`)
-  }
-  for (const [i, name] of serviceNames.entries())
+  const traces = hasTraces ? `${url}/demo/v1/traces` : undefined
+  // Sends its last spans after the services have stopped, and before the server that forwards them closes.
+  if (traces) cleanup.use(sendTraces({ service: 'storefront', url: traces }))
+  for (const [i, name] of options.storefrontOnly ? [] : serviceNames.entries()) {
+    const args = argumentsOf(name, options, traces)
     services.push(new ServiceProcess(name, { args, port: port === 0 ? 0 : port + 1 + i, log: log.write }))
+  }
   cleanup.defer(async () => {
     // Its running steps need the other services.
-    await services.find(({ name }) => name === 'order')!.stop()
+    await services.find(({ name }) => name === 'order')?.stop()
     await Promise.all(services.map((service) => service.stop()))
   })
   await Promise.all(services.map((service) => service.start()))
@@ -86,10 +107,28 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   return {
     url,
     dashboardUrl: new URL(dashboardUrl, url).href,
+    ownDashboardUrls: new Map(Array.from(own.keys(), (name) => [name, url + dashboardPath(name)])),
     dure,
     api: jsonClient(api.request),
     audit,
     services,
     log,
   }
+}
+
+function argumentsOf(
+  name: ServiceName,
+  { store, databases }: ShopOptions,
+  traces: string | undefined,
+): string[] {
+  const flags = {
+    connect: databases?.get(name) ?? store.connect,
+    // A service in the shared database gets it too, because its events also have readers in other databases.
+    registry: databases?.size ? store.connect : [],
+    kafka: store.kafka ?? [],
+    traces: traces ?? [],
+  }
+  return Object.entries(flags).flatMap(([flag, values]) =>
+    [values].flat().map((value) => `--${flag}=${value}`),
+  )
 }

@@ -9,6 +9,8 @@ import { Refusal } from '../common/refusal.ts'
 /** The settings that the server sends to the page. */
 export interface PageSettings {
   readonly dashboardUrl: string
+  /** The dashboard of the order service's store. */
+  readonly sagasUrl: string
   readonly hasTraces: boolean
   readonly orderSaga: string
   /** How long reviews and finished sagas are kept. */

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { loopbackOnly, newApp } from '../../../examples/shop/common/http.ts'
+import { newApp, servedAs } from '../../../examples/shop/common/http.ts'
 import { type Controlled, controls } from '../../../examples/shop/demo/controls.ts'
 import { sameOriginOnly } from '../../../examples/shop/storefront/page-routes.ts'
 
@@ -9,7 +9,7 @@ const FROM_PAGE = { origin: OWN, 'x-shop-token': 'secret' }
 async function killPayment(url: string, headers: Record<string, string>, token: string | undefined) {
   const stop = vi.fn()
   const routes = controls({ token, services: [{ name: 'payment', stop }] } as unknown as Controlled)
-  const app = newApp().use(loopbackOnly, sameOriginOnly).route('/', routes)
+  const app = newApp().use(servedAs(), sameOriginOnly).route('/', routes)
   const body = JSON.stringify({ action: 'kill', service: 'payment' })
   const { status } = await app.request(`${url}/faults`, { method: 'POST', headers, body })
   return { status, kills: stop.mock.calls.length }

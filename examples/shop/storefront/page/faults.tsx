@@ -55,6 +55,7 @@ export function Faults(): VNode {
           )
         })}
       </ul>
+      {processes.data.value?.services.length === 0 && <p class="quiet">{words.elsewhere}</p>}
       {nodes.length > 0 && (
         <>
           <ul class="nodes">

@@ -40,8 +40,8 @@ function OrderRow({
   const { orders: words, coins } = text.value
   const reasons: Partial<Record<string, string>> = words.reasons
   const isRecent = state === 'open' || Date.now() - placedAtMs < settings.keepMs
-  const link = (path: string, label: string): VNode => (
-    <a href={`${settings.dashboardUrl}#/${path}`} target="_blank" rel="noreferrer">
+  const link = (href: string, label: string): VNode => (
+    <a href={href} target="_blank" rel="noreferrer">
       {label}
     </a>
   )
@@ -57,8 +57,11 @@ function OrderRow({
       <span class={`badge ${tones[state]}`}>
         {(state === 'cancelled' && reason && reasons[reason]) || words.states[state]}
       </span>
-      {isRecent && link(`sagas/${settings.orderSaga}/runs/${id}`, words.saga)}
-      {isRecent && settings.hasTraces && traceId && link(`traces/${traceId}`, words.trace)}
+      {isRecent && link(`${settings.sagasUrl}#/sagas/${settings.orderSaga}/runs/${id}`, words.saga)}
+      {isRecent &&
+        settings.hasTraces &&
+        traceId &&
+        link(`${settings.dashboardUrl}#/traces/${traceId}`, words.trace)}
     </li>
   )
 }

@@ -119,6 +119,8 @@ export const en = {
       'split-all': 'Split with no majority',
       heal: 'Heal the network',
     },
+    elsewhere:
+      'The services were started separately. Stop one of them, or its database, and watch this page.',
     log: 'Warnings of the services',
   },
 }
