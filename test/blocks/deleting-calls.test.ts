@@ -54,22 +54,26 @@ const calls: Record<string, (dure: Dure, options: never) => unknown> = {
   'cache.clear': (dure, options) => cache(dure).clear(options),
 }
 
-test.for(Object.entries(calls))('%s refuses an unknown option, but not a shared one', async ([, call]) => {
-  await using dure = await setUp()
-  await expect(async () => call(dure, { tenant: 'acme' } as never)).rejects.toMatchObject({
-    code: 'invalid',
-    message: expect.stringContaining('has no option "tenant", so nothing was deleted'),
-  })
-  expect(await dure.queue('q').count()).toMatchObject({ failed: 3 })
-  const { signal } = new AbortController()
-  await call(dure, {
-    signal,
-    timeoutMs: 5_000,
-    consistency: 'strong',
-    tenant: undefined,
-    dryRun: false,
-  } as never)
-})
+test.for(Object.entries(calls))(
+  '%s refuses a filter that it lacks, but no other option',
+  async ([, call]) => {
+    await using dure = await setUp()
+    await expect(async () => call(dure, { status: 'failed' } as never)).rejects.toMatchObject({
+      code: 'invalid',
+      message: expect.stringContaining('has no option "status", so nothing was deleted'),
+    })
+    expect(await dure.queue('q').count()).toMatchObject({ failed: 3 })
+    const { signal } = new AbortController()
+    await call(dure, {
+      signal,
+      timeoutMs: 5_000,
+      consistency: 'strong',
+      status: undefined,
+      requestId: 'r-1',
+      dryRun: false,
+    } as never)
+  },
+)
 
 test.for([
   ['deadLetter.discard', { after: 'a', limit: 10 }],
@@ -108,4 +112,17 @@ test('discardDeadLetters with olderThanMs leaves the younger dead letters', asyn
   expect(await queue.discardDeadLetters({ olderThanMs: 60_000 })).toBe(3)
   expect(await first(queue.deadLetters())).toMatchObject({ data: 'young' })
   expect(await queue.discardDeadLetters({ olderThanMs: 0 })).toBe(1)
+})
+
+test('a call that deletes takes a lock for its signal', async () => {
+  await using dure = await setUp()
+  await dure.queue('other').add(1)
+  expect(await dure.lock('cleanup', (lock) => dure.queue('other').clear(lock))).toBe(1)
+})
+
+test('a call that deletes everything warns of an option that it ignores', async () => {
+  const warnings: string[] = []
+  await using dure = await testDure({ logger: { warn: (_, message) => warnings.push(message), error() {} } })
+  await dure.clearKeyspace('k', { tenant: 'acme' } as never)
+  expect(warnings).toEqual([expect.stringContaining('dure.clearKeyspace ignores the option "tenant"')])
 })

@@ -111,7 +111,7 @@ test.for([false, true])(
     await queue.work(({ data }) => (calls.push(data) === 2 ? bug() : data), once)
     const { run, result } = await held(dure, (steps) => steps.jobs('jobs', queue, [1, 2]), { keepMs: DAY })
     await dure.advance(30 * DAY)
-    if (isReplayed) expect(await queue.replayDeadLetters()).toBe(1)
+    if (isReplayed) for await (const letter of queue.deadLetters()) expect(await letter.replay()).toBe(true)
     await dure.advance(3 * DAY)
     await run.retry()
     expect([await result(), calls]).toEqual([

@@ -163,4 +163,12 @@ describe.runIf(requirePostgres())('expiry and clean-up on PostgreSQL', { timeout
     await run('set role reader; select dure.poll_expiry(null)')
     await expect(run('delete from dure.swept')).rejects.toThrow('permission denied')
   })
+
+  test('a role that only reads keeps reading where new functions are not public', async () => {
+    const { run } = await storeBesideSnapshot()
+    await run(`drop function dure.read_keys; alter default privileges revoke execute on functions from public;
+      create role auditor; grant usage on schema dure to auditor; grant select on all tables in schema dure to auditor`)
+    await run(migrationScript('dure', undefined))
+    await expect(run(`set role auditor; select dure.read_keys('{a}')`)).resolves.toBeUndefined()
+  })
 })

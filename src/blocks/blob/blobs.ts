@@ -19,7 +19,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -170,7 +170,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes a blob, and the failed uploads of its key. Returns whether the blob existed. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    refuseUnknownOptions('blobs.delete', options, {
+    refuseFilters('blobs.delete', options, {
       siblings: [...Object.keys(putNames), ...SELECTIONS, 'start', 'end'],
     })
     checkKey(key)
@@ -194,7 +194,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    */
   async prune(options: BlobPruneOptions): Promise<string[]> {
     const names = { prefix: true, keepLast: true, dryRun: true, ...callNames } as const
-    refuseUnknownOptions('blobs.prune', options, { names })
+    refuseFilters('blobs.prune', options, { names })
     const rows = this.#rows('prune', options, names)
     const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
@@ -213,7 +213,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes the chunks whose `graceMs` or `resumeMs` has passed. This also happens in the background, once a minute. */
   async collect(options: CallOptions = {}): Promise<void> {
-    refuseUnknownOptions('blobs.collect', options, { siblings: SELECTIONS })
+    refuseFilters('blobs.collect', options, { siblings: SELECTIONS })
     await collect(this.#rows('collect', options, callNames))
   }
 

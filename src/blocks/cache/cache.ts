@@ -11,7 +11,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { aborted, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { inFlight } from '../core/monitor.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import { clearCache, deleteCached, invalidateTags } from './admin.ts'
@@ -134,7 +134,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
 
   /** Deletes a value, and returns whether it was stored. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    refuseUnknownOptions('cache.delete', options, { siblings: Object.keys(entryNames) })
+    refuseFilters('cache.delete', options, { siblings: Object.keys(entryNames) })
     const stored = storedName('key', key)
     const call = this.#callOf('cache.delete', options, callNames)
     const { store } = this.#state.context
@@ -151,7 +151,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
    */
   async invalidate(options: InvalidateOptions): Promise<void> {
     const names: Names<InvalidateOptions> = { tag: true, tags: true, ...callNames }
-    refuseUnknownOptions('cache.invalidate', options, { names, siblings: ['ttlMs'] })
+    refuseFilters('cache.invalidate', options, { names, siblings: ['ttlMs'] })
     const tags = parseInvalidation(options)
     const call = this.#callOf('cache.invalidate', options, names)
     const { context } = this.#state
@@ -161,7 +161,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
 
   /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
   async clear(options: CallOptions = {}): Promise<number> {
-    refuseUnknownOptions('cache.clear', options, { advice: 'cache.invalidate() selects values by tag' })
+    refuseFilters('cache.clear', options, { advice: 'cache.invalidate() selects values by tag' })
     const call = this.#callOf('cache.clear', options, callNames)
     return this.#write('cache.clear', undefined, () => clearCache(this.#state.context.store, this.name, call))
   }

@@ -10,7 +10,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
 import type { DeliveredEvent } from '../topic/event.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
@@ -197,7 +197,7 @@ export class EventStore<State, Event, SchemaInput = never> {
    * the remaining rows. `timeoutMs` applies to each request, because a long stream takes many.
    */
   async remove(stream: string, options: CallOptions = {}): Promise<boolean> {
-    refuseUnknownOptions('eventStore.remove', options, {
+    refuseFilters('eventStore.remove', options, {
       siblings: ['idempotencyKey'],
       misplaced: notInRemovals,
     })

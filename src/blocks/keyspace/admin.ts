@@ -21,7 +21,7 @@ import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 import { deleteViewMetadata, refuseIfView, viewOwner } from './view-keyspace.ts'
@@ -54,7 +54,7 @@ export async function clearKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<void> {
-  refuseUnknownOptions('dure.clearKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME })
+  refuseFilters('dure.clearKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME, context })
   const { store } = context
   await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
@@ -73,7 +73,7 @@ export async function deleteKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<boolean> {
-  refuseUnknownOptions('dure.deleteKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME })
+  refuseFilters('dure.deleteKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME, context })
   const { store } = context
   await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true

@@ -10,7 +10,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Transactions } from '../transaction/transact.ts'
@@ -114,7 +114,7 @@ export class Limiter {
 
   /** Gives a key its whole allowance back, for example after a successful login. */
   async reset(key: string, options: CallOptions = {}): Promise<void> {
-    refuseUnknownOptions('limiter.reset', options, { siblings: ['cost'] })
+    refuseFilters('limiter.reset', options, { siblings: ['cost'] })
     const { context } = this.#dependencies
     checkOptionNames(context, options, { call: 'limiter.reset', names: callNames })
     await resetLimiterKey(context.store, this.name, key, {

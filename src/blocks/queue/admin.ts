@@ -107,6 +107,9 @@ export async function replaySelected(
     selected.get(row.version + text(row.key)) ?? decodeLetter(row).metadata.id
   const onResolved = (row: StoredRow): void => void replayed.add(idOf(row))
   const onRefused = (error: DureError, row: StoredRow): void => void refused.set(idOf(row), error)
-  await resolveInOrder({ context, queue, action: 'replay', call, onResolved, onRefused }, pages())
+  await resolveInOrder(
+    { context, queue, action: 'replay', call, isNamed: ids !== undefined, onResolved, onRefused },
+    pages(),
+  )
   return { replayed, refused }
 }

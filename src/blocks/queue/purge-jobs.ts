@@ -7,7 +7,7 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { forgetKey } from './activity/record-activity.ts'
 import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
@@ -48,7 +48,7 @@ const jobNames: Names<PurgeJobsOptions> = { key: true, olderThanMs: true, ...cal
 
 /** Refuses an unknown option, because ignoring a filter would delete more than the caller intended. */
 export function checkPurge(context: BlockContext, call: string, options: PurgeOptions): CallOptions {
-  refuseUnknownOptions(call, options, {
+  refuseFilters(call, options, {
     names,
     advice: 'it deletes everything that has the key and has ended',
   })
@@ -59,7 +59,7 @@ export function checkPurge(context: BlockContext, call: string, options: PurgeOp
 
 export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Promise<PurgedJobs> {
   const advice = 'it selects ended jobs by "key" and "olderThanMs"'
-  refuseUnknownOptions('queue.purge', options, { names: jobNames, advice })
+  refuseFilters('queue.purge', options, { names: jobNames, advice })
   checkOptionNames<object>(ref.context, options, { call: 'queue.purge', names: jobNames })
   const { olderThanMs, signal, timeoutMs } = options
   const key = keyOf({}, undefined, options.key)

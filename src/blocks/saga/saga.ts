@@ -210,7 +210,7 @@ export class Saga<Input = unknown, Result = unknown, SchemaInput = never> {
       call: 'dure.saga',
       names: sagaOptionNames,
       foreign: foreignSagaOptions,
-      recent: ['undoOn'],
+      recent: ['undoOn', 'retryForMs'],
     })
     const { version = 1, keepMs = KEEP_MS, schema, onError, retryForMs } = options
     if (retryForMs !== undefined) checkDelay('retryForMs', retryForMs)

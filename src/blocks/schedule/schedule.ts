@@ -10,7 +10,7 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
 import { type CloseOptions, closable } from '../core/graceful-close.ts'
 import { callHook, logOf } from '../core/monitor.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkLockName } from '../lock/lock-name.ts'
@@ -152,7 +152,7 @@ export function schedule(
     close,
     [Symbol.asyncDispose]: () => close(),
     async remove(call?: CallOptions): Promise<void> {
-      refuseUnknownOptions('schedule.remove', call)
+      refuseFilters('schedule.remove', call)
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)
       // Stop the schedule in this process without waiting: the caller may be its own handler, which would deadlock.

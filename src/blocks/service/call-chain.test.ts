@@ -109,13 +109,19 @@ test("the caller's timeout cuts neither the nested calls nor the signal of a req
     expect([await (await orders.fetch('/', order)).text(), charges]).toEqual(['charge 1', 1])
   }))
 
-test.for([undefined, 'o-1'])('leftMs is the time that the caller waits, with the key %s', (idempotencyKey) =>
+test.for([
+  [undefined, 5],
+  ['o-1', 65],
+] as const)('a handler with the key %s has %i seconds, and its caller waits 5', ([idempotencyKey, seconds]) =>
   onNetwork(async ({ dure, serve }) => {
-    await serve('orders', () => Response.json(Math.round(currentCall()!.leftMs / 1_000)))
+    await serve('orders', () => {
+      const { leftMs, callerLeftMs } = currentCall()!
+      return Response.json([leftMs, callerLeftMs].map((ms) => Math.round(ms / 1_000)))
+    })
     const response = await dure
       .service('orders')
       .fetch('/', { method: 'POST', ...(idempotencyKey && { idempotencyKey }) })
-    expect(await response.json()).toBe(5)
+    expect(await response.json()).toEqual([seconds, 5])
   }),
 )
 

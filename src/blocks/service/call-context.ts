@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { AddedLater } from '../../foundation/added-later.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { DeriveKey } from './derived-keys.ts'
 
@@ -7,10 +8,12 @@ import type { DeriveKey } from './derived-keys.ts'
  * function wrapped with `guard`.
  */
 export interface CurrentCall {
-  /** Aborts when the deadline has passed, or a minute later in a request with an idempotency key. */
+  /** Aborts when the deadline has passed. */
   readonly signal: AbortSignal
-  /** How much longer the caller waits for the result. */
+  /** The time left until the deadline. A request with an idempotency key has a minute more than its caller waits. */
   readonly leftMs: number
+  /** How much longer the caller waits for this attempt: `leftMs` without that minute. */
+  readonly callerLeftMs?: AddedLater<number>
   /** The idempotency key of the call, if it has one. It is the same on every attempt. */
   readonly idempotencyKey: string | undefined
 }
@@ -39,8 +42,10 @@ const TIMER_ERROR_MS = 2
 
 interface ContextOptions {
   readonly deadlineMs: number
-  /** Whether the deadline does not limit nested calls, because the caller sent none or will ask for the response again. */
+  /** Whether the deadline is not the caller's own. Such a deadline does not limit nested calls. */
   readonly isAssumed?: boolean
+  /** When the caller stops waiting, if that is before the deadline. */
+  readonly callerDeadlineMs?: number
   readonly idempotencyKey?: string | undefined
   readonly deriveKey?: DeriveKey | undefined
   /** The enclosing call, whose limits also apply. */
@@ -56,6 +61,7 @@ export class CallContext implements CurrentCall {
   readonly #outer: CallContext | undefined
   readonly #hasEnded: (() => boolean) | undefined
   readonly #nestedDeadlineMs: number
+  readonly #callerDeadlineMs: number
   #wasQueued: boolean
   /** The number of turns that this call and its nested calls are waiting for. */
   #waiting = 0
@@ -71,6 +77,7 @@ export class CallContext implements CurrentCall {
     const outer = options.outer === undefined ? undefined : options.outer.#running()
     this.deadlineMs = Math.min(options.deadlineMs, outer === undefined ? Infinity : outer.#nestedDeadlineMs)
     this.#nestedDeadlineMs = options.isAssumed ? Infinity : this.deadlineMs
+    this.#callerDeadlineMs = options.callerDeadlineMs ?? this.deadlineMs
     this.idempotencyKey = options.idempotencyKey
     this.deriveKey = options.deriveKey
     this.#outer = outer
@@ -106,6 +113,10 @@ export class CallContext implements CurrentCall {
 
   get leftMs(): number {
     return Math.max(0, this.deadlineMs - this.#clock.monotonicMs())
+  }
+
+  get callerLeftMs(): number {
+    return Math.max(0, this.#callerDeadlineMs - this.#clock.monotonicMs())
   }
 
   get signal(): AbortSignal {

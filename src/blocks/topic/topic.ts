@@ -31,7 +31,7 @@ import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { refuseUnknownOptions } from '../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../core/refuse-filters.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
@@ -353,7 +353,7 @@ export class Topic<Data, SchemaInput = never> {
    * Rejects while the group has members, dead letters or pending replays.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
-    refuseUnknownOptions('topic.forget', options)
+    refuseFilters('topic.forget', options, { context: this.#context })
     checkResourceName('group', group)
     validateCallOptions(options)
     return forgetGroup(this.#context.store, new GroupRows(this.name, group), { ...options })
@@ -391,7 +391,10 @@ export class Topic<Data, SchemaInput = never> {
    * Kafka topic remains.
    */
   async remove(options?: CallOptions): Promise<boolean> {
-    refuseUnknownOptions('topic.remove', options, { advice: 'topic.trim() removes events by age' })
+    refuseFilters('topic.remove', options, {
+      advice: 'topic.trim() removes events by age',
+      context: this.#context,
+    })
     validateCallOptions(options)
     return removeTopic(this.#context, this.name, { ...options })
   }

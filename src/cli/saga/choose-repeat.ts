@@ -16,6 +16,7 @@ export interface RepeatFlags {
   readonly repeat?: readonly string[]
   readonly repeatAll?: boolean
   readonly repeatNone?: boolean
+  readonly ask?: boolean
 }
 
 /** Adds the flags that choose the steps of a restart. `--repeat` takes one name, because a name may contain any separator. */
@@ -27,7 +28,14 @@ export const withRepeatFlags = (command: Command): Command =>
         .conflicts(['repeatAll', 'repeatNone']),
     )
     .addOption(new Option('--repeat-all', 'start every step afresh').conflicts('repeatNone'))
-    .option('--repeat-none', 'start only the compensated steps afresh, without asking')
+    .option('--repeat-none', 'start only the compensated steps afresh')
+    .addOption(
+      new Option('--ask', 'list the uncompensated steps, and ask which start afresh').conflicts([
+        'repeat',
+        'repeatAll',
+        'repeatNone',
+      ]),
+    )
 
 function addStep(step: string, earlier: readonly string[] = []): readonly string[] {
   if (step === '') throw new InvalidArgumentError('Give the name of a step, or use --repeat-none.')
@@ -42,19 +50,17 @@ interface Question {
 }
 
 /**
- * Returns the `repeat` of a restart: that of the flags, or else the operator's answer on a terminal. If the operator
+ * Returns the `repeat` of a restart: that of the flags, or else the operator's answer with `--ask`. If the operator
  * does not answer, it sets the exit code and returns undefined.
  */
 export async function chooseRepeat(
   context: CommandContext,
-  options: RepeatFlags & { readonly json?: boolean },
+  options: RepeatFlags,
   question: Question | undefined,
 ): Promise<{ readonly repeat: Repeat | undefined } | undefined> {
-  const { stdin, stderr } = context.shell
   const flagged = options.repeatAll ? 'all' : options.repeatNone ? [] : options.repeat
-  // A script that reads JSON or captures stderr may have inherited a terminal, and must not wait for an answer.
-  const canAsk = stdin.isTTY === true && stderr.isTTY === true && !options.json
-  if (flagged !== undefined || question === undefined || !canAsk) return { repeat: flagged }
+  // A terminal is no reason to ask: a script may have inherited it, and must not wait for an answer.
+  if (!options.ask || question === undefined) return { repeat: flagged }
   const doubts = await question.find()
   if (doubts.steps.length === 0) return { repeat: undefined }
   say(context, describeDoubts(context, question, doubts))

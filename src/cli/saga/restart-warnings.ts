@@ -38,5 +38,5 @@ function describeDoubt(steps: readonly string[], repeat: Repeat | undefined): st
   const named = namedList('step', steps.map(shellQuote))
   if (repeat !== undefined)
     return `--repeat names the ${named}, but no such step had started: check the spelling, and write a step of a child as call/step`
-  return `the restart keeps the idempotency keys and confirmed results of the uncompensated ${named}. Next time, use --repeat STEP for each step whose effect is gone, --repeat-all or --repeat-none`
+  return `the restart keeps the idempotency keys and confirmed results of the uncompensated ${named}. Next time, use --repeat STEP for each step whose effect is gone, --repeat-all, --repeat-none or --ask`
 }

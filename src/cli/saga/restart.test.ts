@@ -59,9 +59,9 @@ test.for([
   [RESTART, '\n0\n4\n3-2\ncredit\n2-3\n', STEPS.slice(1)],
   [RETRY_ALL, ' ALL \n', STEPS],
   [RETRY_ALL, 'none\n', []],
-] as const)('%j on a terminal takes the answer %j', async ([command, stdin, expected]) => {
+] as const)('%j with --ask takes the answer %j', async ([command, stdin, expected]) => {
   const { saga, repeated } = await setUp()
-  const { code, stdout, stderr } = await saga(command, { isTerminal: true, stdin })
+  const { code, stdout, stderr } = await saga([...command, '--ask'], { stdin })
   expect([code, stdout]).toEqual([0, ''])
   expect(stderr).toContain(
     'were not compensated:\n\n  1  credit\n  2  mail, then\\u001b call\n  3  charge\n\n',
@@ -75,26 +75,29 @@ test.for([[RESTART], [RETRY_ALL]])(
   async ([command]) => {
     const { saga, repeated } = await setUp()
     const left = { code: 130, stdout: '', stderr: expect.stringMatching(/: \nnothing was restarted\n$/) }
-    expect(await saga(command!, { isTerminal: true })).toEqual(left)
+    expect(await saga([...command!, '--ask'], { isTerminal: true })).toEqual(left)
     const interrupt = new AbortController()
     const stdin = new PassThrough().once('resume', () => interrupt.abort())
-    expect(await saga(command!, { isTerminal: true, stdin, interrupted: interrupt.signal })).toEqual(left)
+    expect(
+      await saga([...command!, '--ask'], { isTerminal: true, stdin, interrupted: interrupt.signal }),
+    ).toEqual(left)
     expect(await repeated()).toBeUndefined()
   },
 )
 
 test('a run without steps in doubt is restarted without a question', async () => {
   const { saga } = await setUp({ names: [] })
-  expect(await saga(RESTART, { isTerminal: true })).toMatchObject({
+  expect(await saga([...RESTART, '--ask'])).toMatchObject({
     code: 0,
     stderr: 'order/a was restarted\n',
   })
-  expect(await saga(RESTART, { isTerminal: true })).toMatchObject({ code: 1 })
+  expect(await saga([...RESTART, '--ask'])).toMatchObject({ code: 1 })
 })
 
 test.for([
   [RESTART, false, ''],
-  [RETRY_ALL, false, ''],
+  [RESTART, true, ''],
+  [RETRY_ALL, true, ''],
   [[...RETRY_ALL, '--json'], true, '{"retried":1}\n'],
 ] as const)('%j in a script warns with the names of the steps', async ([command, isTerminal, stdout]) => {
   const { saga, repeated } = await setUp()
@@ -110,22 +113,22 @@ test.for([
   [false, ['pay']],
   [true, []],
 ] as const)(
-  'only a restart without a choice adds confirmed jobs again (terminal: %j)',
-  async ([isTerminal, expected]) => {
+  'only a restart without a choice adds confirmed jobs again (--ask: %j)',
+  async ([isAsked, expected]) => {
     const { saga, repeated } = await setUp({ names: [], pay: 'jobs' })
-    const { stderr } = await saga(RESTART, { isTerminal, stdin: 'none\n' })
-    expect(stderr).toMatch(isTerminal ? /1 {2}pay\n/ : /^warning .* pay \(its jobs were confirmed\)/)
+    const { stderr } = await saga(isAsked ? [...RESTART, '--ask'] : RESTART, { stdin: 'none\n' })
+    expect(stderr).toMatch(isAsked ? /1 {2}pay\n/ : /^warning .* pay \(its jobs were confirmed\)/)
     expect(await repeated()).toEqual(expected)
   },
 )
 
 test('a step that cannot be kept is marked, and the refusal of its run names the flag', async () => {
   const { saga, repeated } = await setUp({ names: [], pay: 'child' })
-  const { code, stderr } = await saga(RETRY_ALL, { isTerminal: true, stdin: 'none\n' })
+  const { code, stderr } = await saga([...RETRY_ALL, '--ask'], { stdin: 'none\n' })
   expect(code).toBe(64)
   expect(stderr).toMatch(/1 {2}pay {2}cannot be kept: its child was removed\n.*name each with --repeat STEP/s)
   expect(JSON.parse((await saga([...RETRY_ALL, '--json'])).stderr).error.code).toBe('invalid')
-  expect(await saga(RETRY_ALL, { isTerminal: true, stdin: '1\n' })).toMatchObject({ code: 0 })
+  expect(await saga([...RETRY_ALL, '--ask'], { stdin: '1\n' })).toMatchObject({ code: 0 })
   expect(await repeated()).toEqual([])
 })
 

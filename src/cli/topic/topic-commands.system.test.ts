@@ -88,7 +88,7 @@ test('events are removed permanently, as far as every group has handled them', a
   await dure.close()
 })
 
-test('the topic of an event store with a projection is trimmed only with confirmation', async () => {
+test('the topic of an event store is trimmed only with confirmation', async () => {
   const own = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const store = () => new ReferenceStore(own)
   await using dure = new Dure(store())
@@ -96,7 +96,8 @@ test('the topic of an event store with a projection is trimmed only with confirm
   for (const amount of [1, 2]) await ledger.decide('a', () => [amount])
   const trim = (...args: readonly string[]) =>
     runInProcess(['--connect', '127.0.0.1:7001', 'topic', 'trim', 'ledger', '--up-to', ...args], { store })
-  expect(await trim('1')).toMatchObject({
+  expect(await trim('1')).toMatchObject({ code: 64 })
+  expect(await trim('1', '--yes')).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(/1 event removed\n.*will lack/),
   })

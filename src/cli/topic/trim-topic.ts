@@ -28,7 +28,7 @@ export async function trimTopic(
       const topic = dure.topic(name)
       const eventStore = await eventStoreOf(store, name)
       const effect = `permanently deletes events from which the projections of the event store ${name} are rebuilt`
-      if (eventStore?.hasProjection) await confirmRemoval(context, { name, effect, yes })
+      if (eventStore !== undefined) await confirmRemoval(context, { name, effect, yes })
       const source = eventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
       return {
         removed: await source.trim({ olderThanMs: olderThan, upTo }),

@@ -45,6 +45,11 @@ async function trip(
     for await (const letter of queue.deadLetters()) all.push(letter)
     return all
   }
+  /** Replays the dead letters one by one, and returns how many were not refused. */
+  const replayEach = async () => {
+    const results = await Promise.allSettled((await letters()).map((letter) => letter.replay()))
+    return results.filter(({ status }) => status === 'fulfilled').length
+  }
   const fix = () => void (isBroken = false)
   return {
     dure,
@@ -55,6 +60,7 @@ async function trip(
     booked,
     undone,
     letters,
+    replayEach,
     fix,
     [Symbol.asyncDispose]: () => dure.close(),
   }
@@ -150,7 +156,7 @@ test.for(['this release', '0.4.0'])(
       await app.dure.store.put(key, utf8(stored.replace(/,"sagaRun":\{.*?\}/, '')))
     }
     app.fix()
-    expect(await app.queue.replayDeadLetters()).toBe(1)
+    expect(await app.replayEach()).toBe(1)
     await app.dure.advance(1_000)
     await app.run.retry()
     await app.dure.advance(MINUTE)
@@ -165,7 +171,7 @@ test.for([0, 3 * DAY])('the dead letter of a completed run can be replayed after
   await using app = await trip((book) => book(['B', 'C'], true), { keepMs: DAY })
   await app.dure.advance(afterMs)
   app.fix()
-  expect(await app.queue.replayDeadLetters()).toBe(2)
+  expect(await app.replayEach()).toBe(2)
   await app.dure.advance(MINUTE)
   expect(app.booked).toEqual(['B', 'C'])
 })
@@ -180,7 +186,7 @@ test('a compensation cancels a replayed job that has not run yet', async () => {
   await using app = await trip((book) => book(['A', 'B']), { onError: () => 'stuck' })
   await app.queue.pause()
   app.fix()
-  expect(await app.queue.replayDeadLetters()).toBe(1)
+  expect(await app.replayEach()).toBe(1)
   await app.run.cancel()
   await app.dure.advance(MINUTE)
   await app.queue.resume()
@@ -190,11 +196,11 @@ test('a compensation cancels a replayed job that has not run yet', async () => {
 
 test('a replayed job that fails again still belongs to its run', async () => {
   await using app = await trip((book) => book(['B']), { onError: () => 'stuck' })
-  expect(await app.queue.replayDeadLetters()).toBe(1)
+  expect(await app.replayEach()).toBe(1)
   await app.dure.advance(MINUTE)
   await app.run.cancel()
   await app.dure.advance(MINUTE)
-  expect([await app.queue.replayDeadLetters(), (await app.letters()).length]).toEqual([0, 1])
+  expect([await app.replayEach(), (await app.letters()).length]).toEqual([0, 1])
 })
 
 test('the compensation of a later run with the same id does not affect a dead letter', async () => {
@@ -204,7 +210,7 @@ test('the compensation of a later run with the same id does not affect a dead le
   await app.dure.advance(MINUTE)
   await later.cancel()
   await app.dure.advance(MINUTE)
-  expect([(await app.letters()).length, await app.queue.replayDeadLetters()]).toEqual([2, 1])
+  expect([(await app.letters()).length, await app.replayEach()]).toEqual([2, 1])
 })
 
 test.for([0, 2 * DAY])('undo sees a job that succeeded in a replay %i ms before', async (delayMs) => {
@@ -213,7 +219,7 @@ test.for([0, 2 * DAY])('undo sees a job that succeeded in a replay %i ms before'
     {},
   )
   app.fix()
-  await app.queue.replayDeadLetters()
+  await app.replayEach()
   await app.dure.advance(delayMs + 1_000)
   await app.run.cancel()
   await app.dure.advance(MINUTE)
@@ -230,4 +236,16 @@ test('a dead job is not replayed while its run is stuck after a refund', async (
   app.fix()
   const [letter] = await app.letters()
   await expect(letter!.replay()).rejects.toThrow('has run refund because of the failure')
+})
+
+test('replayDeadLetters skips the job of a run that has done something else instead', async () => {
+  await using app = await trip(
+    (book, steps) => book(['B']).catch(() => steps.step('take the train', () => {})),
+    {},
+  )
+  app.fix()
+  expect(await app.queue.replayDeadLetters()).toBe(0)
+  await app.dure.advance(MINUTE)
+  expect(app.booked).toEqual([])
+  expect(JSON.stringify(app.logger.entries)).toContain('trip/t-1 may have handled its failure')
 })

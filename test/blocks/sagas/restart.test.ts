@@ -275,3 +275,28 @@ test.for([
     expect({ credited: await total(), warned }).toEqual(expected)
   },
 )
+
+test('a bulk restart refuses a run in which an undo may have reversed confirmed jobs', async () => {
+  const { dure } = await releases()
+  const [seats, holds] = [dure.keyspace('seats'), dure.queue<string>('holds')]
+  await holds.work((job) =>
+    dure.transact((tx) => {
+      tx.put(seats, job.data, true)
+      tx.confirm(job)
+    }),
+  )
+  let isDown = true
+  const saga = dure.saga('booking', async (steps) => {
+    await steps.step('cart', () => {}, { undo: () => seats.delete('a') })
+    await steps.jobs('hold', holds, ['a'])
+    if (isDown) throw new Error('the bank is down')
+  })
+  await saga.work()
+  await saga.start(null, { id: 'b-1' })
+  await dure.advance(5_000)
+  isDown = false
+  await expect(saga.retryMany({ state: 'undone' })).rejects.toThrow('hold (its jobs were confirmed)')
+  expect(await saga.retryMany({ state: 'undone', repeat: ['hold'] })).toBe(1)
+  await dure.advance(5_000)
+  expect((await seats.get('a')).value).toBe(true)
+})

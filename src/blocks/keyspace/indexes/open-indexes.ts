@@ -3,7 +3,7 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../../core/refuse-filters.ts'
 import { dropIndex } from './build.ts'
 import { IndexCall } from './index-call.ts'
 import { type DeclaredIndex, declaredIndexes } from './index-definition.ts'
@@ -45,7 +45,7 @@ export async function dropUndeclaredIndex(
   name: string,
   options: CallOptions = {},
 ): Promise<boolean> {
-  refuseUnknownOptions('keyspace.dropIndex', options, { siblings: ['idempotencyKey'] })
+  refuseFilters('keyspace.dropIndex', options, { siblings: ['idempotencyKey'] })
   validateCallOptions(options)
   if (typeof name !== 'string') refuseArgument(`the name of the index is ${described(name)}`, 'pass a string')
   if (set?.space.declared.has(name)) {

@@ -39,3 +39,10 @@ export async function checkSagaRun(
     return refusal(`may be compensated, and cannot be read: ${errorText(error)}`)
   }
 }
+
+/** A run may have caught the failure and done something else instead, such as sending an invoice. Only the caller knows. */
+export const refusalInBulk = (job: string, { saga, id }: CallbackOwner): DureError =>
+  new DureError(
+    'invalid',
+    `the dead letter ${job} was not replayed, because the saga run ${saga}/${id} may have handled its failure: check that run, and replay the dead letter by its id`,
+  )

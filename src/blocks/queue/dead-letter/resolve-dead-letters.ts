@@ -16,7 +16,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { logOf } from '../../core/monitor.ts'
-import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../../core/refuse-filters.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
 import { isOfEarlierJob } from '../find-job.ts'
@@ -27,7 +27,7 @@ import { enqueue, putLocator, putUnique } from '../job-moves.ts'
 import { rowKey } from '../job-rows.ts'
 import { wholeQueue } from '../option-advice.ts'
 import { findKeyOwner } from '../unique-keys.ts'
-import { checkSagaRun } from './check-saga-run.ts'
+import { checkSagaRun, refusalInBulk } from './check-saga-run.ts'
 import { decodeLetter, pagesOf } from './dead-letter-rows.ts'
 
 /** Dead letters are read again in batches of this size, to bound the memory for their data. */
@@ -55,6 +55,8 @@ interface Resolution {
   readonly action: Action
   readonly call: CallOptions | undefined
   readonly keepKeys?: boolean | undefined
+  /** Whether the caller has named each dead letter, instead of selecting all that match. */
+  readonly isNamed?: boolean
   readonly onResolved?: (row: StoredRow) => void
   /** Called for a dead letter that cannot be replayed now. By default the reason is logged. */
   readonly onRefused?: (error: DureError, row: StoredRow) => void
@@ -85,7 +87,7 @@ export async function resolveDeadLetters(
     names: action === 'discard' ? discardNames : callNames,
     misplaced: wholeQueue(call, advice),
   }
-  if (action === 'discard') refuseUnknownOptions(call, options, { ...rules, advice })
+  if (action === 'discard') refuseFilters(call, options, { ...rules, advice })
   else refuseDryRun(call, options)
   checkOptionNames<object>(context, options, { call, ...rules })
   const isSelected = olderThan(context, action === 'discard' ? options.olderThanMs : undefined)
@@ -174,7 +176,7 @@ export async function resolveDeadLetter(
 ): Promise<boolean> {
   if (action === 'replay') refuseDryRun('deadLetter.replay', options)
   else
-    refuseUnknownOptions('deadLetter.discard', options, {
+    refuseFilters('deadLetter.discard', options, {
       names: { keepKeys: true },
       siblings: ['after', 'limit'],
     })
@@ -182,7 +184,10 @@ export async function resolveDeadLetter(
     throw error
   }
   return (
-    (await resolveRows({ context, queue, action, ...parseOptions({ ...options }), onRefused }, [row])) === 1
+    (await resolveRows(
+      { context, queue, action, ...parseOptions({ ...options }), isNamed: true, onRefused },
+      [row],
+    )) === 1
   )
 }
 
@@ -256,7 +261,7 @@ async function readUnchanged(
 }
 
 async function changeOf(
-  { context, queue, action, call, keepKeys }: Resolution,
+  { context, queue, action, call, keepKeys, isNamed }: Resolution,
   row: StoredRow,
 ): Promise<Change | DureError> {
   const { store, runtime } = context
@@ -269,6 +274,7 @@ async function changeOf(
   const operations: Operation[] = [{ kind: 'delete', key: row.key }]
   const run = action === 'replay' && sagaRun ? await checkSagaRun(store, id, sagaRun, call) : undefined
   if (run instanceof DureError) return run
+  if (run !== undefined && !isNamed) return refusalInBulk(id, sagaRun!)
   if (run !== undefined) comparisons.push(run.unchanged)
   if (debounce !== undefined) {
     const key = debounceKey(queue, debounce.key, 'dead')

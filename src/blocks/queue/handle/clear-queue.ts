@@ -3,7 +3,7 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../../core/refuse-filters.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import { debounceKey } from '../debounce.ts'
@@ -23,7 +23,11 @@ const PAGE = { limit: 1_000, valueBytesMax: 1_024 } as const
 /** Cancels the waiting and delayed jobs in one pass, and returns their number. */
 export async function clearQueue(target: QueueRef, options?: CallOptions): Promise<number> {
   const advice = 'select jobs with queue.list(), and cancel each with queue.get(id).cancel()'
-  refuseUnknownOptions('queue.clear', options, { advice, misplaced: wholeQueue('queue.clear', advice) })
+  refuseFilters('queue.clear', options, {
+    advice,
+    misplaced: wholeQueue('queue.clear', advice),
+    context: target.context,
+  })
   let count = 0
   for (const kind of ['job', 'group', 'run'] as const) {
     for await (const page of readPages(target.context.store, partRange(target.queue, kind), {
@@ -140,7 +144,7 @@ const isSlotOfJob = (key: Uint8Array): boolean => new RegExp(`\0${Section.slots}
  */
 export async function removeQueue({ context, queue }: QueueRef, options?: CallOptions): Promise<void> {
   const advice = 'to remove one job, call queue.get(id).cancel()'
-  refuseUnknownOptions('queue.remove', options, { advice, misplaced: wholeQueue('queue.remove', advice) })
+  refuseFilters('queue.remove', options, { advice, misplaced: wholeQueue('queue.remove', advice), context })
   const refuse = async (): Promise<never> => {
     const { waiting, delayed, running } = await countJobs(context, queue, options)
     return refuseArgument(

@@ -34,6 +34,7 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
     call: 'steps.step',
     names: stepOptionNames,
     foreign: foreignStepOptions,
+    recent: ['retryForMs'],
   })
   const { attempts = 1, timeoutMs = 1, undo, onError, schema } = options
   if (!(Number.isSafeInteger(attempts) && attempts > 0)) {

@@ -54,6 +54,18 @@ export function warnOfAssumptions(
 export const hasStoppedChild = ({ child, end = {} }: StepRecord): boolean =>
   child !== undefined && 'failed' in end && end.failed.code === 'stopped'
 
+/** Whether code has run that may have reversed the jobs of a fan-out: a compensation, a child or a later step. */
+function mayHaveReversedJobs(steps: ReadonlyMap<string, StepRecord>): boolean {
+  const records = [...steps.values()].sort((left, right) => left.order - right.order)
+  const firstFanOut = records.findIndex(({ jobs }) => jobs !== undefined)
+  return records.some(
+    ({ undo, jobs, child, end }, at) =>
+      child !== undefined ||
+      (undo === 'done' && jobs?.hasUndo !== false) ||
+      (at > firstFanOut && end !== undefined && !('failed' in end)),
+  )
+}
+
 /**
  * Starts a compensated saga again, as a new generation. Returns undefined if it is not `undone`. If that may repeat an
  * effect that `repeat` does not name, it warns, or with `isBulk` throws `invalid`.
@@ -84,7 +96,7 @@ export async function restartSaga(
       // A new child would continue the work that an operator has stopped.
       if (isBulk && [...steps.values()].some(hasStoppedChild)) return [undefined, undefined]
       // In every release, a single restart without `repeat` has added confirmed jobs again.
-      const keepsConfirmedJobs = isBulk || repeat !== undefined
+      const keepsConfirmedJobs = repeat !== undefined || (isBulk === true && !mayHaveReversedJobs(steps))
       const effects = new RemainingEffects(context, { ...call, repeat, keepsConfirmedJobs })
       const keptKeys = await effects.keep({ saga, id, run }, steps)
       if (isBulk && effects.unprotected.size > 0)

@@ -11,7 +11,7 @@ import { checkOptionNames } from '../../core/check-option-names.ts'
 import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/orm-adapters/open-transaction.ts'
-import { refuseUnknownOptions } from '../../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../../core/refuse-filters.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import { joinAttempt } from '../../transaction/attempt.ts'
@@ -167,7 +167,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
   /** Overload for callers whose `tx` may be undefined. */
   delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
   async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
-    refuseUnknownOptions('schedules.delete', options, {
+    refuseFilters('schedules.delete', options, {
       names: writeNames,
       siblings: Object.keys({ ...putNames, ...listNames }),
     })

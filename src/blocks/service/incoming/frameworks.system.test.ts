@@ -29,8 +29,8 @@ class Counted {
 
   /** Waits until the caller's deadline has passed, and returns the code with which the signal has aborted by then. */
   async waited(): Promise<string> {
-    const { signal, leftMs } = currentCall()!
-    await new Promise((resolve) => setTimeout(resolve, leftMs + 100))
+    const { signal, callerLeftMs } = currentCall()!
+    await new Promise((resolve) => setTimeout(resolve, callerLeftMs + 100))
     return signal.aborted ? (signal.reason as DureError).code : 'later'
   }
 

@@ -214,7 +214,7 @@ export class IncomingRequests {
   ): void {
     const { runtime } = this.#context
     const call = new CallContext(runtime.clock, { ...deadlineOf(runtime, request), hasEnded })
-    abortAtDeadline(runtime, call, 0, async () => status())()
+    abortAtDeadline(runtime, call, async () => status())()
     call.run(run)
   }
 
@@ -311,7 +311,7 @@ export class IncomingRequests {
       (name) => request.header(name),
       form,
       async (span) => {
-        const onReturned = abortAtDeadline(this.#context.runtime, call, options.graceMs ?? 0, async () => {
+        const onReturned = abortAtDeadline(this.#context.runtime, call, async () => {
           if (!shouldStore) await responder.status()
         })
         try {
@@ -327,17 +327,12 @@ export class IncomingRequests {
 }
 
 /**
- * Aborts `call.signal` if the deadline and `graceMs` pass before the response is sent. The timer starts on the first
- * access to the signal, because most handlers never use it.
+ * Aborts `call.signal` if the deadline passes before the response is sent. The timer starts on the first access to the
+ * signal, because most handlers never use it.
  *
  * Call the returned function after the handler returns. It cancels the timer once `sent()` settles.
  */
-function abortAtDeadline(
-  runtime: BlockRuntime,
-  call: CallContext,
-  graceMs: number,
-  sent: () => Promise<unknown>,
-): () => void {
+function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<unknown>): () => void {
   let hasReturned = false
   let timer: Timer | undefined
   const cancelWhenSent = (): void => {
@@ -345,7 +340,7 @@ function abortAtDeadline(
     if (timer !== undefined) sent().then(cancel, cancel)
   }
   call.onSignal = () => {
-    timer = runtime.timer(Math.max(0, call.deadlineMs + graceMs - runtime.clock.monotonicMs()), () =>
+    timer = runtime.timer(call.leftMs, () =>
       call.abort(new DureError('timeout', 'the deadline of this request has passed')),
     )
     if (hasReturned) cancelWhenSent()
@@ -359,8 +354,7 @@ function abortAtDeadline(
 interface Deadline {
   readonly deadlineMs: number
   readonly isAssumed: boolean
-  /** How long after the deadline the handler's signal aborts. */
-  readonly graceMs?: number
+  readonly callerDeadlineMs?: number
 }
 
 /**
@@ -368,9 +362,9 @@ interface Deadline {
  * not fail because the first attempt has timed out.
  */
 const outlastingCaller = ({ deadlineMs, isAssumed }: Deadline): Deadline => ({
-  deadlineMs,
+  deadlineMs: isAssumed ? deadlineMs : deadlineMs + TIMEOUT_MS,
   isAssumed: true,
-  graceMs: isAssumed ? 0 : TIMEOUT_MS,
+  callerDeadlineMs: deadlineMs,
 })
 
 function deadlineOf(runtime: BlockRuntime, request: RequestHead): Deadline {

@@ -6,7 +6,7 @@ import type {
   StoredRow,
 } from '../../../../ports/key-value/key-value-store.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../../core/dead-letter.ts'
-import { refuseUnknownOptions } from '../../../core/refuse-unknown-options.ts'
+import { refuseFilters } from '../../../core/refuse-filters.ts'
 import { withVersionOf } from '../../event-store-topic.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './stored-dead-letter.ts'
@@ -101,7 +101,7 @@ export async function toDeadEvent<Data>(
       return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
     async discard(options) {
-      refuseUnknownOptions('deadEvent.discard', options, { siblings: ['data', 'after', 'limit', 'keepKeys'] })
+      refuseFilters('deadEvent.discard', options, { siblings: ['data', 'after', 'limit', 'keepKeys'] })
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed
     },
   }
