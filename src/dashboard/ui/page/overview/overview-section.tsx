@@ -8,6 +8,7 @@ import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
 import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
+import { AccessTable } from '../cluster/access-table.tsx'
 import { Warnings } from '../cluster/warnings.tsx'
 import { localized, messages, shellText, Text } from '../language.tsx'
 import { useContents } from '../polling/use-contents.ts'
@@ -68,6 +69,7 @@ export function OverviewSection() {
           {isPartial && <p class="quiet">{text.value.isPartial}</p>}
         </>
       )}
+      <AccessTable />
     </>
   )
 }
