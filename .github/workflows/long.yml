@@ -57,6 +57,11 @@ jobs:
         run: |
           "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mysql" --override-channels --channel conda-forge mysql-server
           echo "MYSQL=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
+      - name: Install MySQL 8.0
+        if: matrix.suite == 'mysql-oldest'
+        run: |
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mysql" --override-channels --channel conda-forge mysql-server=8.0
+          echo "MYSQL_OLDEST=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
       - name: Run the suite
         if: matrix.suite != 'deployment'
         run: npm run test:long -- "$SUITE"

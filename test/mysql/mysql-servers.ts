@@ -19,11 +19,14 @@ grant all on app.* to app@'127.0.0.1';
 grant all on *.* to root@'127.0.0.1';
 `
 
+const [VARIABLE, PACKAGE] =
+  process.env.DURE_MYSQL_OLDEST === '1' ? ['MYSQL_OLDEST', 'mysql-server=8.0'] : ['MYSQL', 'mysql-server']
+
 export const requireMysql = (): boolean =>
   hasPrerequisite({
     name: 'MySQL',
-    isPresent: process.env.MYSQL !== undefined,
-    remedy: 'micromamba create -p DIR -c conda-forge mysql-server, and set MYSQL=DIR/bin',
+    isPresent: process.env[VARIABLE] !== undefined,
+    remedy: `micromamba create -p DIR -c conda-forge ${PACKAGE}, and set ${VARIABLE}=DIR/bin`,
   })
 
 /** Three MySQL servers, numbered from 0. The first is the initial primary, and the others replicate by GTID. */
@@ -89,7 +92,7 @@ export class MysqlServers {
   }
 
   async #start(node: number): Promise<void> {
-    const mysqld = join(process.env.MYSQL!, 'mysqld')
+    const mysqld = join(process.env[VARIABLE]!, 'mysqld')
     const data = join(this.#directory, String(node))
     // A server that starts deletes all temporary tables in its `tmpdir`.
     const temporary = mkdtempSync(`${data}-tmp-`)

@@ -52,6 +52,9 @@ const deployment: Suite = {
 /** Needs a MySQL server in the directory `MYSQL`, and is skipped without one. */
 const mysql: Suite = { name: 'mysql', paths: ['test/mysql'] }
 
+/** The same on MySQL 8.0, in the directory `MYSQL_OLDEST`. */
+const mysqlOldest: Suite = { name: 'mysql-oldest', paths: ['test/mysql'], env: { DURE_MYSQL_OLDEST: '1' } }
+
 /** Even one seed of these takes long, so only the `seeds` suite runs them. */
 const SLOW_SIMULATIONS = [
   'src/proof/healing/run-healing-seed.sim.test.ts',
@@ -210,6 +213,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
     chaos,
     deployment,
     mysql,
+    mysqlOldest,
     routedClients,
     shardSearch,
     kafkaCluster,
