@@ -46,9 +46,10 @@ export class Components {
   readonly databases: DatabaseFactory
   readonly eventStoreCounts: EventStoreCounts = { snapshotsLeftOut: 0 }
   readonly caches = new Map<string, CacheState>()
+  /** The client in whose store services register and are discovered. By default, this one. */
+  readonly registry: Components
   readonly #externalLog: ExternalLog | undefined
   readonly #outbox: Outbox | undefined
-  readonly #registry: Components | undefined
   readonly #services = new Map<string, Service>()
   #reservations: Reservations | undefined
   #remoteConsumers: RemoteConsumers | undefined
@@ -57,11 +58,11 @@ export class Components {
 
   /**
    * If `externalLog` (such as Kafka) is given, topics are stored there instead of in the store. `close` closes it too.
-   * If `registry` is given, services register and are discovered there. Its owner closes it.
+   * The owner of `registry` closes it.
    */
   constructor(context: BlockContext, externalLog: ExternalLog | undefined, registry?: Components) {
     this.context = context
-    this.#registry = registry
+    this.registry = registry?.registry ?? this
     this.session = new ClaimSession(context)
     this.#externalLog = externalLog
     this.#outbox = externalLog && new Outbox(context, this.session, externalLog)
@@ -99,10 +100,15 @@ export class Components {
    * Returns the `Service` with this name. Callers without options share one instance, including its circuit breakers.
    */
   service(name: string, options: ServiceOptions | undefined): Service {
-    if (this.#registry !== undefined) return this.#registry.service(name, options)
-    const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
+    // The rows and the lease are the registry's, but this client logs for the service, reports its health and closes it.
+    const {
+      context: { store },
+      session,
+    } = this.registry
+    const context = { ...this.context, store }
+    const service = this.#services.get(name) ?? new Service(context, session, name)
     this.#services.set(name, service)
-    return options === undefined ? service : new Service(this.context, this.session, name, options, service)
+    return options === undefined ? service : new Service(context, session, name, options, service)
   }
 
   startBlobCollector(): void {

@@ -1,11 +1,18 @@
+import { isDeepStrictEqual } from 'node:util'
 import { condition, type Dure, type Keyspace, type QueryPage, type Topic } from 'dure'
 import { z } from 'zod'
 import { type ProductEvent, productEvents } from '../common/contract.ts'
+import { Refusal } from '../common/refusal.ts'
 import { createPartitioned } from '../common/store.ts'
 import { wordsOf } from '../common/words.ts'
 
-/** A condition compares code points, so names are normalized in the same way as the words of a search. */
-const Name = z.string().normalize('NFKC').trim().min(1).max(100)
+/** A condition compares code points, so names are composed like the words of a search. */
+const Name = z
+  .string()
+  .normalize('NFC')
+  .trim()
+  .max(100)
+  .regex(/[\p{L}\p{N}]/u, 'a name needs a letter or a digit')
 const SEARCH_WORDS_MAX = 50
 
 export const Product = z.object({
@@ -13,6 +20,8 @@ export const Product = z.object({
   price: z.int().positive().max(100_000),
   /** Each delivery fills the stock up to this number. */
   shelfSize: z.int().min(0).max(1_000_000),
+  /** The number of saves. An edit that names it is refused if another has come first (optimistic concurrency). */
+  revision: z.int().min(0).optional(),
 })
 export type Product = z.infer<typeof Product>
 
@@ -51,8 +60,17 @@ export class Products {
   /** The change and its event commit together, although they are in different Raft groups. */
   save(sku: string, product: Product): Promise<void> {
     return this.#dure.transact(async (tx) => {
-      const { value: before = { addedAtMs: Date.now() } } = await tx.get(this.#products, sku)
-      tx.put(this.#products, sku, { ...product, addedAtMs: before.addedAtMs })
+      const { value: before } = await tx.get(this.#products, sku)
+      const { revision = 0, addedAtMs } = before ?? { addedAtMs: Date.now() }
+      const saved = { ...product, addedAtMs, revision }
+      // The retry of a save that has succeeded changes nothing.
+      if (isDeepStrictEqual(saved, before)) return
+      if ((product.revision ?? revision) !== revision)
+        throw new Refusal(
+          'conflict',
+          `${sku} has changed since you opened it: close the form, and edit it again`,
+        )
+      tx.put(this.#products, sku, { ...saved, revision: revision + 1 })
       tx.publish(this.#events, { type: 'saved', sku, price: product.price })
     })
   }

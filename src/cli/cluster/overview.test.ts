@@ -162,3 +162,10 @@ test('no keyspace is called unavailable on the word of one side of a network par
   expect(textsOf(side(1, null), side(2, null))).toEqual([expect.stringContaining('check the network')])
   expect(textsOf(side(1, 1), side(2, null))).toContain('keyspace products is unavailable')
 })
+
+test('a learner does not count towards the majority', () => {
+  const members = [1, 2, 3, 4].map((node_id) => ({ node_id, role: node_id < 4 ? 'voter' : 'learner' }))
+  const status = { node_id: 1, state: 'follower', cluster_size: 4, members } as unknown as NodeStatus
+  const nodes = [{ ...running(1, '0.6.0'), status }, ...[2, 3, 4].map((node) => dead(node, null))]
+  expect(overviewSummary(nodes)).toBe('no leader: 1 of 4 nodes answer, 2 voters are needed')
+})

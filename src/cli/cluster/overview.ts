@@ -224,10 +224,11 @@ export function overviewSummary(nodes: readonly NodeOverview[]): string {
   const leader = answering
     .filter((status) => status.state === 'leader' && !lacksMajority(status))
     .toSorted((a, b) => b.term - a.term)[0]
-  const size = answering[0]?.cluster_size ?? nodes.length
-  const majority = Math.floor(size / 2) + 1
+  const learners = learnersOf(nodes)
+  const majority = Math.floor(((answering[0]?.cluster_size ?? nodes.length) - learners.size) / 2) + 1
   const up = `${answering.length} of ${nodes.length} nodes answer`
   if (leader !== undefined) return `node ${leader.node_id} leads in term ${leader.term}; ${up}`
-  if (answering.length < majority) return `no leader: ${up}, ${majority} are needed`
+  if (answering.filter(({ node_id }) => !learners.has(node_id)).length < majority)
+    return `no leader: ${up}, ${majority} ${learners.size > 0 ? 'voters ' : ''}are needed`
   return `no leader yet; ${up}`
 }

@@ -4,7 +4,7 @@ import { downServices, type ServiceSummary, serviceNames } from '../../blocks/se
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
-import { type Cell, renderTable } from '../../terminal/table.ts'
+import { type Cell, type Column, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 
@@ -19,19 +19,23 @@ interface ListedService {
   readonly isDown: boolean
 }
 
+const columns: readonly Column[] = [
+  ...['SERVICE', 'URL', 'PROCESS'].map((title) => ({ title, align: 'left' as const })),
+  { title: 'FOR', align: 'right' },
+]
+
 /** Implements `dure service list`. */
 export async function listServices(context: CommandContext, options: ListServicesOptions): Promise<void> {
-  const services = await withStore(context, options, 'service list', async (store) => {
-    if (options.down) return readDown(store, options)
+  const [services, down] = await withStore(context, options, 'service list', async (store) => {
+    if (options.down) return [await readDown(store, options), []]
     const registered = await readRegistered(store, options)
-    // Scripts take each line of JSON for a live instance.
-    if (options.json) return registered
+    if (options.json) return [registered, []]
     const down = await readDown(store, options).catch((error: unknown) => {
       if (!hasCode(error, 'forbidden')) throw error
       say(context, 'services that are down are not listed, because this user may not read their records')
       return []
     })
-    return [...down, ...registered]
+    return [registered, down]
   })
   if (options.json) {
     for (const { name, instances } of services) {
@@ -41,15 +45,14 @@ export async function listServices(context: CommandContext, options: ListService
     }
     return
   }
-  if (services.length === 0)
-    return say(context, options.down ? 'no service is down' : 'no service instance is registered')
-  const columns = ['SERVICE', 'URL', 'PROCESS', 'FOR'].map((title, at) => ({
-    title,
-    align: at === 3 ? ('right' as const) : ('left' as const),
-  }))
-  await writeData(context, renderTable(columns, services.flatMap(rowsOf), context.styles.stdout))
-  if (services.some(({ isDown }) => isDown))
-    say(context, 'a service is down if its last instance disappeared without deregistering')
+  if (services.length > 0)
+    await writeData(context, renderTable(columns, services.flatMap(rowsOf), context.styles.stdout))
+  else say(context, options.down ? 'no service is down' : 'no service instance is registered')
+  // Scripts take each line of stdout for a live instance, so these go to stderr.
+  for (const { name, instances } of down) {
+    const text = `${name} is down: its last instance, ${instances.at(-1)!.url}, stopped without deregistering`
+    say(context, context.styles.stderr('bad', printable(text)))
+  }
 }
 
 async function readRegistered(store: KeyValueStore, { timeoutMs }: GlobalOptions): Promise<ListedService[]> {

@@ -10,7 +10,8 @@ export class Listing implements AsyncDisposable {
   readonly #failure = new AbortController()
   /** Aborts with a permanent error of the store. */
   readonly failed: AbortSignal = this.#failure.signal
-  #isWanted = false
+  /** Undefined until the program has responded or ended for the first time. */
+  #isWanted: boolean | undefined
   #isDisposed = false
   #markedDown: Promise<unknown> | undefined
   #registration: AsyncDisposable | undefined
@@ -27,13 +28,12 @@ export class Listing implements AsyncDisposable {
   }
 
   async #update(): Promise<void> {
-    const wasRegistered = this.#registration !== undefined
     await this.#registration?.[Symbol.asyncDispose]()
     this.#registration = undefined
     if (this.#isWanted) {
       this.#registration = await this.#registry.register()
       this.#markedDown = undefined
-    } else if (wasRegistered && !this.#isDisposed) {
+    } else if (!this.#isDisposed) {
       this.#markedDown = this.#registry.markDown()
       await this.#markedDown
     }

@@ -66,13 +66,29 @@ test('a supervised program that crashed is down until it is back, or until the c
   const list = async (...flags: string[]) => (await run(['service', 'list', ...flags])).stdout
   await expect.poll(() => list(), { timeout: 30_000 }).toContain(url)
   await fetch(`${url}/crash`)
-  await expect.poll(() => list(), { timeout: 30_000 }).toMatch(/\nbank .* down\n/)
+  await expect.poll(() => list('--down'), { timeout: 30_000 }).toMatch(/\nbank .* down\n/)
+  expect(await run(['service', 'list'])).toMatchObject({
+    stdout: '',
+    stderr: expect.stringContaining('bank is down'),
+  })
   expect(await list('--json')).toBe('')
   expect(JSON.parse(await list('--json', '--down'))).toMatchObject({ service: 'bank', url })
   interrupted.abort()
   await ended
   expect((await run(['service', 'list', '--down'])).stderr).toContain('no service is down')
   rmSync(directory, { recursive: true })
+})
+
+test('a supervised program that never starts is down', async () => {
+  const url = `http://127.0.0.1:${(await freePorts(1))[0]}`
+  const interrupted = new AbortController()
+  const program = [process.execPath, '-e', 'process.exit(1)']
+  const ended = run(['service', 'run', 'broken', '--url', url, '--', ...program], interrupted.signal)
+  const down = async () => (await run(['service', 'list', '--down'])).stdout
+  await expect.poll(down, { timeout: 30_000 }).toContain('broken')
+  interrupted.abort()
+  await ended
+  expect(await down()).toBe('')
 })
 
 test('an interrupted command deregisters its program before it stops it', async () => {

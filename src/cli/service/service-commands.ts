@@ -18,7 +18,7 @@ export function addServiceCommands(program: Command, context: CommandContext): v
   service
     .command('list')
     .description('list the registered instances of each service, and the services that are down')
-    .option('--down', 'list only the services that are down, which --json otherwise omits')
+    .option('--down', 'list the services that are down instead')
     .action((_own, command) => listServices(context, command.optsWithGlobals()))
   service
     .command('graph')

@@ -1,6 +1,7 @@
 import { Hono } from 'hono'
 import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { DURE_VERSION } from '../../foundation/version.ts'
 import { apiRouter } from '../../server/api/blocks/api-router.ts'
 import { apiRoutes } from '../../server/api/blocks/routes.ts'
@@ -50,7 +51,10 @@ export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOp
       guard: (route) => guardRoute(route, { keyspace: 'default' }),
     }),
     routerOf([contentsRoute], {
-      dependenciesOf: async () => ({ store: (await dure()).store, listCache }),
+      dependenciesOf: async () => {
+        const { context, registry } = (await dure())[internal]
+        return { store: context.store, registry: registry.context.store, listCache }
+      },
       guard: ({ operationId }) =>
         guard((c) => operationOf(operationId, contentsAccess(c.req.query('kind')), c)),
     }),

@@ -102,7 +102,8 @@ async function fill(
  * Whether a row is included in the checksum that verifies the copy. Service registrations are excluded because they are
  * never copied (see `Isolation`).
  */
-const isVerified = (row: Row): boolean => isApplicationRow(row) && internalSpaceOf(row.key) !== '+service'
+const isVerified = (row: Row): boolean =>
+  isApplicationRow(row) && !['+service', '+instance'].includes(internalSpaceOf(row.key) ?? '')
 
 async function readBack(
   { header, nodes, node }: RestoreTarget,

@@ -183,6 +183,15 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
     for (const line of ['1 × Teapot', '1 × Barley tea']) await see('Cart', line)
   })
 
+  test('a tab that has not loaded the cart yet adds to it', async () => {
+    await using other = await page.context().newPage()
+    await other.route('**/carts/*', (route) => route.abort())
+    await other.goto(page.url())
+    await other.getByRole('button', { name: 'Add Moon jar to the cart' }).click()
+    await other.unroute('**/carts/*')
+    for (const line of ['1 × Moon jar', '1 × Teapot', '1 × Barley tea']) await see('Cart', line)
+  })
+
   test('a visitor adds a product, which comes first and is shown as text, and then changes its price', async () => {
     const name = '<b>Oolong</b>'
     const dialog = page.getByRole('dialog')

@@ -38,6 +38,7 @@ test("an invalid product is refused, and so is a change without the page's token
   await using shop = await testShop()
   for (const change of [
     { name: { en: ' ', ko: '차' } },
+    { name: { en: '\u200b', ko: '차' } },
     { name: { en: 'Tea' } },
     { price: 0 },
     { price: 1.5 },
@@ -56,4 +57,14 @@ test('the next start keeps the changes to a sample product', async () => {
   await save(shop.dure, 'tea/green', oolong)
   await addSampleProducts(catalogueOf(shop.dure))
   expect(await catalogueOf(shop.dure)('GET', '/products/tea/green')).toMatchObject(oolong)
+})
+
+test('the second of two edits is refused, but the retry of the first is not', async () => {
+  await using shop = await testShop()
+  const edit = { ...oolong, name: { en: 'Teapot™ 1½ l', ko: '찻주전자' }, revision: 1 }
+  for (let attempt = 0; attempt < 2; attempt++) await save(shop.dure, 'tea/green', edit)
+  await expect(save(shop.dure, 'tea/green', { ...edit, price: 45 })).rejects.toMatchObject({
+    code: 'conflict',
+  })
+  expect(await catalogueOf(shop.dure)('GET', '/products/tea/green')).toMatchObject({ ...edit, revision: 2 })
 })

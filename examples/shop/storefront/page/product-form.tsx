@@ -32,7 +32,8 @@ export function ProductForm({ product, onSaved, onClose }: Props): VNode {
       shelfSize: Number(shelfSize),
     }
     void action.run(async () => {
-      if (product) await call('PUT', `/demo/products/${product.sku}`, body)
+      if (product)
+        await call('PUT', `/demo/products/${product.sku}`, { ...body, revision: product.revision ?? 0 })
       else await createOnce(`/demo/products/${category}`, 'p', body)
       onSaved()
       dialog.current?.close()
@@ -40,7 +41,7 @@ export function ProductForm({ product, onSaved, onClose }: Props): VNode {
   }
 
   // The catalogue checks the same limits.
-  const name = { maxLength: 100, pattern: '.*\\S.*', rule: words.nameRule }
+  const name = { maxLength: 100, pattern: '.*[\\p{L}\\p{N}].*', rule: words.nameRule }
   const number = (min: number, max: number) =>
     ({ type: 'number', min, max, rule: words.numberRule(min, max) }) as const
   return (

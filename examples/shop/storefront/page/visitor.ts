@@ -29,9 +29,14 @@ let cartRequests: Promise<unknown> = Promise.resolve()
 
 /** Tabs share the visitor, so each tells the others of its changes. The tab that made a change saves it. */
 const otherTabs = new BroadcastChannel(`cart of ${customer}`)
-otherTabs.onmessage = ({ data: lines }: MessageEvent<Line[]>) => {
+otherTabs.onmessage = ({ data: lines }: MessageEvent<Line[]>) => receiveCart(lines)
+
+/** What the visitor has added before the cart was loaded is added to it. */
+function receiveCart(lines: readonly Line[]): void {
+  const added = savedCart === undefined ? cart.value : []
   cart.value = lines
   savedCart = lines
+  for (const { sku, count } of added) changeCart(sku, count)
 }
 
 /** Loads the cart once, and then saves its changes, in order. A save that fails is repeated. */
@@ -39,8 +44,9 @@ export const cartSync = poll(() => (cartRequests = cartRequests.then(syncCart, s
 
 async function syncCart(): Promise<void> {
   if (savedCart === undefined) {
-    savedCart = await call<Line[]>('GET', `/carts/${customer}`)
-    if (cart.value.length === 0) cart.value = savedCart
+    const stored = await call<Line[]>('GET', `/carts/${customer}`)
+    // Another tab may have sent a newer cart meanwhile.
+    if (savedCart === undefined) receiveCart(stored)
   }
   const lines = cart.value
   if (lines === savedCart) return
@@ -53,7 +59,7 @@ export function changeCart(sku: string, change: number): void {
   cart.value = lines
     .map((line) => (line.sku === sku ? { sku, count: Math.min(COUNT_MAX, line.count + change) } : line))
     .filter(({ count }) => count > 0)
-  otherTabs.postMessage(cart.value)
+  if (savedCart !== undefined) otherTabs.postMessage(cart.value)
   void cartSync.refresh()
 }
 

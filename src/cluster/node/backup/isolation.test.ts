@@ -66,5 +66,5 @@ test('the copy inherits the two-phase names of its ancestors, and has none of it
 test('service registrations are left behind, with the rows that tie them to their leases', async () => {
   const key = '+service\0billing\0a1'
   const index = { key: systemRowKey(space.leaseKey, 5, utf8(key)), value: new Uint8Array() }
-  expect((await restore([index, user(key)])).rows).toEqual([])
+  expect((await restore([index, user('+instance\0billing\0a1'), user(key)])).rows).toEqual([])
 })

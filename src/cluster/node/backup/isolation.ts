@@ -42,9 +42,10 @@ export type Purpose = 'copy' | 'restore'
 
 /**
  * The key prefixes of rows that are not restored. Service registrations are dropped, so that clients of the restored
- * cluster do not call service instances that belong to the original cluster.
+ * cluster do not call service instances that belong to the original cluster. So are their records, which would show
+ * those services as down.
  */
-const DROPPED = ['+service\0']
+const DROPPED = ['+service\0', '+instance\0']
 const PLUS = 0x2b
 const outboxPauseRow = userRowKey(outboxPauseKey)
 

@@ -11,6 +11,8 @@ export interface ContentsDependencies {
   readonly store: KeyValueStore
   /** An unrestricted store, if `store` is restricted to a user. */
   readonly overview?: KeyValueStore | undefined
+  /** The store in which services register, if that is another one. */
+  readonly registry?: KeyValueStore | undefined
   /** It holds restricted lists too, so the users of a node must not share it. */
   readonly listCache: ResponseCache
 }
@@ -62,14 +64,15 @@ export const contentsRoute = routeWith<ContentsDependencies>()({
     to: moment('For `audit`: only records up to this time, in Unix milliseconds.'),
   }),
   response: listPage,
-  async handle({ c, query }, { store, overview = store, listCache }) {
+  async handle({ c, query }, { store, overview = store, registry = overview, listCache }) {
     // A client that has just changed something bypasses the cache.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
     const askedAtMs = performance.now()
     const read = async () => {
       const list = lists[query.kind]
-      const body = JSON.stringify(await list.readPage(list.isRestricted ? store : overview, query))
+      const source = query.kind === 'services' ? registry : list.isRestricted ? store : overview
+      const body = JSON.stringify(await list.readPage(source, query))
       return { body, tag: `"${hash('sha1', body)}"`, readAtMs: askedAtMs }
     }
     const { body, tag, readAtMs } = await listCache.get(JSON.stringify(query), read, { isFresh })
