@@ -29,6 +29,8 @@ const hasPython = hasPrerequisite({
 const AT_ONCE = 10
 /** On a busy machine, a faulty program may receive too few requests to reveal its bug. */
 const TRIES = 3
+/** Gossip promises no time, and a busy machine can stall the runner or a node for the whole of a short wait. */
+const SETTLE_MS = [2_000, 10_000, 60_000]
 
 interface Program {
   readonly bin: string
@@ -75,8 +77,7 @@ let runs = 0
 async function run(
   workload: MaelstromWorkload,
   { bin, args }: Program,
-  isWrong: boolean,
-  seed: number,
+  { isWrong = false, seed = 1, settleMs = SETTLE_MS[0]! },
 ): Promise<MaelstromRun> {
   const path = join(directory, String(runs++))
   const launcher = new ChildLauncher({
@@ -103,7 +104,7 @@ async function run(
       consistencyModels: ['strict-serializable'],
       crashClients: true,
       faults: { kinds: ['partition'], everyMs: 500, forMs: 500 },
-      settleMs: 2_000,
+      settleMs,
       seed,
     })
   } finally {
@@ -114,8 +115,17 @@ async function run(
 
 async function runUntilConvicted(workload: MaelstromWorkload, program: Program): Promise<MaelstromRun> {
   for (let seed = 1; ; seed++) {
-    const ran = await run(workload, program, true, seed)
+    const ran = await run(workload, program, { isWrong: true, seed })
     if (ran.verdict === 'invalid' || seed === TRIES) return ran
+  }
+}
+
+/** Only the workloads that are checked for convergence get another run. Any other anomaly is final. */
+async function runUntilConverged(workload: MaelstromWorkload, program: Program): Promise<MaelstromRun> {
+  for (let i = 0; ; i++) {
+    const ran = await run(workload, program, { settleMs: SETTLE_MS[i]! })
+    const mayConverge = ran.verdict === 'invalid' && workload.readsEachNode && ran.problems.length === 0
+    if (!mayConverge || i === SETTLE_MS.length - 1) return ran
   }
 }
 
@@ -124,10 +134,7 @@ const cases = languages.flatMap(({ language, programOf }) =>
     [false, true].map((isWrong) => ({
       told: `${isWrong ? 'rejects an incorrect' : 'accepts a correct'} ${workload.name} in ${language}`,
       isWrong,
-      begin: () =>
-        isWrong
-          ? runUntilConvicted(workload, programOf(workload.name))
-          : run(workload, programOf(workload.name), false, 1),
+      begin: () => (isWrong ? runUntilConvicted : runUntilConverged)(workload, programOf(workload.name)),
     })),
   ),
 )
