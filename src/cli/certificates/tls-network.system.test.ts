@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { createConnection } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
@@ -91,6 +92,12 @@ describe('connections with certificates', () => {
     }
     await expect.poll(() => one.problems[0]?.message).toContain('refused a connection from 127.0.0.1:')
     expect(heard).toEqual([])
+  })
+
+  test('a client that hangs up before the handshake is not reported as refused', async () => {
+    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    createConnection(Number(one.address!.split(':')[1]), '127.0.0.1').end()
+    await expect.poll(() => one.problems[0]?.message).toContain('ended during its TLS handshake')
   })
 
   test('a client that connects without TLS gets an error that says so', async () => {

@@ -148,8 +148,11 @@ export class NodeNetwork implements Network {
     const server = createTlsServer(settings, (socket) => this.#arrive(socket))
     renewCertificates(server, tls)
     server.on('tlsClientError', (cause, socket) => {
-      const from = `${socket.remoteAddress}:${socket.remotePort}`
-      const message = `refused a connection from ${from}: ${cause.message}`
+      // A closed socket has no address.
+      const message =
+        socket.remoteAddress === undefined
+          ? `a connection ended during its TLS handshake: ${cause.message}`
+          : `refused a connection from ${socket.remoteAddress}:${socket.remotePort}: ${cause.message}`
       if (performance.now() - this.#warnedUnknownPeerAtMs < FULL_WARNING_INTERVAL_MS) return
       this.#warnedUnknownPeerAtMs = performance.now()
       this.#problem(new DureError('protocol', message, { cause }))
