@@ -279,3 +279,27 @@ test('an added step and a return hold a run that has done more than wait after t
   await dure.advance(5 * MINUTE)
   expect(await run.result({ waitMs: 0 })).toBe('delivered')
 })
+
+test('a shutdown during the replay for a compensation leaves the run to the next worker', async () => {
+  const { dure, deploy, logged } = await releases()
+  const effects: string[] = []
+  let loadSettings = async () => {}
+  const order: Body = async (steps) => {
+    await loadSettings()
+    await steps.step('pay', () => effects.push('pay'), { undo: () => effects.push('refund') })
+    await steps.step('ship', () => fail('sold out'), { attempts: 1, undo: () => recall() })
+  }
+  let recall = (): unknown => fail('the carrier is down')
+  const run = await (await deploy(order)).start(0, { id: 'a' })
+  await dure.advance(100)
+  const loaded = Promise.withResolvers<void>()
+  loadSettings = () => loaded.promise
+  recall = () => effects.push('recall')
+  await dure.advance(5_000)
+  const deployed = deploy(order)
+  await dure.advance(100)
+  loaded.resolve()
+  await deployed
+  await dure.advance(1_000)
+  expect([await stateOf(run), effects, logged('stuck')]).toEqual(['undone', ['pay', 'recall', 'refund'], []])
+})

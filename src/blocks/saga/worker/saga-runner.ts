@@ -269,7 +269,8 @@ export class SagaRunner {
         results,
       })
     }
-    return error === undefined ? outcome : { kind: 'threw', error: new Error(error) }
+    // A replay that a shutdown has cut short also lacks steps.
+    return error === undefined || this.#isStopped ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
   /** Runs the function as the current execution of its saga, which receives its messages and is stopped with the worker. */
@@ -312,13 +313,17 @@ export class SagaRunner {
       return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
     const needed = stepsToCompensate(journal)
     const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
-    const { compensations, failed }: Replayed =
+    const replayed: Replayed =
       isEnough && execution !== undefined
         ? execution
         : await replayCompensations(
             { ...this.#code, execute: (each) => this.#execute(each, journal) },
             journal,
           )
+    // A shutdown cuts a replay short, so what it has not reached says nothing about the code.
+    if (this.#isStopped && replayed !== execution && needed.length > 0)
+      return this.#suspend(journal, { untilMs: 0, for: [] })
+    const { compensations, failed } = replayed
     const undone = await compensateSteps(this.#context, journal, compensations)
     if (
       undone.kind === 'stuck' &&
