@@ -197,10 +197,11 @@ class SagaEditsApplication implements Application<Operation> {
     for (const { id, reason } of problems) world.log(`checkReplay lists ${id}: ${reason}`)
     for (const [run, { steps }] of await this.#readStates()) {
       const { journal } = run
-      // The original code begins no statement while a step of an earlier one is still running.
+      // The original code begins no statement while a step of an earlier one has yet to succeed.
       const last = Math.max(...journal.map(positionOf))
       const wasOvertaken = steps.some(
-        ({ name, state }) => state === 'running' && !name.includes('race') && positionOf(name) < last,
+        ({ name, state }) =>
+          (state === 'running' || state === 'failed') && !name.includes('race') && positionOf(name) < last,
       )
       const isCompatible =
         (edit?.isPatched ?? true) && !steps.some(isPatch) && !wasOvertaken && fitsOriginal(setup, journal)
