@@ -69,6 +69,8 @@ export async function discardDeadLetter(
 
 interface Selection {
   readonly ids?: readonly string[] | undefined
+  /** False if `ids` come from a listing, and not from the user. */
+  readonly isNamed?: boolean
   readonly key?: string | undefined
   readonly name?: string | undefined
 }
@@ -80,7 +82,7 @@ interface Selection {
 export async function replaySelected(
   context: BlockContext,
   queue: string,
-  { ids, key, name }: Selection,
+  { ids, isNamed = ids !== undefined, key, name }: Selection,
   call: CallOptions,
 ): Promise<{ readonly replayed: Set<string>; readonly refused: Map<string, DureError> }> {
   /** The ids under which dead letters were selected, which may be displaced ids or long idempotency keys. */
@@ -107,9 +109,6 @@ export async function replaySelected(
     selected.get(row.version + text(row.key)) ?? decodeLetter(row).metadata.id
   const onResolved = (row: StoredRow): void => void replayed.add(idOf(row))
   const onRefused = (error: DureError, row: StoredRow): void => void refused.set(idOf(row), error)
-  await resolveInOrder(
-    { context, queue, action: 'replay', call, isNamed: ids !== undefined, onResolved, onRefused },
-    pages(),
-  )
+  await resolveInOrder({ context, queue, action: 'replay', call, isNamed, onResolved, onRefused }, pages())
   return { replayed, refused }
 }

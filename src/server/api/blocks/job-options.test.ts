@@ -119,6 +119,27 @@ test.for([{}, { concurrency: 1 }])(
   },
 )
 
+test.for([{}, { concurrency: 1 }])(
+  'a bulk retry replays the job of a saga only by its id (perKey %o)',
+  async (perKey) => {
+    await using world = await setUp()
+    const { dure, send } = world
+    const media = dure.queue('media', { perKey })
+    const upload = dure.saga('upload', (steps) => steps.jobs('scan', media, [1]).catch(() => 'skipped'))
+    await upload.work()
+    await upload.start(null, { id: 'u-1' })
+    await dure.advance(1_000)
+    await deadLetterAll(media)
+    await dure.advance(5_000)
+
+    const bulk = (selection: object) => send(`POST ${QUEUE}/bulk`, { action: 'retry', ...selection })
+    const { results } = await bulk({ state: 'failed' })
+    const error = { message: expect.stringContaining('may have handled its failure') }
+    expect(results).toMatchObject([{ changed: false, error }])
+    expect((await bulk({ ids: [results[0].id] })).results).toMatchObject([{ changed: true }])
+  },
+)
+
 test('a dead letter whose id was reused is read and retried by its displaced id', async () => {
   await using world = await setUp()
   const { dure, send, media } = world

@@ -113,6 +113,18 @@ function changeJob(
   }
 }
 
+/** Replays a dead letter that was selected by its state. Like `replayDeadLetters`, it leaves the job of a saga. */
+async function replayListed(dure: Dure, { queue, id }: Change, call: CallOptions): Promise<boolean> {
+  const { replayed, refused } = await replaySelected(
+    contextOf(dure),
+    queue,
+    { ids: [id], isNamed: false },
+    call,
+  )
+  if (refused.has(id)) throw refused.get(id)
+  return replayed.has(id)
+}
+
 type JobResult = BulkResult['results'][number]
 
 const refusalOf = (id: string, error: DureError): JobResult => ({
@@ -125,12 +137,12 @@ const refusalOf = (id: string, error: DureError): JobResult => ({
  * Changes one job of a bulk request. Its error is reported for that job alone, so that it does not hide the results of
  * the others. A permission error fails the whole request.
  */
-async function changeOneOfMany(dure: Dure, change: Change, call: CallOptions): Promise<JobResult> {
+async function changeOneOfMany(id: string, change: () => Promise<boolean>): Promise<JobResult> {
   try {
-    return { id: change.id, changed: await changeJob(dure, change, call) }
+    return { id, changed: await change() }
   } catch (error) {
     if (!(error instanceof DureError) || error.code === 'forbidden') throw error
-    return refusalOf(change.id, error)
+    return refusalOf(id, error)
   }
 }
 
@@ -287,9 +299,10 @@ export const jobRoutes: readonly Route[] = [
       // Pages are in the order of the ids, so an ordered replay cannot be split into pages.
       if (isOrdered && state)
         return { results: [...ordered.keys()].sort().map((id) => ordered.get(id)!), next: null }
+      const apply = action === 'retry' && selection.state === 'dead' ? replayListed : changeJob
       const change = (id: string) =>
         ordered.get(id) ??
-        changeOneOfMany(dure, { action, queue, id, reason, keep_keys, older_than_ms }, call)
+        changeOneOfMany(id, () => apply(dure, { action, queue, id, reason, keep_keys, older_than_ms }, call))
       const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []
