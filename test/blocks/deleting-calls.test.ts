@@ -31,11 +31,9 @@ const calls: Record<string, (dure: Dure, options: never) => unknown> = {
   'keyspace.dropIndex': (dure, options) => dure.keyspace('k').dropIndex('i', options),
   'queue.clear': (dure, options) => dure.queue('q').clear(options),
   'queue.remove': (dure, options) => dure.queue('other').remove(options),
-  'queue.purge': (dure, options) => dure.queue('q').purge(including(options, { key: 'a' })),
   'queue.discardDeadLetters': (dure, options) => dure.queue('q').discardDeadLetters(options),
   'deadLetter.discard': async (dure, options) =>
     (await first(dure.queue('q').deadLetters())).discard(options),
-  'saga.purge': (dure, options) => dure.saga('s', async () => {}).purge(including(options, { key: 'a' })),
   'deadEvent.discard': async (dure, options) =>
     (await first(dure.topic('failing').deadLetters('g'))).discard(options),
   'topic.forget': (dure, options) => dure.topic('t').forget('g', options),
@@ -82,6 +80,7 @@ test.for([
   ['schedules.delete', { overlap: 'skip', prefix: 'a' }],
   ['limiter.reset', { cost: 2 }],
   ['cache.delete', { ttlMs: 1_000, tags: ['a'] }],
+  ['cache.clear', { ttlMs: 1_000 }],
 ] as const)('%s accepts the options of a related call', async ([call, options]) => {
   await using dure = await setUp()
   await calls[call]!(dure, options as never)
@@ -101,6 +100,18 @@ test.for([
   await using dure = await setUp()
   await expect(async () => calls[call]!(dure, options as never)).rejects.toThrow(advice)
 })
+
+test.for(['status', 'endedBefore', 'failedOnly', 'dryRun'])(
+  'a purge refuses the unknown option %s',
+  async (name) => {
+    await using dure = await setUp()
+    for (const block of [dure.queue('q'), dure.saga('s', async () => {})])
+      await expect(block.purge({ key: 'a', [name]: true })).rejects.toMatchObject({
+        code: 'invalid',
+        message: expect.stringContaining(`has no option "${name}", so nothing was deleted`),
+      })
+  },
+)
 
 test('discardDeadLetters with olderThanMs leaves the younger dead letters', async () => {
   await using dure = await setUp()

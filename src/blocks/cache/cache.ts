@@ -161,7 +161,10 @@ export class Cache<Value = unknown, SchemaInput = never> {
 
   /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
   async clear(options: CallOptions = {}): Promise<number> {
-    refuseFilters('cache.clear', options, { advice: 'cache.invalidate() selects values by tag' })
+    refuseFilters('cache.clear', options, {
+      siblings: ['ttlMs'],
+      advice: 'cache.invalidate() selects values by tag',
+    })
     const call = this.#callOf('cache.clear', options, callNames)
     return this.#write('cache.clear', undefined, () => clearCache(this.#state.context.store, this.name, call))
   }

@@ -7,7 +7,6 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { forgetKey } from './activity/record-activity.ts'
 import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
@@ -47,19 +46,21 @@ const names: Names<PurgeOptions> = { key: 'name the key whose data is to be dele
 const jobNames: Names<PurgeJobsOptions> = { key: true, olderThanMs: true, ...callNames }
 
 /** Refuses an unknown option, because ignoring a filter would delete more than the caller intended. */
+function refuseUnknown(call: string, options: object, known: object, advice: string): void {
+  for (const [name, value] of Object.entries(typeof options === 'object' ? { ...options } : {}))
+    if (value !== undefined && !Object.hasOwn(known, name))
+      refuseArgument(`${call} has no option "${name}", so nothing was deleted`, advice)
+}
+
 export function checkPurge(context: BlockContext, call: string, options: PurgeOptions): CallOptions {
-  refuseFilters(call, options, {
-    names,
-    advice: 'it deletes everything that has the key and has ended',
-  })
+  refuseUnknown(call, options, names, 'it deletes everything that has the key and has ended')
   checkOptionNames(context, options, { call, names })
   if (keyOf({}, undefined, options.key) === undefined) refuseArgument(`${call} has no key`, `${names.key}`)
   return { signal: options.signal, timeoutMs: options.timeoutMs }
 }
 
 export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Promise<PurgedJobs> {
-  const advice = 'it selects ended jobs by "key" and "olderThanMs"'
-  refuseFilters('queue.purge', options, { names: jobNames, advice })
+  refuseUnknown('queue.purge', options, jobNames, 'it selects ended jobs by "key" and "olderThanMs"')
   checkOptionNames<object>(ref.context, options, { call: 'queue.purge', names: jobNames })
   const { olderThanMs, signal, timeoutMs } = options
   const key = keyOf({}, undefined, options.key)
