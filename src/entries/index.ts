@@ -235,6 +235,7 @@ export type { LostPartition, RecoverOptions } from '../cluster/client/partitions
 export type { KeyspaceSplit } from '../cluster/client/partitions/split-keyspace.ts'
 export type { BackedUpBlock, BackedUpKeyspace } from '../cluster/node/backup/backup-contents.ts'
 export type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
+export type { ExactHandler, ExactInCall } from '../foundation/added-later.ts'
 export type { ErrorDetails } from '../foundation/error-details.ts'
 export { DureError, type ErrorCode, type Outcome } from '../foundation/errors.ts'
 export type { LogFields, Logger } from '../foundation/logger.ts'

@@ -18,3 +18,10 @@ export interface ExactHandler<Argument, Result> {
   (argument: Argument): Result
   readonly length?: number
 }
+
+/**
+ * `Exact` in a call of a method with the type parameter `IsCall = true`. `Parameters` and spies replace that parameter with
+ * `unknown`, so they see `Plain`, and can pass a fake to the handler. Overloads would do the same, but TypeScript cannot
+ * call an overloaded method on a union, such as the elements of `[orders, payments]`.
+ */
+export type ExactInCall<IsCall, Exact, Plain> = [IsCall] extends [true] ? Exact : Plain

@@ -14,8 +14,6 @@ const ourOwn = [
   'SpanDescriptor',
   // An alias for its type argument.
   'NotInferred',
-  // A plain function type.
-  'ExactHandler',
   // Internal parts of the simulator, behind its exported types.
 
   'Incarnation',

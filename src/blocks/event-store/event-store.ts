@@ -1,4 +1,4 @@
-import type { ExactHandler } from '../../foundation/added-later.ts'
+import type { ExactHandler, ExactInCall } from '../../foundation/added-later.ts'
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
@@ -12,7 +12,7 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
 import type { SchemaOption, StandardSchema } from '../keyspace/standard-schema.ts'
-import type { DeliveredEvent } from '../topic/event.ts'
+import type { DeliveredEvent, Event as TopicEvent } from '../topic/event.ts'
 import { reserveTopic } from '../topic/event-store-topic.ts'
 import { type DeadEvent, deadLetters } from '../topic/group/storage/dead-letters.ts'
 import type { SubscribeOptions } from '../topic/subscribe-options.ts'
@@ -217,13 +217,11 @@ export class EventStore<State, Event, SchemaInput = never> {
   }
 
   /** Runs a handler for each event of all streams; see `Topic.subscribe`. `event.key` is the name of the stream. */
-  subscribe(
+  subscribe<IsCall = true>(
     group: string,
-    handler: ExactHandler<DeliveredEvent<Event>, unknown>,
-    options?: SubscribeOptions<Event, DeliveredEvent<Event>>,
+    handler: ExactHandler<ExactInCall<IsCall, DeliveredEvent<Event>, TopicEvent<Event>>, unknown>,
+    options?: SubscribeOptions<Event, ExactInCall<IsCall, DeliveredEvent<Event>, TopicEvent<Event>>>,
   ): Promise<Subscription>
-  /** The signature that `Parameters` and spies see. Its handler can be called with a fake event. */
-  subscribe(...args: Parameters<Topic<Event>['subscribe']>): Promise<Subscription>
   subscribe(...args: Parameters<Topic<Event>['subscribe']>): Promise<Subscription> {
     return this.#topic.subscribe(...args)
   }

@@ -1,4 +1,4 @@
-import type { ExactHandler } from '../../foundation/added-later.ts'
+import type { ExactHandler, ExactInCall } from '../../foundation/added-later.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -213,16 +213,10 @@ export class Topic<Data, SchemaInput = never> {
    * flight. Rejects with `forbidden` if the user lacks the required role. During an outage of the store it resolves, and
    * the member joins when the store returns, except with `from: 'now'`, which rejects.
    */
-  subscribe(
+  subscribe<IsCall = true>(
     group: string,
-    handler: ExactHandler<DeliveredEvent<Data>, unknown>,
-    options?: SubscribeOptions<Data, DeliveredEvent<Data>>,
-  ): Promise<Subscription>
-  /** The signature that `Parameters` and spies see. Its handler can be called with a fake event. */
-  subscribe(
-    group: string,
-    handler: (event: Event<Data>) => unknown,
-    options?: SubscribeOptions<Data>,
+    handler: ExactHandler<ExactInCall<IsCall, DeliveredEvent<Data>, Event<Data>>, unknown>,
+    options?: SubscribeOptions<Data, ExactInCall<IsCall, DeliveredEvent<Data>, Event<Data>>>,
   ): Promise<Subscription>
   async subscribe(
     group: string,

@@ -84,3 +84,19 @@ use<AddManyOptions<Mail>>({ idempotencyKey: () => 1 })
 await mails.addMany([data], { priority: (mail) => mail.to })
 
 use<QueryOptions<Mail>>({ where: "to = 'alice'" })
+
+// One handler for queues or topics with different data.
+for (const queue of [dure.queue<Mail>('mails'), dure.queue<number>('scores')]) {
+  await queue.work((job) => use<string>(job.id))
+  await queue.workMany((jobs) => use<number>(jobs.length), { size: 2 })
+}
+for (const topic of [orders, dure.topic<number>('scores')])
+  await topic.subscribe('audit', (event) => use<string>(event.id))
+use((store: EventStore<number, Mail> | EventStore<number, string>) =>
+  store.subscribe('audit', (event) => use<string>(event.id)),
+)
+
+// A wrapper that has the type of the method.
+use<typeof mails.work>((handler, options) => mails.work(handler, { ...options, attempts: 2 }))
+use<typeof mails.workMany>((...args) => mails.workMany(...args))
+use<typeof orders.subscribe>((group, handler, options) => orders.subscribe(group, handler, options))
