@@ -48,7 +48,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .description('permanently delete events that every group and projection has processed')
     .option('--older-than <duration>', 'delete events older than this, such as 12h or 30d', duration)
     .option('--up-to <cursor>', 'delete events up to and including this cursor')
-    .option('--yes', 'do not ask for confirmation if the topic belongs to an event store with projections')
+    .option('--yes', 'do not ask for confirmation if the topic belongs to an event store')
     .action((name, _own, command) => trimTopic(context, name, command.optsWithGlobals()))
   topic
     .command('move <topic> <group>')
