@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import type { SagaSteps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../jobs/helpers.ts'
 
@@ -175,3 +176,28 @@ test('timers that are due together are stored concurrently, so that an engine ca
   expect(await run.result({ waitMs: 0 })).toHaveLength(300)
   expect(openMax).toBeGreaterThanOrEqual(100)
 })
+
+test.for(['shutdown', 'crash'])('a long step that is repeated after a %s holds back no message', (end) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const seen: string[] = []
+    const body = async (steps: SagaSteps) => {
+      await steps.step('prepare', () => {})
+      await Promise.all([
+        steps.step('export', () => sleep(10 * MINUTE), { timeoutMs: HOUR }),
+        steps.receive('note').then(() => steps.step('react', () => seen.push('note'))),
+      ])
+    }
+    const first = start()
+    const worker = await first.dure.saga('s', body).work()
+    const saga = start().dure.saga('s', body)
+    const run = await saga.start(undefined, { id: 'a' })
+    await sleep(5 * MINUTE)
+    if (end === 'crash') first.kill()
+    else await worker.close({ timeoutMs: 100 })
+    await run.send('note')
+    await sleep(5_000)
+    await saga.work()
+    await sleep(MINUTE)
+    expect(seen).toEqual(['note'])
+  }),
+)

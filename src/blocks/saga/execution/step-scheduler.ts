@@ -28,7 +28,7 @@ import { bugAfterCrash, originOf, type ReplayFailure, unreachedStep } from './re
 import { Reports } from './reports.ts'
 import { StepCalls } from './step-calls.ts'
 import { StopPoint } from './stop-point.ts'
-import { startTimeOf, Timelines } from './timelines.ts'
+import { startTimeOf, Timelines, wasCutOff } from './timelines.ts'
 
 const STEPS_MAX = 10_000
 const STEPS_WARNING = 8_000
@@ -155,6 +155,7 @@ export class StepScheduler {
       inFlight: this.inFlight,
       branches: this.calls.branches,
       originMs: startTimeOf(journal, this.nowMs()),
+      wasCutOff: wasCutOff(journal),
       readInbox: () => this.onMessage(),
       onDelivered: () => {
         this.reports.storeSoon()

@@ -32,6 +32,8 @@ export interface TimelineDependencies {
   readonly ranks: Ranks
   /** When the function, or the handler that has this timeline, began. */
   readonly originMs: number
+  /** Whether the previous worker died, or closed during a step. */
+  readonly wasCutOff: boolean
   readonly branches: Pick<BranchActivity, 'untilMs'>
   readonly readInbox: () => Promise<void>
   /** Whether new events are left to the next execution. */
@@ -51,6 +53,7 @@ export class Timeline {
   /** Whether the function has never had two calls pending. Its events then need no pause between them. */
   #isSequential = true
   #deliveredRank = 0
+  #hasNewEvents = false
   #writes = 0
   #isScheduled = false
   #isHeld = false
@@ -88,6 +91,9 @@ export class Timeline {
   }
 
   lagMs(call: Call): number {
+    // A step that was cut off has had its time. Only a race, where the order decides the winner, gives it that time again.
+    const isRepeated = this.#dependencies.wasCutOff && !this.#hasNewEvents
+    if (isRepeated && !isRacing(call.frame.branch)) return 0
     return this.#agenda.lagMs(call, this.#nowMs())
   }
 
@@ -230,7 +236,8 @@ export class Timeline {
   }
 
   #deliver(call: Call): void {
-    const { rank = this.#deliveredRank, record, isHandler } = this.#places.get(call) ?? {}
+    const { rank = this.#deliveredRank, record, isHandler, isReplayed } = this.#places.get(call) ?? {}
+    this.#hasNewEvents ||= record !== undefined && !isReplayed
     this.#pendingCalls--
     this.#deliveredRank = rank
     if (record !== undefined) this.#agenda.reached(call, endEventTime(record, this.#nowMs()), isHandler)

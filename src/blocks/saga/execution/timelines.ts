@@ -79,3 +79,9 @@ export function startTimeOf({ run, steps }: Journal, nowMs: number): number {
   for (const { beganAt } of steps.values()) originMs = Math.min(originMs, beganAt)
   return originMs
 }
+
+export function wasCutOff({ claimed, run: { interrupted, generation }, steps }: Journal): boolean {
+  if (claimed.isRecovered) return true
+  if (interrupted === undefined || interrupted.generation !== generation) return false
+  return steps.get(interrupted.step)?.end === undefined
+}
