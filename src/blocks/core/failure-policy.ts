@@ -15,6 +15,8 @@ export const CRASHES_MAX = 5
  * outage, and its jobs would never be dead-lettered.
  */
 export const DEFAULT_OUTAGE_MS = 60 * 60_000
+/** With `retryForMs`, a job or event that has been failing for this long makes its worker `degraded`. */
+export const LONG_FAILURE_MS = 60_000
 /** A saga is marked as `stuck` once its compensation or replay has kept failing for this long. */
 export const SAGA_STUCK_AFTER_MS = 24 * 60 * 60_000
 /**

@@ -131,3 +131,27 @@ test('a remote consumer that pauses between polls is retried by time', () =>
     expect(seen.indexOf(true)).toBe(seen.length - 1)
     expect(await collect(dure.topic('changes').deadLetters('crm'))).toMatchObject([{ runs: seen.length }])
   }))
+
+test.for(['succeeds', 'is a dead letter'])(
+  'a member is degraded by an event that keeps failing, until it %s',
+  async (end) => {
+    const { dure } = await start()
+    const changes = dure.topic<number>('changes', { key: String })
+    let isDown = true
+    await changes.subscribe('crm', ({ data }) => isDown && data > 0 && Promise.reject(new Error('503')), {
+      retryForMs: 10 * MINUTE,
+    })
+    const healthAfter = async (ms: number) => {
+      await dure.advance(ms)
+      return (await dure.health()).workers
+    }
+    await Promise.all([changes.publish(1), changes.publish(2)])
+    expect(await healthAfter(30_000)).toMatchObject([{ state: 'running' }])
+    await dure.advance(2 * MINUTE).then(() => changes.publish(0))
+    expect(await healthAfter(1_000)).toMatchObject([
+      { state: 'degraded', error: expect.stringContaining('503') },
+    ])
+    isDown = end !== 'succeeds'
+    expect(await healthAfter(9 * MINUTE)).toMatchObject([{ state: 'running' }])
+  },
+)

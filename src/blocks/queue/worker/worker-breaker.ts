@@ -2,6 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { Outage } from '../../core/circuit-breaker.ts'
 import { errorText } from '../../core/error-text.ts'
+import { LONG_FAILURE_MS } from '../../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { ClaimLoop } from '../claim/claim-loop.ts'
@@ -10,9 +11,7 @@ import { type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
 
 /** Bridges the time between two calls of a cron job. Each call that finds the outage unchanged stores it again. */
 const TTL_MS = 24 * 60 * 60_000
-/** A job that has been failing for this long makes its worker `degraded`, also if no breaker is open. */
-const LONG_FAILURE_MS = 60_000
-/** How long after its next retry is due that state ends. Another worker may have ended the job by then. */
+/** How long after its next retry is due a failing job stops making its worker `degraded`. Another worker may have ended the job by then. */
 const LONG_FAILURE_SHOWN_MS = 5 * 60_000
 
 /** Connects the circuit breaker of a queue's worker to its claims, its health and the store. */

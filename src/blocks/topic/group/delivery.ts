@@ -435,6 +435,8 @@ export class Delivery<Data> {
     }
     if (decision.action === 'fail') return this.#deadLetter(error)
     if (!isSnoozed) this.#logFailure(error, 'and will be retried')
+    if (!isSnoozed && retryForMs !== undefined && !slot.signal.aborted)
+      this.#options.health.retriesByTime(this.#entry, error, decision.counts.failedAt!)
     const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
     attempts.retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
     const failure = attempts.record()

@@ -1,6 +1,7 @@
 import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
+import { LONG_FAILURE_MS } from '../../core/failure-policy.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
@@ -16,6 +17,7 @@ type Slots = ReadonlyMap<
 >
 
 const READ_EVENT = 'decode an event'
+const HANDLE_EVENT = 'handle an event'
 
 /** `dure.health()` warns of an event that is unhandled for this long. The shipped alert has the same threshold. */
 const BEHIND_MS = 600_000
@@ -44,6 +46,7 @@ export class GroupHealth {
   readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
   readonly #slots: Slots
   readonly #blocked = new Set<Entry>()
+  readonly #failing = new Set<Entry>()
   #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
 
   constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble, slots: Slots = new Map()) {
@@ -106,7 +109,17 @@ export class GroupHealth {
     this.report({ kind: 'stuck', error, summary, fields: { id, key } })
   }
 
+  /** An event that is retried by time opens no breaker and becomes no dead letter for hours, so only health shows its outage. */
+  retriesByTime(entry: Entry, error: unknown, firstFailedAtMs: number): void {
+    if (this.#context.runtime.clock.wallMs() - firstFailedAtMs < LONG_FAILURE_MS) return
+    const task = this.#tasks.get(HANDLE_EVENT)?.task ?? this.acquire(HANDLE_EVENT)
+    task.degrade(error)
+    this.#failing.add(entry)
+  }
+
+  /** Forgets an event that is done, or has passed to another member. */
   unblock(entry: Entry): void {
+    if (this.#failing.delete(entry) && this.#failing.size === 0) this.release(HANDLE_EVENT)
     if (this.#blocked.delete(entry) && this.#blocked.size === 0) this.release(READ_EVENT)
   }
 
