@@ -133,7 +133,7 @@ async function openStore({
     return connectRemote({ addresses: connect, token, logger: new Log(logger ?? nodeTime.logger), ...source })
   }
   const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
-  const store = await openDirectory(directory as string, logger)
+  const store = await openDirectory(directory as string, logger && new Log(logger))
   await endPreviousSessions(store, directory as string, logger ?? nodeTime.logger)
   return store
 }

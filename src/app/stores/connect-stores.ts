@@ -11,7 +11,7 @@ import type { Survey } from '../../engines/postgres/stores/survey.ts'
 import { warnTo } from '../../engines/postgres/warnings.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { LogFields, Logger } from '../../foundation/logger.ts'
+import { type LogFields, type Logger, writeEntry } from '../../foundation/logger.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { checkWorkerOptions, open } from '../open.ts'
 import { closeStores, type Member } from './close-stores.ts'
@@ -95,7 +95,7 @@ async function openMember<Blocks>(
 /** Adds the store to each entry, because all stores have the same queues and sagas. */
 function labelled(logger: Logger, store: number): Logger {
   const writer = (level: keyof Logger) => (fields: LogFields, message: string) =>
-    logger[level]!({ ...fields, store }, `store ${store}: ${message}`)
+    writeEntry(logger, level, { ...fields, store }, `store ${store}: ${message}`)
   return {
     warn: writer('warn'),
     error: writer('error'),

@@ -1,6 +1,6 @@
 import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import type { LogEventName } from '../../foundation/log-events.ts'
-import type { LogFields, Logger } from '../../foundation/logger.ts'
+import { type LogFields, type Logger, writeEntry } from '../../foundation/logger.ts'
 import { redactPasswords } from '../../foundation/text/redact.ts'
 
 /**
@@ -64,7 +64,7 @@ export class Log {
     if (logger?.[level] === undefined) return
     const safe = 'err' in fields ? { ...fields, err: errorFromDetails(errorDetails(fields.err)) } : fields
     try {
-      const written: unknown = logger[level](safe, redactPasswords(message))
+      const written = writeEntry(logger, level, safe, redactPasswords(message))
       if (written instanceof Promise) written.catch(ignoreLoggerFailure)
     } catch {
       ignoreLoggerFailure()
