@@ -236,6 +236,12 @@ describe.runIf(requirePostgres())('the transactions of other libraries as tx', (
     expect((await keys.get('a')).exists).toBe(false)
   })
 
+  test("MikroORM's EntityManager, which resembles TypeORM's, is refused with advice", async () => {
+    await using dure = await open({ engine: postgres({ url: server.url }) })
+    const em = { getRepository() {}, createQueryBuilder() {}, getTransactionContext() {}, fork() {} }
+    await expect(dure.queue('jobs').add(1, { tx: em as never })).rejects.toThrow('em.getTransactionContext()')
+  })
+
   test.runIf(requireMariadb())('connections and transactions of MariaDB are refused', async () => {
     await using mariadb = await testMariadb()
     await using dure = await open({ engine: postgres({ url: server.url }) })

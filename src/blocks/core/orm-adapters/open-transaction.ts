@@ -63,6 +63,8 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
   const client = (tx as { _?: { session?: { client?: object } } } | null)?._?.session?.client ?? tx
   const orm = ormTransactionOf(client)
   if (orm === undefined) return checkedClient(client)
+  if (has(client as unknown, 'getTransactionContext', 'fork'))
+    refuseArgument('tx is an EntityManager of MikroORM', 'pass em.getTransactionContext()')
   if (!orm.isOpen()) refuseClosed()
   if (!adapters.has(client)) adapters.set(client, adapterOf(orm))
   return adapters.get(client)!
