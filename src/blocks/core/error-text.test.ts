@@ -35,4 +35,5 @@ test('plain objects and lists of errors are summarized too', () => {
   )
   expect(errorText(null)).toBe('null')
   expect(errorText(new AggregateError([new Error('a'), new Error('b')]))).toBe('AggregateError: a; b')
+  expect(errorText(new AggregateError([new Error('503')], 'not sent'))).toBe('AggregateError: not sent: 503')
 })
