@@ -45,6 +45,14 @@ export function couldStart(history: History, job: Job, from: Observation, to: Ob
   if (isRetry && outageMsOf(work) !== 0 && failing.length >= BREAKER_JOBS) return false
   if (world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + RECOVERY_MS > from.atMs)) return false
   if (world.outages.some(({ fromMs, toMs }) => fromMs <= to.atMs && toMs >= from.atMs)) return false
+  // A process runs the suspects of a crash one at a time.
+  const next = job.attempts.find(({ startMs }) => startMs > to.atMs)
+  if (
+    next !== undefined &&
+    suspectAttempts(job).includes(next) &&
+    jobs.flatMap(suspectAttempts).some((each) => each.process === next.process && isRunning(each))
+  )
+    return false
   if (usesRate(calls.flat(), work.perSecond)) return false
   if (setup.quota !== undefined) {
     const { count, perMs } = setup.quota.limiter
@@ -73,12 +81,23 @@ export function couldStart(history: History, job: Job, from: Observation, to: Ob
     if (limit === 1 && others.some((other) => from.open.has(other) && hasStarted(other))) return false
   }
 
+  // The end of a lease starts no grace period, so the handler keeps its slot until it ends.
+  const hasSlot = (attempt: Attempt): boolean =>
+    isRunning(attempt) ||
+    (attempt.lost !== undefined && attempt.startMs <= to.atMs && attempt.endMs >= from.atMs)
   const load = (worker: unknown): number =>
-    calls.filter((call) => call[0]?.process === worker && call.some(isRunning)).length
+    calls.filter((call) => call[0]?.process === worker && call.some(hasSlot)).length
   return from.workers.some(
     (worker) =>
       to.workers.includes(worker) &&
       load(worker) <
         Math.min(concurrencyAt(history, worker, from.line), concurrencyAt(history, worker, to.line)),
   )
+}
+
+/** The attempts that follow two lost workers in a row, and a last attempt that follows one. */
+function suspectAttempts({ attempts }: Job): Attempt[] {
+  const wasLost = (at: number): boolean =>
+    attempts[at]?.outcome === 'is killed' || attempts[at]?.lost !== undefined
+  return attempts.filter(({ told }, at) => wasLost(at - 1) && (wasLost(at - 2) || told.isLastAttempt))
 }
