@@ -28,6 +28,8 @@ export interface Attempt extends Call {
   end: number
   endMs: number
   abortMs: number
+  /** The `code` of the error with which it was aborted. */
+  abortCode?: string
   /** The line at which it called `tx.confirm`. */
   confirmed?: number
   /** The line at which it was aborted while its process was closing. */
@@ -83,6 +85,7 @@ export async function handle<Result>(
     if (process.state === 'closing') attempt.shutDown = line
     if (process.isCutOff) attempt.lost = line
     attempt.abortMs = Date.now()
+    attempt.abortCode = signal.reason?.code
   }
   const end = (outcome: Attempt['outcome']): void => {
     if (attempt.outcome !== undefined) return

@@ -84,7 +84,7 @@ export function couldStart(history: History, job: Job, from: Observation, to: Ob
   // The end of a lease starts no grace period, so the handler keeps its slot until it ends.
   const hasSlot = (attempt: Attempt): boolean =>
     isRunning(attempt) ||
-    (attempt.lost !== undefined && attempt.startMs <= to.atMs && attempt.endMs >= from.atMs)
+    (attempt.abortCode === 'lease-lost' && attempt.startMs <= to.atMs && attempt.endMs >= from.atMs)
   const load = (worker: unknown): number =>
     calls.filter((call) => call[0]?.process === worker && call.some(hasSlot)).length
   return from.workers.some(
