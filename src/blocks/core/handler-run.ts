@@ -7,12 +7,19 @@ const IGNORED_SIGNAL_MS = 5_000
 /** How long an interrupted handler that has not returned keeps its concurrency slots, by default. */
 export const DEFAULT_GRACE_MS = 30_000
 
+/** Whether the application has read a handler's signal. Dure's own reads do not count. */
+export interface SignalUse {
+  isRead: boolean
+}
+
 /**
  * One call of a handler, which can be interrupted by a timeout, a cancellation or a shutdown. JavaScript cannot stop a
  * running function, so an interruption only aborts the handler's signal and stops awaiting its result. The worker then
  * releases its claim on the job or event, so the store rejects later writes that require that claim.
  */
 export class HandlerRun {
+  /** The jobs of a batch share this, because the signal of any of them can stop their handler. */
+  signalUse: SignalUse = { isRead: false }
   readonly #context: BlockContext
   readonly #where: string
   readonly #claimSignal: AbortSignal
@@ -48,7 +55,7 @@ export class HandlerRun {
 
   /** Whether the handler has seen its signal abort for a lost claim. If it returns, it may have stopped early. */
   get hasSeenLoss(): boolean {
-    return this.#hadSeenLoss ?? (this.#controller !== undefined && this.#claimSignal.aborted)
+    return this.#hadSeenLoss ?? (this.signalUse.isRead && this.#claimSignal.aborted)
   }
 
   /** The reason for which the handler was interrupted, if it was. */
@@ -126,4 +133,20 @@ export class HandlerRun {
       `${where}: a handler is still running ${IGNORED_SIGNAL_MS / 1_000} s after its timeout or cancellation, and will overlap with other work once its grace period ends: pass its signal to the calls that it awaits`,
     )
   }
+}
+
+/**
+ * Reports a handler that has seen its signal abort for a lost claim, and has returned. Only the application knows whether it
+ * stopped early: discarding the result would repeat or dead-letter finished work.
+ */
+export function warnOfReturnAfterAbort(
+  context: BlockContext,
+  where: string,
+  work: { readonly job: string } | { readonly step: string },
+): void {
+  const name = 'job' in work ? `job ${work.job}` : `step "${work.step}"`
+  logOf(context).warn(
+    { event: 'returned-after-abort', where, ...work },
+    `${where}: the handler of ${name} returned after a lost lease had aborted its signal, and may count as finished. If it stopped early, check its work, and make it call signal.throwIfAborted() instead of returning`,
+  )
 }

@@ -1,13 +1,15 @@
 import { expect, test } from 'vitest'
+import type { Around } from '../../../src/blocks/core/around.ts'
+import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
 import { MINUTE, range } from './helpers.ts'
 
 /** Starts processes whose store is down between the first second and `untilMs`. */
-function withOutage({ start, sleep }: Processes, count: number, untilMs: number) {
+function withOutage({ start, sleep }: Processes, count: number, untilMs: number, options = {}) {
   return range(count).map(() => {
-    const { dure, store } = start({ logger: recordingLogger() })
+    const { dure, store } = start({ logger: recordingLogger(), ...options })
     const outage = withOutages(store)
     void sleep(1_000).then(() => (outage.isDown = true))
     void sleep(untilMs).then(() => (outage.isDown = false))
@@ -172,3 +174,66 @@ test('the only worker does not take over its own job, which returns minutes afte
     await processes.sleep(6 * MINUTE)
     expect(await queue.get(id).state()).toMatchObject({ state: 'done', runs: 1 })
   }))
+
+const around: Around = (_, next) => next()
+
+test.for(cases)('a job inside around that finishes around an outage runs once: %j', (each) =>
+  inVirtualTime(async (processes) => {
+    const queues = withOutage(processes, each.workers, each.untilMs, { around }).map((dure) =>
+      dure.queue<void, void>('mails'),
+    )
+    for (const queue of queues) await queue.work(() => processes.sleep(each.handlerMs), { concurrency: 2 })
+    const job = await queues[0]!.add()
+    await processes.sleep(each.untilMs + MINUTE)
+    expect(await queues[0]!.get(job.id).state()).toMatchObject({ state: 'done', runs: 1 })
+  }),
+)
+
+test.for(cases)('a batch that finishes around an outage runs once: %j', (each) =>
+  inVirtualTime(async (processes) => {
+    const queues = withOutage(processes, each.workers, each.untilMs).map((dure) =>
+      dure.queue<number, void>('mails'),
+    )
+    const jobs = await queues[0]!.addMany(range(3))
+    for (const queue of queues)
+      await queue.workMany(() => processes.sleep(each.handlerMs), { size: 3, concurrency: 2 })
+    await processes.sleep(each.untilMs + MINUTE)
+    for (const { id } of jobs)
+      expect(await queues[0]!.get(id).state()).toMatchObject({ state: 'done', runs: 1 })
+  }),
+)
+
+test('all jobs of a batch run again if its handler stops at the signal of one', () =>
+  inVirtualTime(async (processes) => {
+    const queue = withOutage(processes, 1, 20_000)[0]!.queue<number, void>('mails')
+    const sent: number[] = []
+    await queue.addMany(range(3))
+    await queue.workMany(
+      async (jobs) => {
+        await processes.sleep(12_000)
+        if (!jobs[0]!.signal.aborted) sent.push(...jobs.map(({ data }) => data))
+      },
+      { size: 3 },
+    )
+    await processes.sleep(3 * MINUTE)
+    expect(sent.sort()).toEqual([0, 1, 2])
+  }))
+
+test.for([
+  { handler: 'returns at its abort', end: (claim: Claim) => claim.signal.aborted, isWarned: true },
+  { handler: 'throws at its abort', end: (claim: Claim) => claim.signal.throwIfAborted(), isWarned: false },
+  { handler: 'ignores its signal', end: () => {}, isWarned: false },
+])('after a lost lease, a job or a step that $handler is reported: $isWarned', ({ end, isWarned }) =>
+  inVirtualTime(async (processes) => {
+    const logger = recordingLogger()
+    const dure = withOutage(processes, 1, 13_000, { logger, around })[0]!
+    const handle = (claim: Claim) => processes.sleep(14_000).then(() => void end(claim))
+    const queue = dure.queue<void, void>('exports')
+    const saga = dure.saga('export', (steps) => steps.step('rows', handle), { undoOn: [] })
+    await Promise.all([queue.work(handle), saga.work()])
+    const [job] = await Promise.all([queue.add(), saga.start(undefined, { id: 'a' })])
+    await processes.sleep(2 * MINUTE)
+    const warnings = logger.entries.filter(({ event }) => event === 'returned-after-abort')
+    expect(warnings).toMatchObject(isWarned ? [{ job: job.id }, { step: 'rows' }] : [])
+  }),
+)

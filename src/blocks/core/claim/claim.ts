@@ -53,6 +53,8 @@ export interface ClaimState {
   readonly rows: readonly Comparison[]
   /** A function is called by each `tx.confirm`. */
   readonly confirmation: Confirmation | (() => Confirmation) | undefined
+  /** The signal for `unwatchedSignal`, if the claim records its reads without `watchSignal`. */
+  readonly signal?: AbortSignal
 }
 
 /** Returns the internal state of a claim, or undefined for a value that `claimOf` did not create. */
@@ -180,7 +182,7 @@ export function watchSignal(claim: Claim, onRead: () => void): void {
 
 /** Reads the signal of a claim for Dure itself, without calling the `onRead` of `watchSignal`. */
 export const unwatchedSignal = (claim: Pick<Claim, 'signal'>): AbortSignal =>
-  ((claim as Partial<Watched>)[WATCHED] ?? claim).signal
+  stateOf(claim)?.signal ?? ((claim as Partial<Watched>)[WATCHED] ?? claim).signal
 
 const WATCHED = Symbol('watched signal')
 type Watched = { readonly [WATCHED]: { signal: AbortSignal; readonly onRead: () => void } }

@@ -6,9 +6,10 @@ import { isCommitTooLarge, limits, refuseArgument } from '../../../ports/key-val
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { comparisonsOf } from '../../core/claim/claim.ts'
+import { comparisonsOf, unwatchedSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { checkDelay } from '../../core/failure-policy.ts'
+import type { SignalUse } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
 import type { Batches, BatchMember, Job, WorkOptions } from '../job-handler.ts'
@@ -47,7 +48,7 @@ export type BatchHandler<Data, Result> = (
 /** A job that is ready for the handler. */
 interface Arrival<Data> {
   readonly job: Job<Data>
-  readonly onStart: () => void
+  readonly onStart: (signalUse: SignalUse) => void
   readonly encode: (result: unknown) => EncodedOutcome
   readonly outcome: Resolvers<EncodedOutcome>
   /** Runs a function in the job's async context, which holds its trace span. */
@@ -145,9 +146,10 @@ export class BatchCollector<Data, Result> implements Batches {
     const member: BatchMember = {
       run: (job, onStart, encode) => {
         const outcome = withResolvers<EncodedOutcome>()
-        const onAbort = (): void => void (batch.isRunning || outcome.reject(job.signal.reason))
-        if (job.signal.aborted) return Promise.reject(job.signal.reason)
-        job.signal.addEventListener('abort', onAbort, { once: true })
+        const signal = unwatchedSignal(job)
+        const onAbort = (): void => void (batch.isRunning || outcome.reject(signal.reason))
+        if (signal.aborted) return Promise.reject(signal.reason)
+        signal.addEventListener('abort', onAbort, { once: true })
         batch.members.set(member, {
           job: job as Job<Data>,
           onStart,
@@ -243,14 +245,15 @@ export class BatchCollector<Data, Result> implements Batches {
   #startIfReady(batch: Batch<Data>): void {
     const isFilling = batch.timer !== undefined || (this.#isHeld && this.#open.get(batch.key) === batch)
     const arrivals = [...batch.members.values()].filter((each) => each !== undefined)
+    if (isFilling || arrivals.length < batch.members.size) return
     // An aborted job is about to leave.
-    if (isFilling || arrivals.length < batch.members.size || arrivals.some(({ job }) => job.signal.aborted))
-      return
+    if (arrivals.some(({ job }) => unwatchedSignal(job).aborted)) return
     this.#batches.delete(batch)
     this.#close(batch)
     this.#running++
     batch.isRunning = true
-    for (const { onStart } of arrivals) onStart()
+    const signalUse = { isRead: false }
+    for (const { onStart } of arrivals) onStart(signalUse)
     void arrivals[0]!.inContext(() => this.#call(arrivals))
   }
 
@@ -297,7 +300,7 @@ export class BatchCollector<Data, Result> implements Batches {
   async #sparedBy(error: unknown, jobs: readonly Job<Data>[]): Promise<boolean[]> {
     const { store } = this.#context
     if (error instanceof Snooze || this.#shrinks(error, jobs.length)) return jobs.map(() => true)
-    const hasCancelled = jobs.some(({ signal }) => hasCode(signal.reason, 'job-cancelled'))
+    const hasCancelled = jobs.some((job) => hasCode(unwatchedSignal(job).reason, 'job-cancelled'))
     if (!hasCancelled && !hasCode(error, 'lease-lost')) return []
     const comparisons = comparisonsOf(jobs, store)
     // Use a commit without writes to find out which jobs are still claimed. If the store returns an error, the

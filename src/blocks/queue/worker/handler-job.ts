@@ -79,6 +79,10 @@ class JobClaim implements ClaimState {
     return this.settings.ref.context.store
   }
 
+  get signal(): AbortSignal {
+    return this.attempt.run.signal
+  }
+
   get rows(): ClaimState['rows'] {
     const { key, version } = this.attempt.claimed
     return [{ key, version }]
@@ -132,7 +136,9 @@ function snooze(attempt: Attempt, delayMs: number): never {
 const SIGNAL: PropertyDescriptor = {
   enumerable: true,
   get(this: { readonly [internal]: JobClaim }): AbortSignal {
-    return this[internal].attempt.run.signal
+    const { run } = this[internal].attempt
+    run.signalUse.isRead = true
+    return run.signal
   },
 }
 

@@ -6,6 +6,7 @@ import { type BlockContext, pause } from '../../core/block-context.ts'
 import { claimOf, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
+import { warnOfReturnAfterAbort } from '../../core/handler-run.ts'
 import { keyScopes } from '../../core/key-scope.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
@@ -19,6 +20,8 @@ import type { StepKeys } from './step-keys.ts'
 export const TIMEOUT_MS = 30_000
 
 interface Call {
+  /** The name of the step. */
+  readonly name: string
   readonly keys: StepKeys
   readonly confirmation: StepConfirmation
   readonly attempt: number
@@ -118,7 +121,7 @@ async function callWithTimeout<Result>(
   context: BlockContext,
   claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
-  { keys, confirmation, attempt, timeoutMs, signal }: Call,
+  { name, keys, confirmation, attempt, timeoutMs, signal }: Call,
 ): Promise<Called<Result>> {
   const { store, runtime } = context
   const { key, undoKey } = keys
@@ -162,7 +165,10 @@ async function callWithTimeout<Result>(
       giveUp = reject
     })
     running = keyScopes.run(keys, async () => run(step))
-    return { result: await Promise.race([running, timedOut]), step }
+    const result = await Promise.race([running, timedOut])
+    if (hasReadSignal && claimed.signal.aborted && !isReleased() && !confirmation.isRequested)
+      warnOfReturnAfterAbort(context, `saga ${claimed.saga}/${claimed.id}`, { step: name })
+    return { result, step }
   } catch (error) {
     keys.warnIfRefusedAsHeader(error)
     if (controller.signal.aborted) await awaitStopped(context, claimed, running)

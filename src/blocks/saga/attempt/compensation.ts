@@ -68,6 +68,7 @@ export async function compensateSteps(
     const span = stepSpan('undo', saga, id, name)
     const confirmation = new StepConfirmation(journal, name, () => ({ ...record, undo: 'done' }))
     const call = {
+      name,
       keys,
       confirmation,
       attempt: count + 1,

@@ -72,6 +72,7 @@ export async function attemptStep(
     hasConfirmation: true,
   }))
   const call = {
+    name,
     keys,
     confirmation,
     attempt: failures + 1,
