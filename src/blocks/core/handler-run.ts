@@ -20,6 +20,8 @@ export interface SignalUse {
 export class HandlerRun {
   /** The jobs of a batch share this, because the signal of any of them can stop their handler. */
   signalUse: SignalUse = { isRead: false }
+  /** Set by `JobRecovery`. See `acceptsReturnAfterAbort`. */
+  hasDelayedRecovery = false
   readonly #context: BlockContext
   readonly #where: string
   readonly #claimSignal: AbortSignal
@@ -133,20 +135,4 @@ export class HandlerRun {
       `${where}: a handler is still running ${IGNORED_SIGNAL_MS / 1_000} s after its timeout or cancellation, and will overlap with other work once its grace period ends: pass its signal to the calls that it awaits`,
     )
   }
-}
-
-/**
- * Reports a handler that has seen its signal abort for a lost claim, and has returned. Only the application knows whether it
- * stopped early: discarding the result would repeat or dead-letter finished work.
- */
-export function warnOfReturnAfterAbort(
-  context: BlockContext,
-  where: string,
-  work: { readonly job: string } | { readonly step: string },
-): void {
-  const name = 'job' in work ? `job ${work.job}` : `step "${work.step}"`
-  logOf(context).warn(
-    { event: 'returned-after-abort', where, ...work },
-    `${where}: the handler of ${name} returned after a lost lease had aborted its signal, and may count as finished. If it stopped early, check its work, and make it call signal.throwIfAborted() instead of returning`,
-  )
 }

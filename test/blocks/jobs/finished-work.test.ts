@@ -4,6 +4,7 @@ import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
+import type { Dure } from '../../../src/index.ts'
 import { MINUTE, range } from './helpers.ts'
 
 /** Starts processes whose store is down between the first second and `untilMs`. */
@@ -237,3 +238,73 @@ test.for([
     expect(warnings).toMatchObject(isWarned ? [{ job: job.id }, { step: 'rows' }] : [])
   }),
 )
+
+/** Runs `handle` as a job, a batch, a step and a compensation, and returns those for which it returned true. */
+async function inEachHandler(processes: Processes, dure: Dure, handle: (claim: Claim) => Promise<boolean>) {
+  const finished: string[] = []
+  const as = (kind: string) => async (claim: Claim) => void ((await handle(claim)) && finished.push(kind))
+  const [jobs, batches] = [dure.queue<void>('jobs'), dure.queue<void>('batches')]
+  const step = dure.saga('step', (steps) => steps.step('work', as('step')), { undoOn: [] })
+  const undo = dure.saga(
+    'undo',
+    async (steps) => {
+      await steps.step('work', () => {}, { undo: as('undo') })
+      throw new RangeError('out of stock')
+    },
+    { undoOn: [RangeError] },
+  )
+  await jobs.work(as('job'), { concurrency: 2 })
+  await batches.workMany(([job]) => as('batch')(job!), { size: 2, concurrency: 2 })
+  for (const saga of [step, undo]) await saga.work({ concurrency: 2 })
+  for (const saga of [step, undo]) await saga.start(undefined, { id: 'a' })
+  await Promise.all([jobs.add(), batches.add()])
+  await processes.sleep(5 * MINUTE)
+  return finished.sort()
+}
+
+test('a handler that first reads its signal long after an outage, and stops, runs again', () =>
+  inVirtualTime(async (processes) => {
+    const dure = withOutage(processes, 1, 15_000)[0]!
+    const handle = (claim: Claim) => processes.sleep(28_000).then(() => !claim.signal.aborted)
+    expect(await inEachHandler(processes, dure, handle)).toEqual(['batch', 'job', 'step', 'undo'])
+  }))
+
+test.for(['confirm', 'holding'])('a handler that catches a failed commit with %s runs again', (kind) =>
+  inVirtualTime(async (processes) => {
+    const dure = withOutage(processes, 1, MINUTE)[0]!
+    const rows = dure.keyspace('rows')
+    const handle = async (claim: Claim) => {
+      await processes.sleep(14_000)
+      const committed =
+        kind === 'confirm'
+          ? dure.transact(async (tx) => tx.confirm(claim))
+          : dure.transact(async (tx) => tx.put(rows, 'a', 1), { holding: claim })
+      return committed.then(
+        () => true,
+        () => false,
+      )
+    }
+    expect(await inEachHandler(processes, dure, handle)).toEqual(['batch', 'job', 'step', 'undo'])
+  }),
+)
+
+test('the compensation of a fan-out that finishes around an outage runs once', () =>
+  inVirtualTime(async (processes) => {
+    const dure = withOutage(processes, 1, 20_000)[0]!
+    const queue = dure.queue<number, void>('seats')
+    let undos = 0
+    const saga = dure.saga(
+      'booking',
+      async (steps) => {
+        await steps.jobs('reserve', queue, [1, 2], {
+          undo: () => processes.sleep(14_000).then(() => undos++),
+        })
+        throw new RangeError('declined')
+      },
+      { undoOn: [RangeError] },
+    )
+    await Promise.all([queue.work(() => {}), saga.work({ concurrency: 2 })])
+    await saga.start(undefined, { id: 'a' })
+    await processes.sleep(2 * MINUTE)
+    expect(undos).toBe(1)
+  }))

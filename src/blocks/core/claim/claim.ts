@@ -145,6 +145,8 @@ export async function commitHolding<Result extends Pick<CommitResult, 'committed
     return result
   } catch (error) {
     isSettled = error instanceof DureError && error.outcome === 'failed'
+    // A handler may catch this error and stop early, so it counts as a read of the signal. See `watchSignal`.
+    for (const claim of claims) void claim.signal
     throw error
   } finally {
     if (isSettled) for (const settled of waiting) settled?.()

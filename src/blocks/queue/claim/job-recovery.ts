@@ -32,7 +32,7 @@ const OWN_JOB_MS_MAX = 10 * 60_000
 export interface ClaimInFlight {
   readonly job: ClaimedJob
   /** A handler that has seen its claim lost is expected to stop, so its job is recovered at once. */
-  handler?: { readonly hasSeenLoss: boolean }
+  handler?: { readonly hasSeenLoss: boolean; hasDelayedRecovery?: boolean }
 }
 
 const inFlight = new WeakMap<ClaimSession, Set<ClaimInFlight>>()
@@ -144,7 +144,9 @@ export class JobRecovery {
     return claims.filter(({ key }) => {
       const claim = own.get(text(key))
       if (claim === undefined) return !isAfterOutage
-      return claim.handler?.hasSeenLoss === true || endedForMs >= OWN_JOB_MS_MAX
+      if (claim.handler?.hasSeenLoss === true || endedForMs >= OWN_JOB_MS_MAX) return true
+      if (claim.handler !== undefined) claim.handler.hasDelayedRecovery = true
+      return false
     })
   }
 

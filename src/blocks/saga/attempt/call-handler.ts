@@ -4,9 +4,9 @@ import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-
 import { callAround, type HandlerCall } from '../../core/around.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { claimOf, watchSignal } from '../../core/claim/claim.ts'
+import { acceptsReturnAfterAbort } from '../../core/claim/return-after-abort.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { warnOfReturnAfterAbort } from '../../core/handler-run.ts'
 import { keyScopes } from '../../core/key-scope.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step, StepOptions } from '../steps.ts'
@@ -20,8 +20,6 @@ import type { StepKeys } from './step-keys.ts'
 export const TIMEOUT_MS = 30_000
 
 interface Call {
-  /** The name of the step. */
-  readonly name: string
   readonly keys: StepKeys
   readonly confirmation: StepConfirmation
   readonly attempt: number
@@ -33,7 +31,10 @@ interface Call {
   readonly trace: string | undefined
 }
 
-type Called<Result> = { readonly step: Step } & ({ readonly result: Result } | { readonly error: unknown })
+type Called<Result> = { readonly step: Step } & (
+  | { readonly result: Result; readonly hasSeenLoss: boolean }
+  | { readonly error: unknown }
+)
 
 /** Fails an attempt whose handler has returned although the SQL transaction with its confirmation has not committed. */
 export function unlessRolledBack<Result>(
@@ -43,6 +44,18 @@ export function unlessRolledBack<Result>(
 ): Called<Result> {
   const error = isConfirmed || 'error' in called ? undefined : confirmation.missedCommit
   return error === undefined ? called : { error, step: called.step }
+}
+
+/** Throws the reason of a lost claim if the unconfirmed result of a handler that may have stopped early is discarded. */
+export function throwIfDiscarded(
+  context: BlockContext,
+  claimed: ClaimedSaga,
+  step: string,
+  called: Called<unknown>,
+): void {
+  if ('error' in called || !called.hasSeenLoss) return
+  const where = `saga ${claimed.saga}/${claimed.id}`
+  if (!acceptsReturnAfterAbort(context, claimed, { where, step })) throw claimed.signal.reason
 }
 
 /**
@@ -121,7 +134,7 @@ async function callWithTimeout<Result>(
   context: BlockContext,
   claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
-  { name, keys, confirmation, attempt, timeoutMs, signal }: Call,
+  { keys, confirmation, attempt, timeoutMs, signal }: Call,
 ): Promise<Called<Result>> {
   const { store, runtime } = context
   const { key, undoKey } = keys
@@ -166,9 +179,7 @@ async function callWithTimeout<Result>(
     })
     running = keyScopes.run(keys, async () => run(step))
     const result = await Promise.race([running, timedOut])
-    if (hasReadSignal && claimed.signal.aborted && !isReleased() && !confirmation.isRequested)
-      warnOfReturnAfterAbort(context, `saga ${claimed.saga}/${claimed.id}`, { step: name })
-    return { result, step }
+    return { result, step, hasSeenLoss: hasReadSignal && claimed.signal.aborted && !isReleased() }
   } catch (error) {
     keys.warnIfRefusedAsHeader(error)
     if (controller.signal.aborted) await awaitStopped(context, claimed, running)

@@ -10,6 +10,7 @@ import {
   logRetry,
   stepSpan,
   TIMEOUT_MS,
+  throwIfDiscarded,
   unlessRolledBack,
 } from './call-handler.ts'
 import { ChildNotCompensated, compensateChild } from './compensate-child.ts'
@@ -68,7 +69,6 @@ export async function compensateSteps(
     const span = stepSpan('undo', saga, id, name)
     const confirmation = new StepConfirmation(journal, name, () => ({ ...record, undo: 'done' }))
     const call = {
-      name,
       keys,
       confirmation,
       attempt: count + 1,
@@ -80,6 +80,7 @@ export async function compensateSteps(
     const handled = await callHandler(context, journal.claimed, undo.run, call)
     const isConfirmed = confirmation.isRequested && (await journal.fence(name, record)).undo === 'done'
     const called = unlessRolledBack(handled, confirmation, isConfirmed)
+    if (!isConfirmed) throwIfDiscarded(context, journal.claimed, name, called)
     if (isConfirmed && 'error' in called) logAfterConfirmation(context, journal.claimed, name, called.error)
     if ('result' in called || isConfirmed) {
       await journal.write(name, { ...record, undo: 'done' })

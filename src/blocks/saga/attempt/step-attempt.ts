@@ -14,6 +14,7 @@ import {
   logRetry,
   stepSpan,
   TIMEOUT_MS,
+  throwIfDiscarded,
   unlessRolledBack,
 } from './call-handler.ts'
 import { StepConfirmation } from './step-confirmation.ts'
@@ -72,7 +73,6 @@ export async function attemptStep(
     hasConfirmation: true,
   }))
   const call = {
-    name,
     keys,
     confirmation,
     attempt: failures + 1,
@@ -122,6 +122,7 @@ export async function attemptStep(
   )
   const confirmed = confirmation.isRequested ? (await journal.fence(name, record)).end : undefined
   const called = unlessRolledBack(handled, confirmation, confirmed !== undefined)
+  if (confirmed === undefined) throwIfDiscarded(context, journal.claimed, name, called)
   if ('result' in called) {
     const returned = called.result
     const isLate = confirmed && !('result' in confirmed) && (returned === undefined || 'result' in returned)

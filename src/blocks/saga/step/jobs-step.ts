@@ -4,6 +4,7 @@ import { described } from '../../../foundation/text/described.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { unwatchedSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { JOB_SETTINGS, jobSettingNames, withJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -109,7 +110,7 @@ export function jobsStep(
     const compensate = async (step: Step): Promise<void> => {
       const { jobs, end = {} } = scheduler.journal.steps.get(name)!
       if (jobs !== undefined)
-        await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
+        await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', unwatchedSignal(step))
       // Without an `undo`, the effects of the jobs remain, and a restart needs to know which have succeeded.
       if (jobs !== undefined && 'failed' in end)
         await closeFanOut(scheduler.context.store, fanOutOf(scheduler, jobs), undo === undefined)

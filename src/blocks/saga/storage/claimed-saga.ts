@@ -33,6 +33,8 @@ export interface ClaimedSaga {
   readonly closing: AbortSignal
   /** Whether the handler of a step has seen its signal abort for a lost claim. If it returns, it may have stopped early. */
   hasSeenLoss: boolean
+  /** Set by `JobRecovery`. See `acceptsReturnAfterAbort`. */
+  readonly hasDelayedRecovery?: boolean
   /** The background task through which store errors are reported. All sagas of the worker share it. */
   readonly task: BackgroundTask
   /** Whether the previous worker lost its claim. */
