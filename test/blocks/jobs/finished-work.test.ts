@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
+import type { Dure } from '../../../src/app/dure.ts'
 import type { Around } from '../../../src/blocks/core/around.ts'
 import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
-import type { Dure } from '../../../src/index.ts'
 import { MINUTE, range } from './helpers.ts'
 
 /** Starts processes whose store is down between the first second and `untilMs`. */
