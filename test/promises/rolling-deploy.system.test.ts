@@ -5,9 +5,7 @@ import { mixedWorkers } from './mixed-workers.ts'
 import { openRelease, releasesWithBlocks } from './release/release.ts'
 import { rollingDeploy } from './rolling-deploy.ts'
 
-test.concurrent.for(
-  releasesWithBlocks.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)),
-)(
+test.for(releasesWithBlocks.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)))(
   'clients of %s and of the current release share a queue, a consumer group and a saga, on a node of %s',
   async ([commit, node]) => {
     const release = openRelease(commit)
