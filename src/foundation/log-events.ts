@@ -161,7 +161,7 @@ export const logEvents = {
     retrying:
       'A worker has a transient error, such as an outage of the store. Logged once, when the failure starts',
     'returned-after-abort':
-      'The handler of a job or a saga step returned after a lost lease had aborted its signal. Its work may count as finished, even if it stopped early',
+      'The handler of a job or a saga step returned after a lost lease had aborted its signal, or that of a batch returned nothing after one of its jobs was aborted. Its work may count as finished, even if it stopped early',
     'rollback-incomplete':
       'A two-phase transaction rolled back, but its writes to MyISAM, Aria or MEMORY tables remain',
     'row-not-indexed': 'A row cannot be added to an index',

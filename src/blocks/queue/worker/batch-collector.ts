@@ -254,11 +254,11 @@ export class BatchCollector<Data, Result> implements Batches {
     batch.isRunning = true
     const signalUse = { isRead: false }
     for (const { onStart } of arrivals) onStart(signalUse)
-    void arrivals[0]!.inContext(() => this.#call(arrivals))
+    void arrivals[0]!.inContext(() => this.#call(arrivals, signalUse))
   }
 
   /** Runs the handler for one batch. Never rejects. */
-  async #call(members: readonly Arrival<Data>[]): Promise<void> {
+  async #call(members: readonly Arrival<Data>[], signalUse: SignalUse): Promise<void> {
     const jobs = members.map(({ job }) => job)
     const span = messageSpan('process', this.#queue, jobs[0]!)
     const { id, key, attempt } = jobs[0]!
@@ -268,6 +268,7 @@ export class BatchCollector<Data, Result> implements Batches {
       expose?: (value: unknown) => void,
     ): Promise<PromiseSettledResult<EncodedOutcome>[]> => {
       const outcomes = await handler(jobs)
+      if (outcomes === undefined && signalUse.isRead) this.#warnIfPartlyAborted(jobs)
       const settled = outcomes === undefined ? undefined : checkOutcomes(outcomes, members.length)
       expose?.(settled?.map(withoutSnooze))
       return members.map(({ encode }, at) => {
@@ -290,6 +291,17 @@ export class BatchCollector<Data, Result> implements Batches {
       const requeue = error instanceof Snooze ? new Snooze(0) : new Rebatch(0)
       for (const [at, { outcome }] of members.entries()) outcome.reject(spared[at] ? requeue : error)
     }
+  }
+
+  /** A handler that has stopped at the signal of one job, and returned, completes the others without their work. */
+  #warnIfPartlyAborted(jobs: readonly Job<Data>[]): void {
+    const others = jobs.filter((job) => !unwatchedSignal(job).aborted).map(({ id }) => id)
+    if (others.length === 0 || others.length === jobs.length) return
+    const where = `queue ${this.#queue}`
+    logOf(this.#context).warn(
+      { event: 'returned-after-abort', where },
+      `${where}: the handler of a batch returned nothing after one of its jobs was aborted, so the others count as finished: ${others.join(', ')}. To stop early, call signal.throwIfAborted(). To skip only the aborted job, return an outcome for each job`,
+    )
   }
 
   /**
