@@ -84,7 +84,7 @@ export default defineConfig({
             // VitePress sends this function to the browser as text, so it cannot use `base`, with which each id starts.
             boostDocument: (id) => {
               const isAside =
-                /\/(#|(?<!labs\/)README|internals|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
+                /\/(#|(?<!labs\/)README|internals|upgrades|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
                   id,
                 )
               return isAside ? 0.4 : id.includes('/reference/') ? 0.7 : 1

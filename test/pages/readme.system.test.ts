@@ -34,6 +34,7 @@ test('README.ko.md has the same sections and tables, and refers to the same page
 
 test('docs/README.md, which is the sidebar of the site, lists every page once', async () => {
   const listed = links(await readPage('docs/README.md')).filter((link) => !link.startsWith('../'))
-  const pages = listPages('docs').filter((path) => !['docs/README.md', 'docs/index.md'].includes(path))
+  // The upgrade guide lists the notes of older releases.
+  const pages = listPages('docs').filter((path) => !/^docs\/(README\.md|index\.md|upgrades\/)/.test(path))
   expect(listed.map((link) => `docs/${link}`).toSorted()).toEqual(pages)
 })
