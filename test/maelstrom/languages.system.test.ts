@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ChildLauncher } from '../../src/cli/child-process/child-launcher.ts'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { type MaelstromRun, runMaelstromTest } from '../../src/proof/maelstrom/run/run-maelstrom-test.ts'
+import { withRepeatedFinalReads } from '../../src/proof/maelstrom/testing/repeated-final-reads.ts'
 import { maelstromWorkloads } from '../../src/proof/maelstrom/workloads/catalogue.ts'
 import type { MaelstromWorkload } from '../../src/proof/maelstrom/workloads/maelstrom-workload.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
@@ -29,8 +30,6 @@ const hasPython = hasPrerequisite({
 const AT_ONCE = 10
 /** On a busy machine, a faulty program may receive too few requests to reveal its bug. */
 const TRIES = 3
-/** Gossip promises no time, and a busy machine can stall the runner or a node for the whole of a short wait. */
-const SETTLE_MS = [2_000, 10_000, 60_000]
 
 interface Program {
   readonly bin: string
@@ -77,7 +76,7 @@ let runs = 0
 async function run(
   workload: MaelstromWorkload,
   { bin, args }: Program,
-  { isWrong = false, seed = 1, settleMs = SETTLE_MS[0]! },
+  { isWrong = false, seed = 1, hooks = {} },
 ): Promise<MaelstromRun> {
   const path = join(directory, String(runs++))
   const launcher = new ChildLauncher({
@@ -91,22 +90,27 @@ async function run(
     network: { framing: tcpFraming, clusterId: 'maelstrom', nodeId: 0 },
   })
   try {
-    return await runMaelstromTest(runtime, launcher, {
-      workload,
-      nodeCount: 3,
-      workers: 6,
-      ratePerSecond: 100,
-      timeLimitMs: 4_000,
-      timeoutMs: 1_000,
-      latencyMs: 5,
-      distribution: 'exponential',
-      topology: 'line',
-      consistencyModels: ['strict-serializable'],
-      crashClients: true,
-      faults: { kinds: ['partition'], everyMs: 500, forMs: 500 },
-      settleMs,
-      seed,
-    })
+    return await runMaelstromTest(
+      runtime,
+      launcher,
+      {
+        workload,
+        nodeCount: 3,
+        workers: 6,
+        ratePerSecond: 100,
+        timeLimitMs: 4_000,
+        timeoutMs: 1_000,
+        latencyMs: 5,
+        distribution: 'exponential',
+        topology: 'line',
+        consistencyModels: ['strict-serializable'],
+        crashClients: true,
+        faults: { kinds: ['partition'], everyMs: 500, forMs: 500 },
+        settleMs: 2_000,
+        seed,
+      },
+      hooks,
+    )
   } finally {
     launcher.close()
     await runtime.close()
@@ -120,13 +124,10 @@ async function runUntilConvicted(workload: MaelstromWorkload, program: Program):
   }
 }
 
-/** Only the workloads that are checked for convergence get another run. Any other anomaly is final. */
-async function runUntilConverged(workload: MaelstromWorkload, program: Program): Promise<MaelstromRun> {
-  for (let i = 0; ; i++) {
-    const ran = await run(workload, program, { settleMs: SETTLE_MS[i]! })
-    const mayConverge = ran.verdict === 'invalid' && workload.readsEachNode && ran.problems.length === 0
-    if (!mayConverge || i === SETTLE_MS.length - 1) return ran
-  }
+/** A correct program gets one run, because a second one could hide an intermittent loss. */
+function runUntilConverged(plain: MaelstromWorkload, program: Program): Promise<MaelstromRun> {
+  const { workload, hooks } = withRepeatedFinalReads(plain)
+  return run(workload, program, { hooks })
 }
 
 const cases = languages.flatMap(({ language, programOf }) =>
