@@ -1,22 +1,20 @@
 import { describe, expect, test } from 'vitest'
+import { isLong } from '../../../test/suites/size.ts'
 import { workloads } from '../workloads/catalogue.ts'
 import { runWorkloadSeed } from './run-seed.ts'
 import { scenarioDefaults } from './scenario-options.ts'
-import { describeSeeds, testSeeds } from './scenarios/testing/test-seeds.ts'
+import { testSeeds } from './scenarios/testing/test-seeds.ts'
 
-const options = { ...scenarioDefaults, faultPhaseMs: 8_000 }
+/** In a run this short, seed 2 has many kinds of fault: a partition, a targeted crash, disk faults and a lost node. */
+const seeds = testSeeds(process.env.DURE_SEED, [2])
+const options = { ...scenarioDefaults, nodeCount: isLong ? 5 : 3, faultPhaseMs: 8_000 }
 const cases = workloads.map((workload) => ({ name: workload.name, workload }))
 
 describe.for(cases)('simulated clusters under the workload $name', ({ name, workload }) => {
-  test('do not violate its guarantees', async () => {
-    const seeds = testSeeds(process.env.DURE_SEED, [1])
-    console.log(`${name}: ${describeSeeds(seeds)}`)
-    for (const seed of seeds) {
-      const report = await runWorkloadSeed(seed, { ...options, workload: name }, workload)
-      // A short run may be inconclusive, but must not be invalid.
-      expect(report.verdict, `seed ${seed}: ${report.failure}`).not.toBe('invalid')
-      expect(report.acknowledged).toBeGreaterThan(0)
-    }
+  test.for(seeds)('keep its guarantees (seed %i)', async (seed) => {
+    const report = await runWorkloadSeed(seed, { ...options, workload: name }, workload)
+    expect(report.verdict, report.failure).toBe('valid')
+    expect(report.acknowledged).toBeGreaterThan(0)
   })
 })
 

@@ -24,8 +24,6 @@ const CONVICTED_BY = [
 const PATIENCE = 10
 
 const seeds = testSeeds(process.env.DURE_SEED, [1])
-/** Whether to test every defect of each workload, as `.ci/run` does. By default only the first defect is tested. */
-const isThorough = process.env.DURE_SEED !== undefined
 
 /** The defects that each workload must detect. */
 const mistakes: Readonly<Record<string, readonly Defect[]>> = {
@@ -142,19 +140,16 @@ describe.for(workloads.map((workload) => ({ name: workload.name, workload })))(
       expect(history.events.some(({ type }) => type === 'info')).toBe(true)
     })
 
-    test.for(isThorough ? mistakes[name]! : mistakes[name]!.slice(0, 1))(
-      'detects a store with the defect %s',
-      async (defect) => {
-        const verdicts: string[] = []
-        for (const { seed, withinMs } of CONVICTED_BY) {
-          const durationMs = patient.has(name) ? PATIENCE * withinMs : withinMs
-          // Ignore a run that throws, because a defective store can keep the workload from ever finishing.
-          const run = await stagedRun(workload, { seed, durationMs, defect, ...pace }).catch(() => undefined)
-          verdicts.push(run?.result.verdict ?? 'endless')
-          if (verdicts.includes('invalid')) break
-        }
-        expect(verdicts).toContain('invalid')
-      },
-    )
+    test.for(mistakes[name]!)('detects a store with the defect %s', async (defect) => {
+      const verdicts: string[] = []
+      for (const { seed, withinMs } of CONVICTED_BY) {
+        const durationMs = patient.has(name) ? PATIENCE * withinMs : withinMs
+        // Ignore a run that throws, because a defective store can keep the workload from ever finishing.
+        const run = await stagedRun(workload, { seed, durationMs, defect, ...pace }).catch(() => undefined)
+        verdicts.push(run?.result.verdict ?? 'endless')
+        if (verdicts.includes('invalid')) break
+      }
+      expect(verdicts).toContain('invalid')
+    })
   },
 )
