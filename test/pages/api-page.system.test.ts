@@ -60,7 +60,9 @@ function isShown({ entry, type, name }: PublicCall, page: string): boolean {
   if (type === undefined) return word.test(programOf(page))
   // Several types have methods of the same name. So a method counts only under a heading that names its type,
   // or when it is called on a variable named after the type, such as `dure` for `Dure`.
-  const sections = below('##', page).filter(({ title }) => new RegExp(`\`${type}\\b`).test(title))
+  const sections = below('##', page)
+    .flatMap((section) => [section, ...below('###', section.part)])
+    .filter(({ title }) => new RegExp(`\`${type}\\b`).test(title))
   const variable = type[0]!.toLowerCase() + type.slice(1)
   return (
     sections.some(({ part }) => word.test(programOf(part))) ||
@@ -76,7 +78,7 @@ test('the reference has code for every function and method of the package', () =
     const where = `show it on a page in docs/reference/ that imports from '${entry}'`
     return type === undefined
       ? `${name}: ${where}`
-      : `${type}.${name}: ${where}, under a "##" heading that names \`${type}\``
+      : `${type}.${name}: ${where}, under a heading that names \`${type}\``
   })
   expect(advice).toEqual([])
 })

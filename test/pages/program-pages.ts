@@ -2,23 +2,28 @@ import { listPages, programOf, readPage } from './page.ts'
 
 const readProgram = async (path: string) => ({ path, text: await readPage(path) })
 
+/** Guides that end with the reference of their API. */
+const guidesWithApi = [
+  'docs/guides/blobs.md',
+  'docs/guides/caching.md',
+  'docs/guides/rate-limiting.md',
+  'docs/guides/reservations.md',
+  'docs/learn/crdt.md',
+  'docs/learn/placement.md',
+  'docs/learn/time.md',
+]
+
 /** The reference pages that have code. The code of each is one program. */
-export const reference = (await Promise.all(listPages('docs/reference').map(readProgram))).filter(
-  ({ text }) => programOf(text) !== '',
-)
-/** Guides whose code is one program. */
+export const reference = (
+  await Promise.all([...listPages('docs/reference'), ...guidesWithApi].map(readProgram))
+).filter(({ text }) => programOf(text) !== '')
+/** Other guides whose code is one program. */
 const guides = await Promise.all(
   [
     'docs/operating/dashboard.md',
     'docs/guides/indexes.md',
-    'docs/guides/blobs.md',
-    'docs/guides/caching.md',
-    'docs/learn/placement.md',
-    'docs/learn/time.md',
-    'docs/learn/crdt.md',
     'docs/learn/overload.md',
     'docs/guides/sagas.md',
-    'docs/guides/reservations.md',
     'docs/guides/services.md',
     'docs/operating/traces.md',
     'docs/guides/event-sourcing.md',
