@@ -34,7 +34,8 @@ export async function startKafka(
   mkdirSync(directory, { recursive: true })
   writeFileSync(settingsPath, settings.join('\n'))
 
-  const java = ['-Xmx512m', '-cp', join(home, 'libs', '*')]
+  // The simplest compiler and garbage collector start the broker with less processor time.
+  const java = ['-Xmx512m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', join(home, 'libs', '*')]
   const format = [
     'kafka.tools.StorageTool',
     'format',
