@@ -16,7 +16,7 @@ const LEFT_OUT =
 const isFuzzing = process.env.DURE_FUZZ !== undefined
 /** Set by `test/suites/run-tier.ts`, which prints the output of a suite when it has ended. */
 const isSuite = process.env.DURE_SUITE !== undefined
-/** Set by `.ci/run`. */
+/** Set by `.ci/run` and by the suites. */
 const reportDirectory = process.env.DURE_TEST_REPORTS
 
 const filesEndingIn = (suffix: string): string[] =>
@@ -51,7 +51,7 @@ export default defineConfig({
       new SummaryReporter({
         printsProgress: !isSuite,
         footer: isSelection || reportDirectory !== undefined ? undefined : LEFT_OUT,
-        reportDirectory,
+        reportPath: reportDirectory && join(reportDirectory, `${process.env.DURE_SUITE ?? 'quick'}.json`),
       }),
     ],
     silent: isSelection && !isSuite ? false : 'passed-only',
@@ -70,10 +70,15 @@ export default defineConfig({
     // With more files than cores, the calls of system tests time out for lack of processor time.
     maxWorkers: availableParallelism(),
     setupFiles: [
+      ...(reportDirectory === undefined ? [] : ['test/suites/processor-time.ts']),
       'bin/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
       'test/programs/quiet-logger.ts',
     ],
-    env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled') },
+    env: {
+      NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled'),
+      // Kafka and Cassandra do not run long enough here to gain from Java's optimizing compiler.
+      JDK_JAVA_OPTIONS: '-XX:TieredStopAtLevel=1',
+    },
   },
 })

@@ -1,4 +1,4 @@
-<!-- The jars of a Cassandra, for tests and benchmarks: docs/stores/cassandra.md has the command. -->
+<!-- The jars of a Cassandra, for tests and benchmarks: `install-servers cassandra` downloads them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dure</groupId>

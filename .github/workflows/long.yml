@@ -8,6 +8,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # Other projects' histories and golden files are not part of this repository.
+  DURE_EXTERNAL_DATA: none
+
 jobs:
   list:
     runs-on: ubuntu-24.04
@@ -23,7 +27,7 @@ jobs:
           node-version: 24
       - id: list
         run: |
-          suites=$(node --print "JSON.stringify(require('./test/suites/suites.ts').tiers.long.map(({ name }) => name))")
+          suites=$(node test/suites/print-jobs.ts long)
           echo "suites=$suites" >> "$GITHUB_OUTPUT"
 
   # Each suite has a job of its own, because GitHub ends a job after six hours.
@@ -36,8 +40,6 @@ jobs:
         suite: ${{ fromJSON(needs.list.outputs.suites) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
-    env:
-      SUITE: ${{ matrix.suite }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -46,27 +48,5 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
-      - name: Install the servers
-        run: |
-          export KAFKA_HOME=$RUNNER_TEMP/kafka KAFKA_OLDEST_HOME=$RUNNER_TEMP/kafka-oldest
-          echo "KAFKA_HOME=$KAFKA_HOME" >> "$GITHUB_ENV"
-          echo "KAFKA_OLDEST_HOME=$KAFKA_OLDEST_HOME" >> "$GITHUB_ENV"
-          .ci/install-servers
-      - name: Install MySQL
-        if: matrix.suite == 'mysql'
-        run: |
-          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mysql" --override-channels --channel conda-forge mysql-server
-          echo "MYSQL=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
-      - name: Install MySQL 8.0
-        if: matrix.suite == 'mysql-oldest'
-        run: |
-          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mysql" --override-channels --channel conda-forge mysql-server=8.0
-          echo "MYSQL_OLDEST=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
-      - name: Run the suite
-        if: matrix.suite != 'deployment'
-        run: npm run test:long -- "$SUITE"
-      - name: Run the suite as root, which namespaces need
-        if: matrix.suite == 'deployment'
-        run: |
-          sudo apt-get install -qq -y bubblewrap
-          sudo env "PATH=$PATH" DURE_REQUIRE_NAMESPACES=1 npm run test:long -- "$SUITE"
+      - name: Run the suite as root, which namespaces and mounts need
+        run: sudo --preserve-env=CI,DURE_EXTERNAL_DATA env "PATH=$PATH:$CONDA/condabin" npm run test:long -- ${{ matrix.suite }}

@@ -13,9 +13,37 @@ concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  # Other projects' histories and golden files are not part of this repository.
+  DURE_EXTERNAL_DATA: none
+
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - id: list
+        run: |
+          parts=$(node test/suites/print-jobs.ts ci)
+          echo "parts=$parts" >> "$GITHUB_OUTPUT"
+
   ci:
-    name: .ci/run
+    name: .ci/run ${{ matrix.part }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+        include:
+          - part: checks
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -25,7 +53,7 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 20
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
 
   platforms:
     name: ${{ matrix.os }}, Node ${{ matrix.node }}

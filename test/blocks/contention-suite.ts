@@ -33,7 +33,7 @@ export function contentionSuite(clients: () => readonly [Dure, Dure]): void {
 
   test('a slow transaction commits in a partitioned keyspace', async ({ skip }) => {
     const [dure] = clients()
-    if (dure.store.guarantees.partitions !== true) skip()
+    if (dure.store.guarantees.partitions !== true) skip('the store has no partitions')
     await dure.createKeyspace('contended-parts', { split: 'ring', partitions: 2 })
     await expectNoStarvation(clients(), 'contended-parts')
   })

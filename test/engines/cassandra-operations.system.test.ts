@@ -14,7 +14,7 @@ const jars = findCassandra()
 hasPrerequisite({
   name: 'Cassandra',
   isPresent: jars !== undefined,
-  remedy: 'set CASSANDRA_HOME as docs/stores/cassandra.md describes',
+  remedy: 'npm run test:long -- cassandra installs it',
 })
 const call = { timeoutMs: 60_000 }
 const eventual = { consistency: 'eventual' } as const

@@ -6,9 +6,10 @@ import type { KafkaOptions } from '../../src/engines/kafka/options.ts'
 import { all, call, kafkaClients, patiently } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
+import { isLong } from '../suites/size.ts'
 
 /** `npm run test:long` sets it. */
-const found = process.env.DURE_KAFKA_CLUSTER ? requireKafka() : undefined
+const found = isLong ? requireKafka() : undefined
 const upTo = (count: number): number[] => [...Array(count).keys()]
 
 describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_000 }, () => {

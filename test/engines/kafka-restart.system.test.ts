@@ -14,9 +14,10 @@ import { hasPrerequisite } from '../suites/prerequisite.ts'
 import { all, call, kafkaClients } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
+import { isLong } from '../suites/size.ts'
 
 /** `npm run test:long` sets it. */
-const found = process.env.DURE_KAFKA_CLUSTER ? requireKafka() : undefined
+const found = isLong ? requireKafka() : undefined
 /** The system's Python, which sees Debian's packages. */
 const PYTHON = '/usr/bin/python3'
 const hasLibrdkafka =

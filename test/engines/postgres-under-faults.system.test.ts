@@ -5,6 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import type { TestResults, TestSetup } from '../../src/proof/workloads/run/test-record.ts'
 import { requirePostgres } from './postgres-server.ts'
+import { isLong } from '../suites/size.ts'
 
 describe.runIf(requirePostgres())(
   'a PostgreSQL server that dure test starts, under faults',
@@ -44,8 +45,8 @@ describe.runIf(requirePostgres())(
       expect(results.files).toContain('node-1.log')
     })
 
-    // These take a minute each, so they run only with DURE_FAILOVERS=1.
-    test.runIf(process.env.DURE_FAILOVERS !== undefined).for([
+    // These take a minute each.
+    test.runIf(isLong).for([
       ['postgres', 'set'],
       ['postgres-replicas', 'session'],
       ['mariadb-replicas', 'session'],

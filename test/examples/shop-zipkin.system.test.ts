@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { join } from 'node:path'
+import { expect, inject, test } from 'vitest'
 import { productEvents } from '../../examples/shop/common/contract.ts'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { serviceNames } from '../../examples/shop/common/service.ts'
@@ -11,14 +12,42 @@ import { testCluster } from '../../src/entries/testing.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import type { ServiceGraphJson } from '../../src/server/traces/traces-json.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { WaitAborted, waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { ServerProcess } from '../../bench/contenders/server-process.ts'
 
-/** Set `DURE_ZIPKIN=http://127.0.0.1:9411` to a Zipkin server that receives no other traces. */
-const zipkin = process.env.DURE_ZIPKIN
+const home = process.env.ZIPKIN_HOME
+const hasZipkin = hasPrerequisite({
+  name: 'Zipkin',
+  isPresent: home !== undefined,
+  remedy: 'npm run test:long -- zipkin installs it',
+})
+
+/** Returns the URL of a new server on loopback. */
+async function startZipkin(cleanup: AsyncDisposableStack): Promise<string> {
+  const [port] = await freePorts(1)
+  const address = ['ip=127.0.0.1', `port=${port}`, 'protocols[0]=http'].map(
+    (part) => `--armeria.ports[0].${part}`,
+  )
+  const server = new ServerProcess({
+    program: 'java',
+    args: ['-jar', join(home!, 'lib/zipkin-server-slim.jar'), ...address],
+    logPath: join(inject('runDirectory'), 'zipkin.log'),
+  })
+  cleanup.defer(() => server.stop(0))
+  const url = `http://127.0.0.1:${port}`
+  return waitFor('Zipkin', 120_000, async () => {
+    if (!server.isRunning) throw new WaitAborted(`Zipkin ended: ${server.lastOutput}`)
+    return (await fetch(`${url}/health`)).ok ? url : undefined
+  })
+}
 
 type Links = readonly { parent: string; child: string; callCount: number; errorCount?: number }[]
 
-test.runIf(zipkin)('Zipkin draws the same graph of the shop: calls, events and failures', async () => {
+test.runIf(hasZipkin)('Zipkin draws the same graph of the shop: calls, events and failures', async () => {
   await using cleanup = new AsyncDisposableStack()
+  const zipkin = await startZipkin(cleanup)
   const beganMs = Date.now()
   const collector = await startServer({
     node: { status: () => ({ node_id: 1, members: [], unreachable: [] }) },

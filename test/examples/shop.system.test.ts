@@ -34,12 +34,12 @@ test.runIf(process.env.KAFKA_HOME)('the shop does the same with its topics in Ka
 })
 
 /** `DURE_SHOP_CHAOS=60` sets the duration of the chaos run, in seconds. */
-const seconds = process.env.DURE_SHOP_CHAOS
-test.runIf(seconds)('under chaos no order is lost or paid twice', async () => {
+const seconds = process.env.DURE_SHOP_CHAOS ?? '20'
+test('under chaos no order is lost or paid twice', async () => {
   const { stdout, stderr } = await run(
     'chaos.ts',
     '--seconds',
-    seconds!,
+    seconds,
     '--ports',
     (await freePorts(3)).join(),
   )

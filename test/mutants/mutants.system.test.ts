@@ -10,6 +10,7 @@ const PITFALLS = 20
 /** This mutant is detected quickly, at the first crash. */
 const CHEAP = 'acknowledged-before-the-sync'
 const WITHIN_MS = 20_000
+const SEARCH_MS = 1_800_000
 
 describe('known bugs, kept as patches', () => {
   const mutants = readMutants()
@@ -28,6 +29,25 @@ describe('known bugs, kept as patches', () => {
         expect(text).not.toBe(readSource(path))
         expect(stripTypeScriptTypes(text)).not.toBe('')
       }
+    },
+  )
+
+  test.runIf(process.env.DURE_MUTANTS !== undefined).for(mutants)(
+    'the simulator detects $number $name',
+    { timeout: 2 * SEARCH_MS },
+    async ({ patch, scenario }, { onTestFinished }) => {
+      const { root, remove } = makeCopy(patch)
+      onTestFinished(remove)
+      const { found } = await hunt({
+        root,
+        scenario,
+        without: [],
+        withinMs: SEARCH_MS,
+        seeds: seedsFrom(3, 300),
+      })
+      expect(found).toBeDefined()
+      // A patch that does not load would also fail every seed.
+      expect(found?.broken).not.toBe('the simulator itself failed')
     },
   )
 

@@ -5,13 +5,14 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { openDirectory } from '../../src/cluster/node/host/open-directory.ts'
+import { isLong } from '../suites/size.ts'
 
 const MAIN = join(import.meta.dirname, '../../src/cli/main.ts')
 const ROWS = 1_000_000
 /** Less than the rows would take, in any form. */
 const HEAP_MIB = 96
 
-test.runIf(process.env.DURE_MILLION_ROWS)(
+test.runIf(isLong)(
   'a million rows are imported and exported with a small heap',
   { timeout: 1_200_000 },
   async ({ onTestFinished }) => {

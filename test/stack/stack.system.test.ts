@@ -6,10 +6,10 @@ import { readPage } from '../pages/page.ts'
 import { integrationChecks } from './integration-checks.ts'
 import { type Environment, Project } from './project.ts'
 import { stacks } from './stacks.ts'
+import { isLong } from '../suites/size.ts'
 
-/** `DURE_STACKS=all` adds the slow ones. */
 const selected = stacks
-  .filter(({ isQuick }) => isQuick || process.env.DURE_STACKS === 'all')
+  .filter(({ isQuick }) => isQuick || isLong)
   .map((stack) => ({ ...stack, title: [stack.name, stack.version, stack.variant ?? []].flat().join(' ') }))
 
 const versionsOf = (name: string): string[] => [

@@ -1,5 +1,4 @@
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { styleText } from 'node:util'
 import type { SerializedError, UserConsoleLog } from 'vitest'
 import {
@@ -13,6 +12,7 @@ import {
 } from 'vitest/node'
 import { formatDuration } from './format-duration.ts'
 import { SKIPPED_PREFIX } from './prerequisite.ts'
+import { describeSlowestFiles } from './slowest-files.ts'
 
 const PROGRESS_INTERVAL_MS = 30_000
 
@@ -21,8 +21,16 @@ export interface SummaryOptions {
   readonly printsProgress: boolean
   /** Printed after the counts. */
   readonly footer: string | undefined
-  /** Where to write the counts and failures for `.ci/summary.js`. */
-  readonly reportDirectory: string | undefined
+  /** Where to write the `Report`. A run that writes one also prints its slowest files. */
+  readonly reportPath: string | undefined
+}
+
+/** What `.ci/summary.js` and `run-suite.ts` read. */
+export interface Report {
+  readonly passed: number
+  readonly failures: readonly { readonly name: string; readonly message: string }[]
+  /** The missing prerequisites and the skipped tests. */
+  readonly skips: readonly string[]
 }
 
 /** Vitest's default reporter without the lines about what passed: progress, failures in full, and one line of counts. */
@@ -106,6 +114,13 @@ export class SummaryReporter extends DefaultReporter {
       this.#options.footer,
     ]
 
+    const { reportPath } = this.#options
+    if (reportPath !== undefined) {
+      const skips = [...this.#skipReasons, ...this.#modules.flatMap(skipsOf)]
+      writeFileSync(reportPath, JSON.stringify({ passed, failures, skips } satisfies Report))
+      this.log(describeSlowestFiles(this.#modules))
+    }
+
     if (failures.length > 0) this.log()
     for (const { name } of failures) this.log(`${styleText('red', '✗')} ${name}`)
     const color = failures.length > 0 ? 'red' : this.#isInterrupted ? 'yellow' : 'green'
@@ -114,20 +129,21 @@ export class SummaryReporter extends DefaultReporter {
       styleText('dim', `(${files}, ${formatDuration(this.end - this.start)})`),
     )
     for (const note of notes) if (note !== undefined) this.log(styleText('dim', note))
-
-    const { reportDirectory } = this.#options
-    if (reportDirectory !== undefined)
-      writeFileSync(
-        join(reportDirectory, `${Date.now()}-${process.pid}.json`),
-        JSON.stringify({ passed, failures }),
-      )
   }
 }
 
 const isSkipReason = (line: string): boolean => line.startsWith(SKIPPED_PREFIX)
 
+function skipsOf(module: TestModule): string[] {
+  return [...module.children.allTests()].flatMap((test) => {
+    const result = test.result()
+    if (result.state !== 'skipped') return []
+    return `${module.relativeModuleId} > ${test.fullName}${result.note ? ` (${result.note})` : ''}`
+  })
+}
+
 /** Failed tests, and errors outside of tests: a file that does not load, or a hook that throws. */
-function failuresOf(module: TestModule): { readonly name: string; readonly message: string }[] {
+function failuresOf(module: TestModule): Report['failures'] {
   const path = module.relativeModuleId
   const outside = [
     { name: path, errors: module.errors() },

@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
-import { tiers } from '../suites/suites.ts'
 import { readPages } from './read-pages.ts'
 import { readProject } from './read-project.ts'
 import { checkBackoff } from './rules/backoff.ts'
@@ -87,11 +86,3 @@ function textFiles(): TextFile[] {
     .filter((path) => /\.(ts|js|json|md|yml|yaml|sh|css|html|txt)$|^[^.]+$|^\.ci\//.test(path))
     .map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
 }
-
-test('every path in test/suites/suites.ts exists', () => {
-  // Vitest ignores a path that matches nothing, so the tests of a moved file would silently stop running at their full size.
-  const paths = Object.values(tiers).flatMap((suites) =>
-    suites.flatMap(({ paths = [], except = [] }) => [...paths, ...except]),
-  )
-  expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([])
-})

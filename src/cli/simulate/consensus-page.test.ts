@@ -3,14 +3,10 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
+import { isLong } from '../../../test/suites/size.ts'
 
 const page = join(import.meta.dirname, '../../../docs/learn/consensus.md')
 const example = /```text\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
-/**
- * Whether to skip a slow example. `dure compare` runs a hundred seeds per protocol, so it is tested only if
- * `DURE_COMPARE` is set (see `test/suites/suites.ts`).
- */
-const isLong = (command: string) => command === 'compare' && process.env.DURE_COMPARE === undefined
 
 test('the page shows the output of its commands; -u regenerates it', async () => {
   const text = readFileSync(page, 'utf8')
@@ -18,7 +14,8 @@ test('the page shows the output of its commands; -u regenerates it', async () =>
   const examples = [...text.matchAll(example)]
   expect(examples.length).toBeGreaterThan(protocolNames.length)
   for (const [block, command] of examples) {
-    if (isLong(command!)) continue
+    // `dure compare` runs a hundred seeds for each protocol.
+    if (command === 'compare' && !isLong) continue
     const { stdout } = await runInProcess(command!.split(' '))
     written = written.replace(block, () => `\`\`\`text\n$ npx dure ${command}\n${stdout}\`\`\``)
   }

@@ -33,11 +33,10 @@ describe('known bugs of keyspaces with other kinds of replication, kept as patch
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
 
-  // `npm run test:long` sets DURE_MUTANTS=1. The mutants that start a test runner need DURE_MUTANTS=all.
-  const tried = mutants.filter(({ workload }) => workload !== undefined || process.env.DURE_MUTANTS === 'all')
+  // `npm run test:long` sets DURE_MUTANTS=1.
   test
     .runIf(process.env.DURE_MUTANTS !== undefined)
-    .for(tried.map((mutant) => [mutant.title, mutant] as const))(
+    .for(mutants.map((mutant) => [mutant.title, mutant] as const))(
     'the tests detect: %s',
     async ([, { workload, tests, name, patch }]) => {
       if (workload !== undefined) {

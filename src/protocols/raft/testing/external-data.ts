@@ -13,8 +13,10 @@ export function goldenFiles(
   const root = join(dirname(fileURLToPath(import.meta.url)), '../../../..')
   const path = join(process.env.DURE_EXTERNAL_DATA ?? join(root, '../shared/data'), 'raft', folder)
   if (!existsSync(path)) {
-    if (process.env.CI)
-      throw new Error(`golden files are missing at ${path}: set DURE_EXTERNAL_DATA to their folder`)
+    if (process.env.CI && process.env.DURE_EXTERNAL_DATA !== 'none')
+      throw new Error(
+        `golden files are missing at ${path}: set DURE_EXTERNAL_DATA to their folder, or to none`,
+      )
     return undefined
   }
   return readdirSync(path)

@@ -1,6 +1,6 @@
 /**
  * The seeds of a test: always the same by default, so that it has the same result on every run. `DURE_SEED` selects
- * one seed, or a range such as `1-500`. `.ci/run` and `npm run test:long` set it to run more seeds.
+ * one seed, or a range such as `1-500`. `npm run test:long` sets it to run more seeds.
  *
  * ```ts
  * const seeds = testSeeds(process.env.DURE_SEED)

@@ -20,8 +20,8 @@ export function externalHistories(folder: string): readonly ExternalHistory[] | 
   const histories = join(process.env.DURE_EXTERNAL_DATA ?? join(root, '../shared/data'), 'histories')
   const path = join(histories, folder)
   if (existsSync(path)) return filesOf(path, folder)
-  if (process.env.CI)
-    throw new Error(`histories are missing at ${path}: set DURE_EXTERNAL_DATA to their folder`)
+  if (process.env.CI && process.env.DURE_EXTERNAL_DATA !== 'none')
+    throw new Error(`histories are missing at ${path}: set DURE_EXTERNAL_DATA to their folder, or to none`)
   return undefined
 }
 

@@ -1,0 +1,67 @@
+import { kindOf, type TestKind } from './kinds.ts'
+
+/** What `.ci/install-servers` can install. */
+export type Server =
+  | 'cassandra'
+  | 'chromium'
+  | 'etcd'
+  | 'etcd-newest'
+  | 'kafka'
+  | 'kafka-oldest'
+  | 'librdkafka'
+  | 'mariadb'
+  | 'mysql'
+  | 'mysql-oldest'
+  | 'namespaces'
+  | 'pgbouncer'
+  | 'postgres'
+  | 'python3'
+  | 'systemd'
+  | 'zipkin'
+
+export interface Suite {
+  readonly name: string
+  /** What it checks, and at what size. `--list` prints it. */
+  readonly description: string
+  /** The beginnings of the paths of its test files, relative to the root. By default, all files. */
+  readonly paths?: readonly string[]
+  /** Runs only the files of this kind. */
+  readonly kind?: TestKind
+  /** The `paths` that another suite runs. */
+  readonly except?: readonly string[]
+  /** Sizes and variants. */
+  readonly env?: Readonly<Record<string, string>>
+  /** Installed before the suite runs. */
+  readonly servers?: readonly Server[]
+  /** The suite only computes and does not depend on real time, so it runs beside the others at a low priority. */
+  readonly isBackground?: boolean
+  /** The number of parallel jobs among which the GitHub workflow divides the files (default 1). */
+  readonly shards?: number
+}
+
+export interface ExpectedSkip {
+  /** Matches `FILE > SUITE > TEST`, followed by the note of the skip if it has one. */
+  readonly test: RegExp
+  readonly reason: string
+  /** Only this suite may skip it. By default, any may. */
+  readonly suite?: string
+}
+
+export interface Tier {
+  readonly suites: readonly Suite[]
+  readonly env?: Readonly<Record<string, string>>
+  /** If this is given, any other skipped test or missing prerequisite fails its suite. */
+  readonly expectedSkips?: readonly ExpectedSkip[]
+}
+
+/** Whether the suite runs the test file at `path`, which is relative to the root. */
+export function runsFile({ paths = [''], except = [], kind }: Suite, path: string): boolean {
+  const isUnder = (start: string): boolean => path.startsWith(start)
+  return paths.some(isUnder) && !except.some(isUnder) && (kind === undefined || kind === kindOf(path))
+}
+
+export function unexpectedSkips(tier: Tier, suite: Suite, skips: readonly string[]): readonly string[] {
+  if (tier.expectedSkips === undefined) return []
+  const expected = tier.expectedSkips.filter((skip) => (skip.suite ?? suite.name) === suite.name)
+  return skips.filter((skip) => !expected.some(({ test }) => test.test(skip)))
+}
