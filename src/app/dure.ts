@@ -90,7 +90,10 @@ export interface Counts {
   readonly locks: number
   /** Total time that the successful calls of `lock` waited to acquire their locks. */
   readonly lockWaitMs: number
-  /** Event store snapshots not saved because the state was too large. A stream without a snapshot loads slowly. */
+  /**
+   * Event store snapshots not saved because the state was too large or could not be encoded. A stream without a
+   * snapshot loads slowly.
+   */
   readonly snapshotsLeftOut: number
 }
 

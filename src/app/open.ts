@@ -59,20 +59,26 @@ export interface OpenTracing {
 
 /** Embedded mode: one process stores the data durably in this directory, without a server. */
 export interface OpenDirectory {
+  /** Embedded mode: this process stores the data in the folder. Only one process can have it open. */
   readonly directory: string
 }
 
 /** Connects to a running cluster. One reachable address is enough to discover the other nodes. */
 export interface OpenConnection {
+  /**
+   * Addresses of nodes of a cluster, such as `['127.0.0.1:7001']`. One reachable address is enough. `open` sends no
+   * request, so an unreachable cluster fails the first call.
+   */
   readonly connect: readonly string[]
-  /** PEM certificates for a cluster that uses TLS: the CA's certificate, and a client certificate and key unless you pass `token`. */
+  /** With `connect`: PEM certificates for a cluster that uses TLS. Pass `{ ca, cert, key }`, or `{ ca }` and a `token`. */
   readonly tls?: TlsIdentity
-  /** A user's token, as printed by `dure user add`. */
+  /** With `connect`: a user's token, as printed by `dure user add`. */
   readonly token?: string
 }
 
 /** Uses a system that you already run, through its engine factory, such as `etcd({ endpoints })` from `dure/engines/etcd`. */
 export interface OpenEngine {
+  /** Stores the data in PostgreSQL, etcd or Cassandra, or in an engine of your own. */
   readonly engine: Engine
 }
 

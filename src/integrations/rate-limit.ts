@@ -12,13 +12,17 @@ import { fingerprintOf } from '../runtime/node/network/fingerprint.ts'
 
 export interface RateLimitOptions<Request> {
   /**
-   * Returns the key by which a request is rate-limited, such as its user or IP address. All requests without a key
-   * share one limit, so a client cannot avoid rate limiting by omitting the header that the key comes from.
+   * Returns the key by which a request is rate-limited, such as its user or IP address. Choose something that the
+   * client cannot change freely. All requests without a key share one limit, so a client cannot avoid rate limiting by
+   * omitting the header that the key comes from.
    */
   readonly key: (request: Request) => string | null | undefined | Promise<string | null | undefined>
-  /** Returns how many units of the rate limit a request uses (default 1). A request that costs 0 is not limited. */
+  /**
+   * Returns how many units of the rate limit a request uses (default 1). A request that costs 0 is not limited. One
+   * that costs more than the limiter's `count` gets 429 without `Retry-After`.
+   */
   readonly cost?: ((request: Request) => number | Promise<number>) | undefined
-  /** Lets requests through while the store cannot be reached. By default they get 503. */
+  /** Lets requests through while the store cannot be reached. By default they get 503. The outage is logged either way. */
   readonly failOpen?: boolean | undefined
   /** How long the rate limit check waits for the store, in milliseconds (default 5,000). */
   readonly timeoutMs?: number | undefined

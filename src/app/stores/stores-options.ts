@@ -8,15 +8,28 @@ import type { OpenTracing, OpenWorkers } from '../open.ts'
 import type { Store } from './store.ts'
 
 export interface StoresOptions<Blocks> extends OpenWorkers, OpenTracing {
-  /** The URL of each server, by a name that never changes. A URL may list the server's standbys as further hosts. */
+  /**
+   * The URL of each server, by name. A name never changes, but its URL may. A URL can list the server's standbys as
+   * further hosts, for a failover.
+   */
   readonly servers: Readonly<Record<string, string>>
-  /** The number of stores, from 1 to 256. It can never change, and limits the number of servers. */
+  /**
+   * The number of stores, from 1 to 256. It can never change, and limits the number of servers. A process with another
+   * count is refused.
+   */
   readonly count: number
-  /** Opens the blocks of one store. It is called once for each store, and should not wait for that store's server. */
+  /**
+   * `setup(dure, store)` opens the blocks of one store, and returns them. It is called once for each store, and should
+   * not wait for that store's server, which may be down.
+   */
   readonly setup: (dure: Dure, store: Store) => Blocks | Promise<Blocks>
   /** What the names of all schemas start with; `dure` by default. Store 3 then has `dure_3` and `dure_3_app`. */
   readonly schema?: string | undefined
-  /** Schemas in which your SQL also finds unqualified names, such as `['public']` for extensions. None by default. */
+  /**
+   * Schemas in which your SQL also finds unqualified names, such as `['public']` for extensions. None by default. Keep
+   * your tables out of them: they do not move, and a query would use one of them if the store lacked a table of that
+   * name.
+   */
   readonly searchPath?: readonly string[] | undefined
   /** The maximum number of concurrent transactions of this process on each server; 10 by default. */
   readonly poolSize?: number | undefined

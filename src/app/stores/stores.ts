@@ -45,7 +45,7 @@ interface Parts<Blocks> {
 
 /** What `openStores` returns. `Blocks` is the result of its `setup`. */
 export class Stores<Blocks> implements AsyncDisposable {
-  /** The stores, by number. */
+  /** The stores, by number. Each `Store` has `number`, `schema`, `dure` and `transaction`. */
   readonly all: readonly Store[]
   readonly #parts: Parts<Blocks>
   #closing: Promise<void> | undefined
@@ -55,7 +55,10 @@ export class Stores<Blocks> implements AsyncDisposable {
     this.all = parts.members.map(({ store }) => store)
   }
 
-  /** Returns the store of a key, which never changes. A number and its decimal string are the same key. */
+  /**
+   * Returns the store of a key, which never changes. A key is a nonempty string, a number or a bigint. A number and its
+   * decimal string are the same key.
+   */
   storeOf(key: string | number | bigint): Store {
     if (typeof key === 'string' ? key === '' : typeof key !== 'bigint' && !Number.isFinite(key))
       refuseArgument(
@@ -71,7 +74,8 @@ export class Stores<Blocks> implements AsyncDisposable {
   }
 
   /**
-   * Runs a function once, in an SQL transaction of a key's store. Unqualified names mean your tables in that store.
+   * Runs `work(tx, blocks)` once, in an SQL transaction of a key's store. Unqualified names mean your tables in that
+   * store.
    *
    * ```ts
    * await stores.transaction(tenant, async (tx, { mails }) => {
@@ -95,7 +99,7 @@ export class Stores<Blocks> implements AsyncDisposable {
   }
 
   /**
-   * Calls a function for all stores concurrently, and returns the results by store number.
+   * Calls `use(blocks, store)` for all stores concurrently, and returns the results by store number.
    *
    * Errors: once all calls have ended, an `AggregateError` with those that they threw.
    */
@@ -106,8 +110,9 @@ export class Stores<Blocks> implements AsyncDisposable {
   }
 
   /**
-   * Creates or changes your tables in every store, one store after the other. The function gets a connection without a
-   * transaction, on which unqualified names mean that store's tables. Other migrations and moves of the store wait for it.
+   * Creates or changes your tables: calls `change(client, store)` for one store after the other. The client has no
+   * transaction, and its unqualified names mean that store's tables. Other migrations and moves of the store wait, so
+   * every process may call it at its start.
    *
    * ```ts
    * await stores.migrate((client) => client.query('create table if not exists orders (tenant text, id int)'))
@@ -122,15 +127,18 @@ export class Stores<Blocks> implements AsyncDisposable {
     valuesOf(results)
   }
 
-  /** Asks every server which stores it has. An outage is part of the result, not an error. */
+  /**
+   * Asks every server which stores it has, and whether each is `open`, `moving` or `unavailable`. An outage is part of
+   * the result, not an error.
+   */
   async status(): Promise<StoresStatus> {
     this.#requireOpen()
     return (await this.#parts.directory.survey()).status(this.all.length)
   }
 
   /**
-   * Moves a store, with your tables in it, while programs keep running. Returns undefined if the store is already there. It
-   * needs `pg_dump` and `psql` on the PATH.
+   * Moves a store, with your tables in it, while programs keep running. Returns the move, or undefined if the store is
+   * already there. The options are `onProgress` and `signal`. It needs `pg_dump` and `psql` on the PATH.
    *
    * Guarantee: nothing that was acknowledged is lost, and at most one copy accepts writes. The store pauses while it is
    * copied. If this process dies, the store may stay paused until `move` or `rebalance` is called again.
@@ -148,8 +156,8 @@ export class Stores<Blocks> implements AsyncDisposable {
   }
 
   /**
-   * Spreads the stores evenly over the servers, with as few moves as possible, and one at a time. It first finishes or undoes
-   * interrupted moves.
+   * Spreads the stores evenly over the servers, with as few moves as possible, and one at a time. It first finishes or
+   * undoes interrupted moves. It takes the options of `move`, and `without`, the servers to empty. Returns the moves.
    *
    * Errors: those of `move`. Earlier moves stay in effect.
    */

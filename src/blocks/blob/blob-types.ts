@@ -11,7 +11,7 @@ export interface BlobsOptions<Metadata = unknown, SchemaInput = never> {
   readonly acknowledge?: number | 'all' | undefined
   /** The number of replicas (default 3). See `acknowledge`. */
   readonly copies?: number | undefined
-  /** How long readers can continue after this client's blob is replaced, deleted or expired (default 60,000). */
+  /** How long readers can continue after a blob is replaced, deleted or expired (default 60,000). The writer's value applies. */
   readonly graceMs?: number | undefined
   /** How long an upload that makes no progress is kept (default one hour). */
   readonly resumeMs?: number | undefined
@@ -29,29 +29,38 @@ export interface BlobPutOptions<Metadata = unknown> extends CallOptions {
   readonly metadata?: Metadata | undefined
   /** Time to live, from the end of the upload. */
   readonly ttlMs?: number | undefined
-  /** The expected SHA-256, in hexadecimal. A source with another hash is not stored. */
+  /** The expected SHA-256, in hexadecimal. A source with another hash is not stored, and the call throws `invalid`. */
   readonly sha256?: string | undefined
   /**
    * Also resumes an upload of this key that has not reported a failure, as after a crash. If that upload is still
    * running, it fails with `lease-lost`.
    */
   readonly resume?: boolean | undefined
-  /** The number of chunks in flight, from 1 to 64. More is faster, but delays other writes to the store. */
+  /**
+   * The number of chunks in flight, from 1 to 64. More is faster, but delays other writes to the store. The default
+   * depends on the store.
+   */
   readonly concurrency?: number | undefined
-  /** Called after each chunk. `storedBytes` includes `resumedBytes`, which an earlier upload had stored. */
+  /**
+   * Receives `{ storedBytes, resumedBytes }` after each chunk. `storedBytes` includes `resumedBytes`, which an earlier
+   * upload had stored. If it throws, the error is logged.
+   */
   readonly onProgress?:
     | ((progress: { readonly storedBytes: number; readonly resumedBytes: number }) => unknown)
     | undefined
 }
 
 export interface BlobListOptions extends CallOptions {
+  /** Lists only the keys that start with this string. */
   readonly prefix?: string | undefined
   /** Starts after this key. */
   readonly after?: string | undefined
+  /** Maximum number of blobs to list. */
   readonly limit?: number | undefined
 }
 
 export interface BlobPruneOptions extends CallOptions {
+  /** Prunes only among the keys that start with this string. */
   readonly prefix?: string | undefined
   /** How many of the most recently stored blobs to keep. */
   readonly keepLast: number

@@ -8,7 +8,7 @@ import type { SchemaOption } from '../keyspace/standard-schema.ts'
 export interface CacheOptions<Value, SchemaInput = never> {
   /** How long a value is fresh after it was written. */
   readonly ttlMs: number
-  /** How long after `ttlMs` `getOrCompute` still returns the value, while it computes the next one (default 0). */
+  /** How long `getOrCompute` still returns a value after its `ttlMs`, while it computes the next one (default 0). */
   readonly staleMs?: number | undefined
   /** Approximate limit on the stored keys and values of all processes. The oldest are evicted. No limit by default. */
   readonly sizeBytesMax?: number | undefined
@@ -18,7 +18,7 @@ export interface CacheOptions<Value, SchemaInput = never> {
   readonly storeTimeoutMs?: number | undefined
   /** How long a computation may run before its signal aborts and its callers get `timeout` (default 60,000). */
   readonly computeTimeoutMs?: number | undefined
-  /** Validates values. A stored value that fails validation is a miss. */
+  /** A Standard Schema that validates values when they are written and read. A stored value that fails validation is a miss. */
   readonly schema?: SchemaOption<Value, SchemaInput> | undefined
 }
 

@@ -9,15 +9,17 @@ import { storedName } from './cache-rows.ts'
 const TAGS_PER_ENTRY_MAX = 128
 
 export interface CacheEntryOptions {
-  /** How long this value is fresh, in place of the cache's `ttlMs`. */
+  /** How long this value is fresh, in place of the cache's `ttlMs`. The cache's `staleMs` follows it. */
   readonly ttlMs?: number | undefined
-  /** What the value depends on. `invalidate` with any of these tags removes it. */
+  /** Up to 128 strings that name what the value depends on. `invalidate` with any of these tags removes it. */
   readonly tags?: readonly string[] | undefined
 }
 
 /** Names one tag, or several. */
 export interface InvalidateOptions extends CallOptions {
+  /** Removes the values that have this tag. */
   readonly tag?: string | undefined
+  /** Removes the values that have any of these tags, atomically for up to 50 tags. */
   readonly tags?: readonly string[] | undefined
 }
 

@@ -15,11 +15,14 @@ export const JOB_NAME_CHARACTERS_MAX = 128
  * letter keeps them for its replay. They are stored as JSON under these names.
  */
 export interface JobSettings {
-  /** The kind of the job, in a queue that has several. The handler receives it as `job.name`. */
+  /**
+   * The kind of the job, in a queue that has several: any string of up to 128 characters. The handler receives it as
+   * `job.name`.
+   */
   readonly name?: string | undefined
   /** Maximum attempts of this job. It replaces the worker's `attempts`. */
   readonly attempts?: number | undefined
-  /** The delay before each retry of this job. It replaces the worker's `backoffMs`. */
+  /** The delay before each retry of this job: a number, not a function. It replaces the worker's `backoffMs`. */
   readonly backoffMs?: number | undefined
   /** Maximum duration of each attempt of this job. It replaces the worker's `timeoutMs`. */
   readonly handlerTimeoutMs?: number | undefined

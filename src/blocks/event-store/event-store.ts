@@ -38,11 +38,12 @@ export interface EventStoreOptions<State, Event, SchemaInput = never> {
    */
   readonly evolve: (state: State, event: Event) => State
   /**
-   * Stores the state after every `every` events, so that long streams load quickly. Snapshots of another `version` are
-   * ignored. A state above 1 MiB, or one that holds class instances or functions, is not stored: that is logged once,
-   * and counted in `dure.counts().snapshotsLeftOut`.
+   * With `{ every, version }`, stores the state after every `every` events, so that long streams load quickly.
+   * Snapshots of another `version` are ignored. A state above 1 MiB, or one that holds class instances or functions, is
+   * not stored: that is logged once, and counted in `dure.counts().snapshotsLeftOut`.
    */
   readonly snapshot?: { readonly every: number; readonly version: number }
+  /** Converts stored events of older versions. Each key names a type and the version to convert from, such as `paid@1`. */
   readonly upcast?: Upcasts
 }
 

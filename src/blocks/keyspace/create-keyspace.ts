@@ -38,6 +38,7 @@ import { checkKeyspace, encodeKey, keyspaceEnd, keyspacePrefix } from './key-cod
 
 /** Settings of a keyspace with leaderless (quorum) replication. */
 export interface LeaderlessOptions {
+  /** Selects leaderless replication. It may be omitted. */
   readonly copy?: 'quorum'
   /** The number of replicas of each key (default 3). A smaller cluster uses all its nodes. */
   readonly copies?: number
@@ -65,6 +66,7 @@ const optionNames: Names<LeaderlessOptions> = {
 
 /** Settings of a keyspace with primary-replica replication: writes go to one node, which forwards them to the others. */
 export interface PrimaryOptions {
+  /** Selects primary-replica replication. */
   readonly copy: 'primary'
   /** The number of replicas (default 3). Each holds the whole keyspace. A smaller cluster uses all its nodes. */
   readonly copies?: number

@@ -23,13 +23,14 @@ export interface KeyspaceJoinOptions {
 
 export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>, SchemaInput = never> {
   /**
-   * The default consistency level of reads. The keyspace cannot be opened if the engine does not support it. The
-   * default is `strong`; a leaderless keyspace reads with the quorum that it was created with.
+   * The default consistency level of reads: `strong`, `causal`, `read-your-writes` or `eventual`. The keyspace cannot
+   * be opened if the engine does not support it. The default is `strong`; a leaderless keyspace reads with the quorum
+   * that it was created with.
    */
   readonly consistency?: ReadLevel | undefined
   /**
-   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads. A value that is
-   * written and read back has the schema's transforms applied only once.
+   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads, and provides the
+   * type of the values. A value that is written and read back has the schema's transforms applied only once.
    */
   readonly schema?: SchemaOption<Value, SchemaInput> | undefined
   /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */

@@ -10,6 +10,7 @@ export interface KeyspaceWatchOptions {
   readonly range?: { readonly from?: string | undefined; readonly to?: string | undefined } | undefined
   /** Resumes after this cursor. By default the watch starts now. */
   readonly from?: Cursor | undefined
+  /** Ends the watch. */
   readonly signal?: AbortSignal | undefined
   /** Receives changes whose value cannot be decoded. Without it, such a change ends the watch with `corrupt`. */
   readonly onUnreadable?: OnUnreadable | undefined

@@ -12,7 +12,9 @@ const BURST_MS = 100
 
 /** At most `count` units in any period of `perMs` milliseconds. */
 export interface Rate {
+  /** Maximum number of units in any period of `perMs`. */
   readonly count: number
+  /** The length of the sliding window. */
   readonly perMs: number
 }
 

@@ -24,10 +24,14 @@ import { CALL, WaitQueues } from './wait-queues.ts'
 export interface LockOptions {
   /**
    * How long to wait for other callers to release the lock. By default there is no limit. With 0, there is one attempt
-   * and no waiting. A short wait still acquires a free lock, because the store always has at least 2 seconds to respond.
+   * and no waiting. A short wait still acquires a free lock, because the store always has at least 2 seconds to
+   * respond. Use `signal` for a strict deadline.
    */
   readonly waitMs?: number | undefined
-  /** The maximum number of concurrent holders (default 1). All callers of the same lock must pass the same number. */
+  /**
+   * The maximum number of concurrent holders (default 1). More than one makes the lock a semaphore. All callers of the
+   * same lock must pass the same number.
+   */
   readonly permits?: number | undefined
   /**
    * Aborts the wait for the lock. It does not abort the function that runs under the lock, which receives its own

@@ -27,9 +27,9 @@ import { refuseCheckpoint } from './verify-checkpoint.ts'
 
 export interface ProjectionOptions<Data, Row> extends ProjectionSource<Data> {
   /**
-   * Updates the rows for one event. Events arrive in publication order. The handler must have no other side effects,
-   * because it runs again when a transaction is retried and when a new version is built. Use `subscribe` for side
-   * effects.
+   * Updates the rows for one event, through the `get`, `list`, `put` and `delete` of its `View`. Events arrive in
+   * publication order. The handler must have no other side effects, because it runs again when a transaction is retried
+   * and when a new version is built. Use `subscribe` for side effects.
    */
   readonly handle: (event: PublishedEvent<Data>, view: View<Row>) => unknown
 }

@@ -30,8 +30,9 @@ export interface Job<Data> extends Claim {
   readonly id: string
   /** The name that the job was added with, or else the name of its queue. */
   readonly name?: AddedLater<string>
+  /** The data that the job was added with. It is the same in every attempt. */
   readonly data: Data
-  /** The key that the job was added with, if any. */
+  /** The key that the job was added with, if any. It is the same in every attempt. */
   readonly key?: string | undefined
   /** The number of this attempt, starting at 1. An attempt whose worker died counts too, unless `crashes` allows it. */
   readonly attempt: number
@@ -67,7 +68,7 @@ export interface QueueWorker extends Closable {
 }
 
 export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
-  /** Maximum number of jobs that run at a time (default 1). */
+  /** Maximum number of jobs that this worker runs at a time (default 1). */
   readonly concurrency?: number
   /**
    * Retries a job for this long after its first failure, whatever other jobs do, and then makes one last attempt. Attempts
@@ -81,7 +82,10 @@ export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
    * the job; by default the fifth does.
    */
   readonly crashes?: number | undefined
-  /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60, or to 5 minutes with `retryForMs`. */
+  /**
+   * The delay before a retry: milliseconds, or a function of the number of the attempt that has failed. The default is
+   * exponential backoff with jitter, from 1 second up to 60, or to 5 minutes with `retryForMs`.
+   */
   readonly backoffMs?: BackoffMs | undefined
   /**
    * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, and the attempt fails with
@@ -94,13 +98,16 @@ export interface WorkOptions<Data = unknown, FailedJob = Job<Data>> {
    */
   readonly graceMs?: number | undefined
   /**
-   * How long the circuit breaker protects a job, counted from the job's first failure (default one hour). The breaker
-   * opens when several different jobs fail in a row. While it is open, failures do not count toward `attempts`, and
-   * retries are delayed. A last attempt waits until the breaker closes or this time has passed. Setting this to 0
-   * disables the breaker.
+   * How long the circuit breaker protects a job, counted from the job's first failure (default one hour, or 0 with
+   * `retryForMs`). The breaker opens when several different jobs fail in a row. While it is open, failures do not count
+   * toward `attempts`, and retries are delayed. A last attempt waits until the breaker closes or this time has passed.
+   * Setting this to 0 disables the breaker.
    */
   readonly outageMs?: number
-  /** Rate limit in jobs per second, shared by all workers that set it. */
+  /**
+   * Rate limit in jobs per second, shared by all workers that set it. A job that expires or is postponed before its
+   * handler starts does not count against it.
+   */
   readonly perSecond?: number
   /** A quota, such as tokens per minute. Each attempt waits until it can take its `cost` from the limiter's key `jobs`. */
   readonly limiter?: Limiter | undefined

@@ -8,9 +8,12 @@ import { checkDebounce, type Debounce } from './debounce.ts'
 import { PRIORITY_MAX } from './job-rows.ts'
 
 export interface JobOptions extends JobSettings {
-  /** Delays the first attempt by this many milliseconds. */
+  /** Delays the first attempt by this many milliseconds, up to 1,000 years. */
   readonly delayMs?: number
-  /** Delays the first attempt until this time: a `Date`, or milliseconds since 1970. A time in the past means now. */
+  /**
+   * Delays the first attempt until this time: a `Date`, or milliseconds since 1970, up to 1,000 years ahead. A time in
+   * the past means now.
+   */
   readonly runAt?: Date | number
   /** Drops the job if its first attempt has not started this long after it became due. */
   readonly expiresInMs?: number
@@ -19,16 +22,19 @@ export interface JobOptions extends JobSettings {
    * id and the result of that job.
    */
   readonly debounce?: Debounce
-  /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
+  /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first, but never interrupt a running job. */
   readonly priority?: number
   /** Adds no job while another with this key waits, runs or retries. The key is free as soon as that job has ended. */
   readonly uniqueKey?: string | undefined
   /**
-   * Adds no job until a day after the one with this key has finished. Cancelling that job, or discarding its dead letter,
-   * frees the key.
+   * Adds no job until a day after the one with this key has finished. Cancelling that job, or discarding its dead
+   * letter, frees the key. The key becomes the job's id.
    */
   readonly idempotencyKey?: string
-  /** The key for round-robin and for the `perKey` limits. It replaces the result of the queue's `key` function. */
+  /**
+   * The tenant or entity that the job belongs to, for round-robin and for the `perKey` limits. It replaces the result
+   * of the queue's `key` function.
+   */
   readonly key?: string
 }
 

@@ -29,6 +29,7 @@ export interface PurgeOptions extends CallOptions {
 
 /** Selects ended jobs by their key, their age, or both. */
 export type PurgeJobsOptions = CallOptions & {
+  /** Deletes only the jobs with this key. */
   readonly key?: string | undefined
   /** Deletes only the jobs that ended at least this long ago. */
   readonly olderThanMs?: number | undefined

@@ -26,8 +26,8 @@ export interface QueueOptions<Data, SchemaInput = never> extends KeyOptions<Data
   /** How long a job that fails permanently stays a dead letter. By default it stays until it is replayed or discarded. */
   readonly keepFailedMs?: number | undefined
   /**
-   * Keeps a complete record of each ended job for `keepMs`, with its data, settings and times. The records can be listed
-   * newest first, and counted. It costs one more row for each job.
+   * With `true` or `{ count }`, keeps a complete record of each ended job for `keepMs`, with its data, settings and
+   * times. The records can be listed newest first, and counted. It costs one more row for each job.
    */
   readonly history?: boolean | JobHistory | undefined
 }
@@ -36,7 +36,15 @@ export interface AddOptions extends JobOptions, CallOptions {}
 
 /** The options of an `add` that returns the job's id even inside a transaction. */
 export interface AddForIdOptions extends AddOptions {
+  /**
+   * Adds the job inside the `tx` of `dure.transact`, or inside an SQL transaction. Without `returnId`, the call then
+   * returns nothing.
+   */
   readonly tx?: JoinOptions['tx'] | undefined
+  /**
+   * With `true`, the call returns `{ id }` even with `tx`. Inside a transaction, it is refused together with
+   * `uniqueKey` or `debounce`, because only the commit decides whether another job is used instead.
+   */
   readonly returnId: true
 }
 

@@ -31,7 +31,7 @@ export interface ReplayReport {
   readonly checked: number
   /** The number of those that have a problem. */
   readonly affected: number
-  /** The first problem of each affected run, for up to 1,000 runs. */
+  /** `{ id, step, reason }` for the first problem of each affected run, for up to 1,000 runs. */
   readonly problems: readonly ReplayProblem[]
 }
 

@@ -127,6 +127,7 @@ const SCANNED_ROWS_MAX = 5_000
 
 /** Selects a page of sagas. */
 export interface ListSagasOptions extends CallOptions {
+  /** Lists only the runs in this state. */
   readonly state?: SagaSummary['state'] | undefined
   /** Lists only the sagas with this key. */
   readonly key?: string | undefined

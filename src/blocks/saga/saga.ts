@@ -49,17 +49,20 @@ const CONCURRENCY = 10
 
 export interface SagaOptions<Input = unknown, SchemaInput = never> extends KeyOptions<Input> {
   /**
-   * The version of the saga function (default 1). If you change the code but keep the version, running sagas continue
-   * with the new code; see `steps.patched`. For a rewrite, raise the version, and keep the old function deployed until
-   * all sagas of the old version have ended.
+   * The version of the saga function (default 1). A worker runs only the runs that were started with its version. If
+   * you change the code but keep the version, running sagas continue with the new code; see `steps.patched`. For a
+   * rewrite, raise the version, and keep the old function deployed until all sagas of the old version have ended.
    */
   readonly version?: number
   /**
-   * A Standard Schema (Zod, Valibot, ArkType and others). It validates the input at `start`, and decodes it on every
-   * run.
+   * A Standard Schema (Zod, Valibot, ArkType and others). It validates the input at `start`, and decodes it each time
+   * that the function is called.
    */
   readonly schema?: SchemaOption<Input, SchemaInput>
-  /** Retention of an ended saga, with its steps and its result (default 7 days). */
+  /**
+   * How long an ended run is kept, with its steps and its result (default 7 days, at most a year). A child is also kept
+   * for as long as its parent can compensate it.
+   */
   readonly keepMs?: number
   /**
    * The classes of business errors, such as `[Declined, SoldOut]`. Such an error is not retried, and compensates the run

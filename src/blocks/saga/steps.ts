@@ -55,11 +55,12 @@ export interface StepOptions<Result = unknown> {
    * backoff with jitter, from 1 to 60 seconds, or to 5 minutes with `retryForMs`. Retries of `undo` always use the default.
    */
   readonly backoffMs?: BackoffMs | undefined
-  /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
+  /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). After it, `signal` is aborted. */
   readonly timeoutMs?: number
   /**
    * Called after each failed attempt. Return `fail` to skip the remaining attempts, `{ retryInMs }` to choose the time
-   * of the retry, or `{ snoozeMs }` to retry without using an attempt. By default the step is retried with backoff.
+   * of the retry, or `{ snoozeMs }` to retry without using an attempt. By default, or with `retry`, the step is retried
+   * with backoff.
    */
   readonly onError?:
     | ((error: unknown, step: Step) => AfterStepError | Promise<AfterStepError>)
@@ -115,9 +116,15 @@ export interface ChildOptions {
 
 export interface JobsOptions<Results = unknown>
   extends Pick<JobOptions, keyof JobSettings | 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'> {
-  /** Waits for all jobs even if some fail, and returns their outcomes as `Promise.allSettled` does. */
+  /**
+   * Waits for all jobs even if some fail, and returns `{ status, value }` or `{ status, reason }` for each, as
+   * `Promise.allSettled` does.
+   */
   readonly allSettled?: boolean
-  /** The step's compensation. Unfinished jobs are cancelled before it runs. */
+  /**
+   * The step's compensation. Its `result` is the array that the step returned, if the step completed. The unfinished
+   * jobs are cancelled first, and `undo` is called once their handlers have stopped.
+   */
   readonly undo?: Undo<NotInferred<Results>>
 }
 

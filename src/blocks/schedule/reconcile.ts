@@ -27,7 +27,11 @@ export interface Reconciliation<Value> {
   readonly source: (signal: AbortSignal) => ComparedEntries<Value> | Promise<ComparedEntries<Value>>
   /** Lists all entries that should match the source. They are held in memory. */
   readonly target: (signal: AbortSignal) => ComparedEntries<Value> | Promise<ComparedEntries<Value>>
-  /** Repairs one difference in the target. If the difference remains, it is called again in the next run. */
+  /**
+   * Repairs one difference `{ key, source, target }`, in which a side is `undefined` if it lacks the key. If the
+   * difference remains, it is called again in the next run. If it throws, the other differences are still repaired, and
+   * the run is recorded as failed.
+   */
   readonly mend: (difference: Difference<Value>, signal: AbortSignal) => unknown
   /** The delay before differences are checked a second time, because an update may be in flight (default 5,000). */
   readonly settleMs?: number

@@ -28,8 +28,9 @@ import type { ScheduledRun } from './scheduled-run.ts'
 
 export interface ScheduleOptions extends TimingOptions {
   /**
-   * The time limit of a run. When it passes, `run.signal` is aborted and the run is recorded as failed, which fences off
-   * its later writes. By default there is no limit, and a handler that never returns blocks all later runs.
+   * The time limit of a run. When it passes, `run.signal` is aborted and the run is recorded as failed, which fences
+   * off its later writes with `tx.confirm(run)` or `{ holding: run }`. By default there is no limit, and a handler that
+   * never returns blocks all later runs.
    */
   readonly timeoutMs?: number | undefined
   /** How long the next run waits for a handler that has timed out and has not returned (default 30,000). */

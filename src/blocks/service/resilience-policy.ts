@@ -24,10 +24,11 @@ export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   readonly name?: string
   /**
    * Pass the result of `open()` to make the circuit breaker visible in the dashboard and in `dure chaos`. The `name`
-   * option is then required, and must be a valid service name.
+   * option is then required, and must be a valid service name. The breaker is shown for up to an hour after its last
+   * change. An open one disappears 20 seconds after its process has ended.
    */
   readonly reportTo?: { readonly store: KeyValueStore }
-  /** The timeout for all attempts together (default 5,000). */
+  /** The timeout for the wait in the queue and all attempts together (default 5,000). */
   readonly timeoutMs?: number
   /**
    * The maximum number of attempts (default 1). Raise it only if the function is idempotent. Retries use exponential
@@ -41,7 +42,10 @@ export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   readonly isFailure?: (error: unknown) => boolean
   /** Called when the circuit breaker changes its state. */
   readonly onBreaker?: (state: BreakerState) => void
-  /** With `concurrency: 'adaptive'`, called when latency stays high even at the lowest concurrency limit. */
+  /**
+   * With `concurrency: 'adaptive'`, called when latency stays high for 30 seconds at the lowest limit, and becomes the
+   * new baseline.
+   */
   readonly onTrouble?: OnTrouble
 }
 

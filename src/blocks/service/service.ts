@@ -30,8 +30,9 @@ export interface RegisterOptions {
 
 export interface ServiceOptions extends BulkheadOptions {
   /**
-   * Called when the calls of this process deviate from their baseline: the rate is much higher or lower, latency is
-   * higher, or more calls fail. Pass `webhook(url)` to alert an administrator.
+   * Called once when this object's calls differ from those of the last hour for 30 seconds: their rate rises by 50% or
+   * halves, their latency more than doubles, or their error rate rises by 5 percentage points. Nothing is reported in
+   * the first ten minutes, without calls, or for a difference of a few calls. Pass `webhook(url)` to alert an operator.
    */
   readonly onTrouble?: OnTrouble
 }
@@ -88,7 +89,8 @@ export class Service {
   /**
    * Registers this process as an instance until the result is disposed, the client is closed, or the process crashes or
    * loses its connection to the store. Disposing takes a second, in which callers stop sending. Close the server
-   * afterwards.
+   * afterwards. Closing the client waits for that second too. A `url` with credentials is rejected, because every
+   * caller could read them.
    */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
     checkOptionNames(this.#context, options, { call: 'service.register', names: registerNames })
@@ -103,8 +105,9 @@ export class Service {
   }
 
   /**
-   * Like the standard `fetch`, with a path instead of a URL. It is bound, so it can be passed to a client:
-   * `hc<Payments>('/', { fetch: payments.fetch })`.
+   * Like the standard `fetch`, with a path instead of a URL, and with `timeoutMs` (default 5,000) and `idempotencyKey`.
+   * Its arguments are captured at the call, and credentials in its URL are sent as basic authentication. It is bound,
+   * so it can be passed to a client: `hc<Payments>('/', { fetch: payments.fetch })`.
    *
    * Errors: `unavailable` if no instance is registered or reachable, `timeout`, and `overloaded` beyond `concurrency`
    * and `waiting`. Their `outcome` says whether the request may have taken effect. An HTTP error

@@ -10,9 +10,11 @@ export interface PublishedEvent<Data> {
   readonly id: string
   /** The ordering key. Events with the same key are delivered in publication order. */
   readonly key: string
+  /** The event's payload. */
   readonly data: Data
   /** The position after this event. `read({ from: event.cursor })` continues from there. */
   readonly cursor: string
+  /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
   /** The headers that the publisher has set, if any. For a Kafka record of another program, all of them, as UTF-8. */
   readonly headers?: Readonly<Record<string, string>>

@@ -97,13 +97,16 @@ export interface ReadTopicOptions {
   readonly from?: string
   /** Whether to wait for new events (default true). If false, the iteration ends at the current end of the topic. */
   readonly follow?: boolean
+  /** Ends the iteration. */
   readonly signal?: AbortSignal
 }
 
 const readNames: Names<ReadTopicOptions> = { from: true, follow: true, signal: true }
 
 export interface TxPublishOptions {
+  /** Deduplicates the event, as in `topic.publish`. */
   readonly idempotencyKey?: string | undefined
+  /** Strings that consumers receive in `event.headers`, as in `topic.publish`. */
   readonly headers?: PublishOptions['headers']
 }
 

@@ -34,7 +34,10 @@ export interface TransactOptions extends SessionOptions {
    * without running the function, even if it is a different function. Give each transaction its own key.
    */
   readonly idempotencyKey?: string | undefined
-  /** Claims, such as a lock or a leadership. The transaction commits only if all of them are still held. */
+  /**
+   * One or more claims, such as a lock, a leadership, a job or a step. The commit fails with `lease-lost` unless all of
+   * them are still held.
+   */
   readonly holding?: Claim | readonly Claim[]
   /**
    * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other

@@ -8,10 +8,11 @@ export interface CassandraOptions {
   readonly endpoints: readonly string[]
   /** The data center whose nodes are queried (default `datacenter1`). */
   readonly dataCenter?: string
-  /** The Cassandra keyspace that holds all data (default `dure`). */
+  /** The Cassandra keyspace (default `dure`). Its table `items` holds all Dure keyspaces. */
   readonly keyspace?: string
   /**
-   * N, the replication factor of a new keyspace, and the least that an existing one must have; 3 by default. Pass 1 for a
+   * N, the replication factor, summed over all data centers (default 3). An existing keyspace may have more replicas,
+   * but not fewer. If the cluster has too few nodes for a quorum, calls fail at once with `invalid`. Pass 1 for a
    * single node.
    */
   readonly copies?: number
@@ -22,20 +23,26 @@ export interface CassandraOptions {
    */
   readonly localQuorum?: boolean
   /**
-   * W, the number of replicas that must store a write before it is acknowledged. Setting this or `read`
-   * selects last-write-wins, and the other option then defaults to a majority.
+   * W, the number of replicas that must store a write before it is acknowledged. Setting this or `read` selects
+   * last-write-wins, and the other option then defaults to a majority. For both, the values 1, 2, 3, a majority and all
+   * replicas map to `ONE`, `TWO`, `THREE`, `QUORUM` and `ALL`.
    */
   readonly write?: number
   /** R, the number of replicas that a read queries. */
   readonly read?: number
   /**
-   * The number of partitions that keys are spread over (default 256), fixed when the table is created. A
-   * range read queries all of them.
+   * The number of Cassandra partitions that keys are spread over (default 256, at most 65,536). It is fixed when the
+   * table is created, so plan one per 100 MB. A range read queries all of them.
    */
   readonly buckets?: number
+  /** The user, if Cassandra has authentication enabled. */
   readonly username?: string
+  /** The password of `username`. */
   readonly password?: string
-  /** A node's certificate must name its IP address or one of the hosts in `endpoints`, unless `servername` is set. */
+  /**
+   * Options for Node's `tls.connect`. Each node's certificate must name its IP address or a host in `endpoints`, so
+   * list every node that has a name of its own. `servername` sets one name for all.
+   */
   readonly tls?: ConnectionOptions
 }
 

@@ -3,14 +3,15 @@ import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export interface EtcdOptions {
-  /** Some or all of the members, as `host:port`. The prefix `https://` enables TLS. */
+  /** Some or all of the members, as `host:port`. The prefix `https://` enables TLS with the system's certificate authorities. */
   readonly endpoints: readonly string[]
   /** Required, together with `password`, if etcd has authentication enabled. */
   readonly username?: string
+  /** The password of `username`. */
   readonly password?: string
   /**
-   * PEM-encoded TLS settings. If present, all connections use TLS. Set both `cert` and `key` if etcd requires
-   * client certificates.
+   * `{ ca, cert, key, servername }`, with the certificates and the key in PEM. If present, all connections use TLS. Set
+   * both `cert` and `key` if etcd requires client certificates.
    */
   readonly tls?: EtcdTls
   /** A prefix for every key, so that several programs can share one etcd. Empty by default. */

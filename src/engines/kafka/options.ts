@@ -15,7 +15,12 @@ export interface KafkaOptions {
    * nearest `'number'`. By default it is a number, and Dure logs a warning.
    */
   readonly largeIntegers?: 'string' | 'number'
+  /**
+   * Options for Node's `tls.connect`. `{}` enables TLS. `ssl`, as other clients call it, is ignored with a process
+   * warning, like every unknown option.
+   */
   readonly tls?: ConnectionOptions
+  /** `{ mechanism, username, password }`, with the mechanism PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. */
   readonly sasl?: {
     readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
     readonly username: string

@@ -19,7 +19,10 @@ interface SchemaOption {
 export interface PostgresOptions extends SchemaOption {
   /** A URL as `psql` reads it: `postgres://user:password@host:5432/database`. It may list several hosts. */
   readonly url: string
-  /** The URLs of the standby servers. They are used only to find the new primary after a failover, never for reads. */
+  /**
+   * With `url`: the URLs of the standby servers. They are used only to find the new primary after a failover, never for
+   * reads.
+   */
   readonly replicas?: readonly string[]
   readonly pool?: undefined
 }

@@ -138,13 +138,16 @@ export interface ExtentOptions extends CallOptions {
 }
 
 export interface ReadLogOptions {
+  /** The position at which the read starts. */
   readonly from: LogPosition
   /**
    * Set if the application saved `from`, so that a restore may have lost the events before it. A log in a key-value
    * store then throws `compacted` if it ends before `from`.
    */
   readonly isSavedCursor?: boolean | undefined
+  /** The position at which the read ends. */
   readonly to?: LogPosition | undefined
+  /** Ends the read. */
   readonly signal?: AbortSignal | undefined
   /**
    * Called and awaited when the reader passes a gap: offsets that hold no events, such as Kafka's transaction markers.

@@ -260,12 +260,12 @@ export interface ReadOptions extends SessionOptions {
  * error.
  */
 export interface WriteOptions extends SessionOptions {
-  /** Applies the write only if the key has this version (compare-and-set). See `put`. */
+  /** Applies the write only if the key has this version (compare-and-set), and otherwise throws `comparison-failed`. */
   readonly ifVersion?: Version
   /**
    * Deduplicates retries, including those from another process: writes with the same idempotency key (1 to 128
-   * characters) are applied at most once. If the `ifVersion` comparison failed, the next attempt may reuse the
-   * idempotency key with a different value and version.
+   * characters) are applied at most once while that key is kept. If the `ifVersion` comparison failed, the next attempt
+   * may reuse the idempotency key with a different value and version.
    */
   readonly idempotencyKey?: string | undefined
   /**
@@ -290,12 +290,14 @@ export interface PutOptions extends WriteOptions, Expiry {}
 export interface Expiry {
   /**
    * Time to live, from `limits.ttlMsMin` to `limits.ttlMsMax`. The value is deleted soon after this time, and never
-   * before. The store measures the time; a clock change or a leader change can only delay the expiry.
+   * before. The store measures the time; a clock change or a leader change can only delay the expiry. Leaderless
+   * keyspaces, Cassandra and a closed directory rely on wall clocks instead.
    */
   readonly ttlMs?: number | undefined
   /**
    * Attaches the key to a lease of the same store, so that it is deleted when the lease ends. If the lease has already
-   * ended, the put throws `lease-lost` with the outcome `failed`.
+   * ended, the put throws `lease-lost` with the outcome `failed`. A later `put` without `ttlMs` or `lease` makes the
+   * entry permanent.
    */
   readonly lease?: Lease | undefined
 }
@@ -303,6 +305,7 @@ export interface Expiry {
 export interface WatchOptions {
   /** Resumes after this cursor. By default the watch starts at the current position. */
   readonly from?: Cursor | undefined
+  /** Ends the watch. */
   readonly signal?: AbortSignal | undefined
 }
 

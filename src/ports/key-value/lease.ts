@@ -26,11 +26,16 @@ export type FencingToken = Branded<number, 'FencingToken'>
 export interface Lease extends AsyncDisposable {
   /** Opaque identifier, used in logs and in the HTTP API. */
   readonly id: string
+  /** A fencing token that increases with every lease. */
   readonly token: FencingToken
+  /** Time from the last keep-alive until the lease expires. */
   readonly ttlMs: number
-  /** Aborts with a `lease-lost` error when the lease is lost, may have been lost, or is released. */
+  /**
+   * Aborts with a `lease-lost` error when the lease is lost, may have been lost, or is released, and no later than the
+   * store can expire it.
+   */
   readonly signal: AbortSignal
-  /** Releases the lease. Its keys are deleted before the call returns. Calling it again is safe. */
+  /** Releases the lease. Its keys are deleted before the call returns. Calling it again is safe. `await using` calls it. */
   release(options?: CallOptions): Promise<void>
 }
 

@@ -26,6 +26,7 @@ export interface TestClusterOptions {
  * Nodes are numbered from 1. A method throws `invalid` if the node does not exist or is in the wrong state.
  */
 export interface TestCluster extends AsyncDisposable {
+  /** The numbers of the nodes. */
   readonly nodes: readonly number[]
   /** The seed that reproduces a simulated cluster's run. Undefined for a cluster of real processes. */
   readonly seed: number | undefined
@@ -39,22 +40,26 @@ export interface TestCluster extends AsyncDisposable {
    * throws `unsupported`, because the tested services run in real time.
    */
   readonly underTest: ClusterUnderTest
-  /** Opens a client of the whole cluster, or of one node. Closing the cluster also closes the client. */
+  /** Opens a client of the whole cluster, or with `{ node }` of one node. Closing the cluster also closes the client. */
   open(options?: { readonly node?: number }): Promise<Dure>
-  /** Returns the leader among the given nodes (default all), waiting until there is one. */
+  /** Waits for a leader, and returns its number. `{ among: [2, 3] }` asks only those nodes. */
   leader(options?: { readonly among?: readonly number[]; readonly timeoutMs?: number }): Promise<number>
-  /** Kills a node immediately, as a power failure would. */
+  /** Kills a node immediately, as a power failure would. A real process gets SIGKILL. */
   kill(node: number): Promise<void>
-  /** Starts a node that was killed. */
+  /** Starts a node that was killed, on the same data. */
   start(node: number): Promise<void>
   /** Freezes a node, which keeps its memory and connections. */
   pause(node: number): Promise<void>
+  /** Resumes a node that was paused. */
   resume(node: number): Promise<void>
   /** Partitions the nodes into groups; a node in no group is isolated. Clients still reach all nodes. */
   partition(groups: readonly (readonly number[])[]): Promise<void>
   /** Ends all network partitions. */
   heal(): Promise<void>
-  /** Sleeps on the cluster's clock. Virtual time passes without a real wait. */
+  /**
+   * Sleeps on the cluster's clock. Virtual time passes without a real wait. Any length works, but every heartbeat is
+   * simulated, so use `testDure` for hours and days.
+   */
   sleep(delayMs: number): Promise<void>
   /**
    * Runs part of a test, and prints the cluster's failure report if it throws. In a simulated cluster, virtual time

@@ -33,27 +33,35 @@ const RECOVERY_FACTOR = 10
 export type AppProcesses<World> = AppProcess<World> | Readonly<Record<string, AppProcess<World>>>
 
 export interface CrashTest<World, Result> extends VirtualTimeOptions {
-  /** Creates the outside world, such as fakes of other services. It survives crashes, and is new in each run. */
+  /**
+   * Creates the outside world, such as fakes of other services. It survives crashes, and is new in each run. The other
+   * functions get it as `world`. With the option `sql`, it receives a pool for creating tables, which works until it
+   * returns.
+   */
   readonly setup?: () => World | Promise<World>
-  /** Starts the workers of a process. Faults apply only to this code. It is called again after each crash. */
+  /**
+   * `app(dure, world)` starts the workers of a process, and is called again after each crash. Faults apply only to this
+   * code. An object of such functions starts several processes.
+   */
   readonly app: AppProcesses<World>
   /**
-   * A newer version of `app`, for testing upgrades. The scenario is rerun once for each write of the application, and
-   * switches to this version right after that write.
+   * A newer version of `app`, or of some of its processes, for testing upgrades. The scenario is rerun once for each
+   * write of the application, and switches to this version right after that write.
    */
   readonly deploy?: AppProcesses<World>
-  /** Acts as the user: starts the work, and may wait for it. Virtual time advances automatically. */
+  /** `run(dure, world)` acts as the user: it starts the work, and may wait for it. Virtual time advances automatically. */
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
   /**
-   * Checks the outcome, and throws or returns false if it is wrong. It receives the result of `run`, and is called
+   * `check(dure, world, result)` throws or returns false if the outcome is wrong. It receives the result of `run`, and is called
    * `settleMs` after `run` has returned and the last fault is over.
    */
   readonly check: (dure: TestDure, world: World, result: Result) => unknown
-  /** The kinds of faults to inject (default: all). */
+  /** The faults to inject: some of `crash-before`, `crash-after`, `lose-response`, `pause` and `deploy` (default all). */
   readonly faults?: readonly CrashFault[]
   /**
    * Adds a run for each step of a saga, in which every attempt of that step throws the error that this returns, and the
-   * handler is not called. Return an error of `undoOn` to test the compensations, or undefined to leave a step out.
+   * handler is not called. It receives `{ saga, step }`. Return an error of `undoOn` to test the compensations, or
+   * undefined to leave a step out.
    *
    * ```ts
    * failSteps: () => new Declined()
@@ -69,7 +77,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
    * Virtual time that passes before `check` is called, so that retries and failovers can finish (default two minutes).
    */
   readonly settleMs?: number
-  /** Virtual time after which a `run` that has not finished fails (default a year). */
+  /** Virtual time after which a `run` or `check` that has not finished fails (default a year). */
   readonly timeoutMs?: number
   /** Replays one run, and shows its whole timeline. A failure report gives the value to pass here. */
   readonly only?: number | readonly [number, number]

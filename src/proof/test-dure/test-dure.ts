@@ -74,7 +74,11 @@ export class TestDure extends Dure {
     this.#ownsClock = role === 'owns the clock'
   }
 
-  /** This process's `pg` pool, connected to the database of the option `sql`. Pass it to your ORM. */
+  /**
+   * This process's `pg` pool, connected to the database of the option `sql`. Pass it to your ORM. It throws `invalid`
+   * without that option. If a statement could not be simulated, the next `advance`, `drain` or `close` throws
+   * `unsupported`.
+   */
   get sql(): SqlPool {
     return (
       this.#process.sql?.pool ??
@@ -84,7 +88,7 @@ export class TestDure extends Dure {
 
   /**
    * Moves the clock forward, and runs everything that falls due on the way, in order: delays, retries, timeouts,
-   * schedules, sleeps and expiries. Idle time is skipped.
+   * schedules, sleeps and expiries. Idle time is skipped. It throws `invalid` in a handler.
    */
   async advance(durationMs: number): Promise<void> {
     checkDuration('the argument of advance', durationMs)

@@ -18,7 +18,7 @@ const TICK_MS = 100
 
 /** The options that `testDure` and `crashTest` share. */
 export interface VirtualTimeOptions {
-  /** The time at which the virtual clock starts (default 2030-01-01T00:00:00Z). */
+  /** The time at which the virtual clock starts: a `Date`, or milliseconds since 1970 (default 2030-01-01T00:00:00Z). */
   readonly now?: Date | number | undefined
   /** Determines generated ids and jitter (default 1). */
   readonly seed?: number | undefined
@@ -29,7 +29,10 @@ export interface VirtualTimeOptions {
   readonly realWaitMs?: number | undefined
   /** Wraps every handler, like the option of `open`. */
   readonly around?: Around | undefined
-  /** Creates the database behind `dure.sql`, whose transactions `{ tx }` accepts: `() => new PGlite()`. Dure closes it. */
+  /**
+   * Creates the database behind `dure.sql`, whose transactions `{ tx }` accepts: `() => new PGlite()`. Dure closes it.
+   * It needs the package `pg`.
+   */
   readonly sql?: OpenPGlite | undefined
 }
 

@@ -13,6 +13,7 @@ import type { Budget } from './verdict/budget.ts'
 import type { CheckResult } from './verdict/verdict.ts'
 
 export interface CheckHistoryOptions extends CheckRequest {
+  /** Limits the search steps and the memory of the check. */
   readonly budget?: Budget
 }
 

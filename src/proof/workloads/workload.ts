@@ -92,6 +92,7 @@ export interface WorkloadClient {
 }
 
 export interface InvokeOptions {
+  /** Time limit of the request. */
   readonly timeoutMs: number
 }
 

@@ -16,9 +16,11 @@ export interface NemesisCounts {
 }
 
 export interface NemesisOptions {
+  /** The virtual time until which faults are injected. */
   readonly untilMs: number
   /** Fault injection continues past `untilMs` until this function returns true, but no longer than `atMostMs`. */
   readonly enough?: (counts: NemesisCounts) => boolean
+  /** The limit up to which `enough` can extend the fault injection. */
   readonly atMostMs?: number
 }
 

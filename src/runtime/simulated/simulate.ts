@@ -17,8 +17,12 @@ export interface SimulateOptions {
   readonly durationMs?: number
   /** A scenario fails if it has not ended after this much virtual time (default: `durationMs` plus 60,000 ms). */
   readonly limitMs?: number
-  /** With `swarm`, the default, each seed determines which faults occur and how severe they are. */
+  /**
+   * With `swarm`, the default, each seed determines which faults occur and how severe they are. `none` injects no
+   * faults, and a `FaultPlan` chooses them.
+   */
   readonly faults?: 'none' | 'swarm' | FaultPlan
+  /** Describes a network message in a few words, for the event diagram of a failure. */
   readonly describeMessage?: (message: Uint8Array) => string
   /** Returns instructions for replaying a failing seed, for example a command. */
   readonly replay?: (seed: number) => string

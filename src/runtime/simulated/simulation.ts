@@ -22,6 +22,7 @@ import { type EventKind, Trace } from './trace.ts'
 const TICK_PRIORITY = 2 ** 30
 
 export interface SimulationOptions {
+  /** Determines every random choice of the simulation. */
   readonly seed: number
   /** No faults by default. */
   readonly faults?: FaultPlan

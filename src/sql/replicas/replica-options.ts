@@ -14,6 +14,7 @@ export interface ReplicaOptions {
    * primary among all listed servers.
    */
   readonly primary: string
+  /** The URLs of the read replicas. */
   readonly replicas?: readonly string[]
   /** Maximum replication lag. A replica that is further behind serves no reads (default 10,000). */
   readonly lagMs?: number

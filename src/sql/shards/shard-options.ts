@@ -11,6 +11,7 @@ export interface MergeOptions {
    * order. A column may also be spelled in camelCase, if a library renames it so.
    */
   readonly orderBy?: string
+  /** Maximum number of rows in the merged result. */
   readonly limit?: number
   /**
    * Maps each aggregate column to the function that merges the shards' values, such as `{ total: 'sum' }`. Rows are

@@ -16,6 +16,7 @@ import type {
  * the `token` with each change, and refuse changes with a smaller one.
  */
 export interface Claim {
+  /** Aborts when the claim is lost or may be lost. Use it to stop work early. */
   readonly signal: AbortSignal
   /** The fencing token: greater than the token of every previous holder. */
   readonly token: number

@@ -20,6 +20,7 @@ import { waitForChange } from './wait-for-change.ts'
 export interface AwaitOptions {
   /** Maximum time to wait for a worker to produce the result. There is no limit by default; 0 checks once. */
   readonly waitMs?: number
+  /** Aborts the wait. */
   readonly signal?: AbortSignal
 }
 

@@ -6,8 +6,8 @@ import type { IndexValue } from './index-value.ts'
 /** Declares a secondary index of a keyspace. */
 export interface IndexDefinition<Value, By = IndexValue> {
   /**
-   * Computes the index value of a row, or undefined to leave the row out. It must be synchronous, and depend only on its
-   * arguments.
+   * `by(value, key)` returns the index value of a row, or `undefined` to leave the row out. It must be synchronous, and
+   * depend only on its arguments. It receives the value as `get` would return it.
    */
   readonly by: (value: Value, key: string) => (By & IndexValue) | undefined
   /** Rejects a write with `not-unique` if another row has the same index value. */

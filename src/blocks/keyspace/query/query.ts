@@ -29,15 +29,19 @@ export interface QueryOptions<Value, Indexes = any> extends ReadOptions {
   /** Reads only the keys that start with this string. */
   readonly prefix?: string | undefined
   /**
-   * A condition such as `'price < 500'`, which a cluster's nodes can evaluate, or a function, which runs in this
-   * process. Build a condition that contains a user's input with the `condition` tag. By default all entries match.
+   * A condition such as `'price < 500'`, which a cluster's nodes can evaluate, or a function of the value and the key,
+   * which runs in this process. Build a condition that contains a user's input with the `condition` tag. By default all
+   * entries match.
    */
   readonly where?: string | ((value: Value, key: string) => boolean) | undefined
-  /** The fields to sort by, such as `createdAt:desc` or `address.city,name`. The default is key order. */
+  /**
+   * The fields to sort by, such as `createdAt:desc` or `address.city,name`. The default is key order. Strings compare
+   * as with JavaScript's `<`, and entries without the field come last.
+   */
   readonly sort?: string | undefined
   /** The page size (default 100, at most 10,000). */
   readonly limit?: number | undefined
-  /** The `next` token of the previous page. */
+  /** The `next` token of the previous page. It is valid in any process, also after partitions are split or moved. */
   readonly after?: string | undefined
   /**
    * Skips the partitions that do not respond within `timeoutMs`, and lists them in `missing`. By default the query

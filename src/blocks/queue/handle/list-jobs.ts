@@ -47,10 +47,13 @@ const BYTES_PER_COST = 500
 export interface ListJobsOptions extends CallOptions {
   /** By default, jobs in all states are listed. */
   readonly state?: JobPhase | undefined
+  /** Lists only the jobs with this name. */
   readonly name?: string | undefined
+  /** Lists only the jobs with this key. */
   readonly key?: string | undefined
   /** Lists the ended jobs by the time of their end, the latest first. It needs the queue's `history`. */
   readonly newestFirst?: boolean | undefined
+  /** Maximum number of jobs to list. */
   readonly limit?: number | undefined
   /** Continues after the job with this `cursor`. */
   readonly after?: string | undefined

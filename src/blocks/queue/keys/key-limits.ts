@@ -32,13 +32,13 @@ export interface PerKey {
 /** The options of a queue or a saga that concern keys. */
 export interface KeyOptions<Data> {
   /**
-   * Returns the key of a job, such as its tenant. Workers serve the keys in round-robin order, so the backlog of one key
-   * does not delay the others. A job without a key (`undefined`) is not limited.
+   * Returns the key of a job or a saga run, such as its tenant. Workers serve the keys in round-robin order, so the
+   * backlog of one key does not delay the others. Work without a key (`undefined`) is not limited.
    */
   readonly key?: ((data: Data) => string | undefined) | undefined
   /**
-   * Concurrency and rate limits for each job key. They are stored when a worker starts, and then applied by all
-   * workers. `{}` removes the stored limits.
+   * The limits `concurrency` and `perSecond` for each key, across all workers (none by default). They are stored when a
+   * worker starts, and then applied by all workers. `{}` removes the stored limits.
    */
   readonly perKey?: PerKey | undefined
 }

@@ -24,7 +24,7 @@ export interface RemoteClaimOptions extends CallOptions {
   readonly attempts?: number | undefined
   /** How often the lease of a job may end without using an attempt (default 0), as in `queue.work`. */
   readonly crashes?: number | undefined
-  /** A fixed delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
+  /** A fixed delay before a retry: a number, not a function. The default is that of `queue.work`. */
   readonly backoffMs?: number | undefined
   /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number | undefined

@@ -31,15 +31,21 @@ export interface PutScheduleOptions extends TimingOptions, JobSettings, Schedule
   /** With `skip`, an occurrence adds no job while the schedule's previous job has not ended. The default is `allow`. */
   readonly overlap?: 'allow' | 'skip' | undefined
   /**
-   * Spreads the load of schedules that have the same times: each job is delayed by a fixed amount between 0 and this
-   * value, derived from the schedule's id.
+   * Delays each job by a fixed amount between 0 and this value (default 0), derived from the schedule's id. Use it when
+   * thousands of schedules name the same time.
    */
   readonly spreadMs?: number | undefined
   /** The priority of the jobs, from -9 to 9 (default 0). */
   readonly priority?: number | undefined
-  /** The fairness key of the jobs, as in `queue.add`. It overrides the result of the queue's `key` function. */
+  /**
+   * The fairness key of the jobs, as in `queue.add`. It overrides the result of the queue's `key` function, which is
+   * applied once, by `put`.
+   */
   readonly key?: string | undefined
-  /** A job expires unless it starts within this time after its occurrence, also if no worker was running then. */
+  /**
+   * A job expires unless it starts within this time after its occurrence plus the delay of `spreadMs`, also if no
+   * worker was running then.
+   */
   readonly expiresInMs?: number | undefined
 }
 

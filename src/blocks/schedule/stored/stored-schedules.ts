@@ -74,6 +74,7 @@ export interface ListSchedulesOptions extends CallOptions {
   readonly prefix?: string | undefined
   /** Starts after this id. Pass the last id of the previous page. */
   readonly after?: string | undefined
+  /** Maximum number of schedules to list. */
   readonly limit?: number | undefined
 }
 

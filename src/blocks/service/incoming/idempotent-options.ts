@@ -3,9 +3,10 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
 export interface IdempotentOptions<Request> {
   /**
-   * Identifies the caller, for example by user id. It must return the same value on every attempt, because a stored
-   * response is replayed only to the caller that first received it. By default, the `authorization` header identifies
-   * the caller. Set this option if you authenticate by cookie, or by a token that may be renewed between attempts.
+   * Identifies the caller, for example by user id: a string or a number, or a promise of one. It must return the same
+   * value on every attempt, because a stored response is replayed only to the caller that first received it. By
+   * default, the `authorization` header identifies the caller. Set this option if you authenticate by cookie, or by a
+   * token that may be renewed between attempts.
    *
    * With this option, each caller has its own keys, and `currentCall().idempotencyKey` is a hash of caller and key.
    * Authentication must run first. If the result is `undefined`, `null` or `''`, the handler still runs once per key,

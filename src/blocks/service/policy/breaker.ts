@@ -11,7 +11,10 @@ export interface BreakerOptions {
   readonly failureRate?: number
   /** The minimum number of calls in 10 seconds before the circuit breaker can open (default 20). */
   readonly callsMin?: number
-  /** How long the circuit breaker stays open at first (default 5,000). Each failed trial doubles it, up to a minute. */
+  /**
+   * How long the circuit breaker stays open before it becomes half-open (default 5,000). Three successful trial calls
+   * then close it. Each failed trial doubles this time, up to a minute.
+   */
   readonly restMs?: number
 }
 

@@ -5,8 +5,9 @@ import type { CallOutcome } from './breaker.ts'
 
 export interface BulkheadOptions {
   /**
-   * The maximum number of calls in flight (default 100). `'adaptive'` adjusts the limit to the highest concurrency that
-   * does not increase latency.
+   * The bulkhead: the maximum number of calls in flight (default 100). A guarded function counts until it returns, even
+   * after a timeout. `'adaptive'` adjusts the limit to the highest concurrency that does not increase latency, and
+   * lowers it, down to two, while more than 10% of the calls fail.
    */
   readonly concurrency?: number | 'adaptive'
   /** The maximum number of calls that wait in the queue (default 100). Further calls fail with `overloaded`. */

@@ -38,15 +38,16 @@ export interface AdminAuditRecord {
 
 export interface AdminOptions<Request> {
   /**
-   * Decides whether a request is allowed. It is called for every request, before the body is read. If it throws, the
-   * request is not served and the error goes to the framework's error handler.
+   * Receives the request and an `AdminOperation` (`id`, `access`, `params`), and returns an `AdminDecision`: `true` or
+   * `{ user }` allows the request. It is called for every request, before the body is read. If it throws, the request
+   * is not served and the error goes to the framework's error handler.
    */
   readonly authorize: (request: Request, operation: AdminOperation) => AdminDecision | Promise<AdminDecision>
   /** Refuses every change, whatever `authorize` returns (default false). */
   readonly readOnly?: boolean | undefined
   /**
-   * Called with the audit record of each request that changes data. By default, the records go to the Dure client's
-   * logger.
+   * Receives an `AdminAuditRecord` (`operation`, `user`, `details`, `status`) and the request, after each request that
+   * changes data. By default, the records go to the Dure client's logger.
    */
   readonly onAudit?: ((record: AdminAuditRecord, request: Request) => unknown) | undefined
   /**

@@ -19,7 +19,7 @@ const BEGIN_MS = 30_000
 const ROLLBACK_MS = 2_000
 
 export interface StoreTransactionOptions {
-  /** By default, that of the server. */
+  /** `'read committed'`, `'repeatable read'` or `'serializable'`. The default is that of the server. */
   readonly isolation?: (typeof ISOLATION_LEVELS)[number] | undefined
   /** How long to wait for the transaction to begin: for a free connection, a move or an outage. The default is 30,000. */
   readonly timeoutMs?: number | undefined

@@ -39,6 +39,7 @@ export interface TransactionsOptions extends RegisterOptions {
   readonly workload: TransactionsWorkload
   /** The claimed consistency model, by name or alias (default `serializable`). */
   readonly consistency?: ConsistencyModel | (string & {})
+  /** Limits the search steps and the memory of the check. */
   readonly budget?: Budget
   /** How many anomalies of each kind to explain (default 8). */
   readonly examplesMax?: number

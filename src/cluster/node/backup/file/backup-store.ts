@@ -18,6 +18,7 @@ export interface BackupOptions {
   readonly passphrase?: string
   /** How long the store may take to open its snapshots, 5,000 by default. Writing the file has no limit. */
   readonly timeoutMs?: number | undefined
+  /** Aborts the backup. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -38,6 +38,7 @@ import { SlotConnection } from './slot-connection.ts'
 
 export interface ShardedMariadbOptions
   extends Omit<ReplicatedMariadbOptions, 'kind' | 'primary' | 'replicas'> {
+  /** Selects MariaDB instead of PostgreSQL. */
   readonly kind: 'mariadb'
   /** The shards by name, each a URL or a primary with replicas. Names must not change. */
   readonly shards: Readonly<Record<string, string | Pick<ReplicatedMariadbOptions, 'primary' | 'replicas'>>>
