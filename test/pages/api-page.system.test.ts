@@ -89,4 +89,5 @@ test('the listing of options has the types and doc comments of each entry', () =
   expect(listing).toMatch(/^\| `concurrency` \| `number` \| Maximum number of jobs/m)
   expect(listing).toMatch(/^### `OpenOptions`\n\n(\|.*\n)*\| `connect` \|/m)
   expect(listing).toMatch(/^\| `ttlMs` \(required\) \|/m)
+  expect(listing.match(/^.*\| {2}\|$/gm), 'give these options a doc comment').toBeNull()
 })

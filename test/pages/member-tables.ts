@@ -1,0 +1,55 @@
+// Writes the tables between `<!-- options: … -->` or `<!-- members: … -->` and `<!-- end -->`. CONTRIBUTING.md has the syntax.
+import { type Member, markdownTable, membersOf } from './members.ts'
+import { readExports } from './public-calls.ts'
+
+/** The members of each type, by the name under which it is exported. */
+export type Types = ReadonlyMap<string, readonly Member[]>
+
+/** Only table rows may follow a marker, so that a missing end cannot make a rewrite delete text. */
+const TABLE = /^<!-- (options|members): (.+) -->\n((?:\|.*\n|\n)*)(<!-- end -->)?/gm
+
+/** Reads the types that the pages name. If several entry points export a name, the first one counts. */
+export function readTypes(root: string, pages: readonly string[]): Types {
+  const markers = pages.flatMap((page) => [...page.matchAll(TABLE)])
+  const unread = new Set(markers.flatMap(([, , terms]) => terms!.match(/\b[A-Z]\w*/g) ?? []))
+  return new Map(
+    readExports(root, ({ name, symbol, checker }) =>
+      unread.delete(name) ? [[name, membersOf(symbol, checker)] as const] : [],
+    ),
+  )
+}
+
+export const withTables = (page: string, types: Types): string =>
+  page.replace(TABLE, (_table, kind: string, terms: string, oldRows: string, end?: string) => {
+    const marker = `<!-- ${kind}: ${terms} -->`
+    if (end === undefined) throw new Error(`${marker} has no end: put <!-- end --> after its table`)
+    // A doc comment cannot link to a page, so the page owns the link on each name.
+    const links = new Map(
+      Array.from(oldRows.matchAll(/^\| \[`(\w+)[^`]*`\]\(([^)]+)\)/gm), ([, name, href]) => [name, href]),
+    )
+    const rows = select(terms, types).map(({ name, parameters, isRequired, meaning }) => {
+      if (meaning === '') throw new Error(`${marker} lists ${name}, which has no doc comment: write one`)
+      const code = parameters === undefined ? `\`${name}\`` : `\`${name}(${parameters})\``
+      const label = links.has(name) ? `[${code}](${links.get(name)})` : code
+      return [kind === 'options' && isRequired ? `${label} (required)` : label, meaning]
+    })
+    return [marker, markdownTable([kind === 'options' ? 'Option' : 'Member', 'Meaning'], rows), end].join(
+      '\n\n',
+    )
+  })
+
+/** `Type` and `Type.member` add rows. A leading `-` removes the rows of those names, and a trailing `?` makes them optional. */
+function select(terms: string, types: Types): Member[] {
+  const selected = new Map<string, Member>()
+  for (const term of terms.split(' ')) {
+    const [type, name] = term.replace(/^-|\?$/g, '').split('.')
+    const members = types.get(type!)?.filter((member) => name === undefined || member.name === name) ?? []
+    if (members.length === 0)
+      throw new Error(`the table "${terms}" names ${term}, which the package does not export`)
+    for (const member of members) {
+      if (term.startsWith('-')) selected.delete(member.name)
+      else selected.set(member.name, term.endsWith('?') ? { ...member, isRequired: false } : member)
+    }
+  }
+  return [...selected.values()]
+}
