@@ -127,7 +127,7 @@ export interface SagaWorkOptions {
   readonly onTrouble?: OnTrouble
   /**
    * For tests: replays the function from the beginning after each step, as a crash would. If the function is not
-   * deterministic (it calls other steps, or returns another result), the saga is compensated with an error that names
+   * deterministic (it calls other steps, or returns another result), the run fails with an error that names
    * the difference.
    */
   readonly replayEachStep?: boolean
