@@ -10,7 +10,7 @@ import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
-import { busyKeysSetup } from './jobs/generator.ts'
+import { busyKeysSetup, deadLettersOperation, deadLettersSetup } from './jobs/generator.ts'
 import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
@@ -19,6 +19,7 @@ import { runProgram } from './saga-replay/run-program.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
+import { breakerOperation, breakerSetup } from './topics/generator.ts'
 
 /** The features of a scenario, by the last digit of its seed. Few at a time, so that operations meet each other. */
 const MIXES: readonly Record<string, Feature>[] = [
@@ -49,6 +50,8 @@ const SOLOS: readonly Record<string, Feature>[] = [
   SAGA_REPLAY,
   { projectionDeploys },
   { jobs: { ...jobs, setup: busyKeysSetup } },
+  { jobs: { ...jobs, setup: deadLettersSetup, operation: deadLettersOperation } },
+  { topics: { ...topics, setup: breakerSetup, operation: breakerOperation } },
 ]
 const MILLION = 1_000_000
 

@@ -1,4 +1,4 @@
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { Operation, Setup } from './generator.ts'
 
 /** The lines of the trace at which a call began and ended. A call whose process crashed never ends. */
@@ -35,7 +35,7 @@ export interface History extends Setup {
 
 const hasFailed = ({ outcome = 'stored' }: Put): boolean => outcome !== 'stored'
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('blobs', {
   *'get finds the latest blob'({ puts, reads, deletions }) {
     for (const { key, from, to, found, atMs } of reads) {
       const candidates = puts.filter((put) => put.key === key && !hasFailed(put))
@@ -46,6 +46,7 @@ export const guarantees: Guarantees<History> = {
       const causes =
         found === undefined ? [...removals, ...expired] : candidates.filter((put) => put === puts[found])
       const before = [...candidates, ...removals].filter((write) => write.to < from)
+      if (candidates.some((put) => put.to < from)) yield APPLIED
       if (!causes.some((cause) => cause.from < to && before.every((write) => write.from <= cause.to)))
         yield `the get of ${key} in line ${from} found put ${found}`
     }
@@ -57,6 +58,7 @@ export const guarantees: Guarantees<History> = {
   }) {
     for (const { found, outcome, start, tookMs } of reads) {
       if (found === undefined || (outcome === 'snapshot-expired' && tookMs! >= graceMs)) continue
+      yield APPLIED
       if (typeof outcome === 'string') yield `reading put ${found} failed after ${tookMs} ms: ${outcome}`
       else if (!puts[found]!.content.subarray(start).equals(outcome!)) yield `put ${found} has other bytes`
     }
@@ -69,10 +71,13 @@ export const guarantees: Guarantees<History> = {
       )
       const mayBeLost = end.pauseMs >= resumeMs || rivals.some(({ options }) => options.resume)
       const allowed = [undefined, end.throws ? 'source' : 'stored', mayBeLost && 'lease-lost']
+      if (outcome !== undefined && !mayBeLost) yield APPLIED
       if (!allowed.includes(outcome)) yield `put ${id} ended as ${outcome}`
     }
   },
-  *'only the chunks of current blobs remain'({ surplusBytes }) {
+  *'only the chunks of current blobs remain'({ puts, surplusBytes }) {
+    // Of two puts of one key, at least one is not current.
+    if (new Set(puts.map(({ key }) => key)).size < puts.length) yield APPLIED
     if (surplusBytes !== 0) yield `the chunks have ${surplusBytes} bytes more than the blobs`
   },
-}
+})

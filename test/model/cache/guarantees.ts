@@ -1,6 +1,6 @@
 import type { CacheEntryOptions } from '../../../src/blocks/cache/entry-options.ts'
 import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/claim/claim-session.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { Process } from '../harness/world.ts'
 
 /** `line` is a line of the trace, which also orders the events of one millisecond. */
@@ -42,6 +42,9 @@ function* results({ lookups, sources }: History): Generator<[Lookup, Source]> {
   }
 }
 
+const hasSourceBefore = ({ sources }: History, key: string, line: number): boolean =>
+  sources.some((source) => source.key === key && source.line < line)
+
 /** Whether the caller has met two computations of other processes. It does not wait for the second. */
 function hasMetTwo({ sources, disconnected }: History, own: Source): boolean {
   const met = sources.filter(({ key, process, atMs, endedAtMs }) => {
@@ -53,24 +56,25 @@ function hasMetTwo({ sources, disconnected }: History, own: Source): boolean {
   return met.length >= 2
 }
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('cache', {
   *'a lookup returns a value of its key that has not expired'(history) {
     const { ttlMs, staleMs } = history.options
-    for (const [{ key, line, atMs }, source] of results(history))
+    for (const [{ key, line, atMs }, source] of results(history)) {
+      yield APPLIED
       if (source?.key !== key || atMs - source.endedAtMs > (source.ttlMs ?? ttlMs) + staleMs + history.skewMs)
         yield `lookup ${line} returned ${source?.line}`
+    }
   },
   *'no lookup returns an invalidated value'(history) {
     for (const [lookup, source] of results(history)) {
       if (history.disconnected.has(lookup.process)) continue
-      for (const { key, line, atMs } of history.invalidations)
-        if (
-          key === lookup.key &&
-          source.line < line &&
-          line < lookup.line &&
-          lookup.atMs - atMs >= history.options.localMs
-        )
+      for (const { key, line, atMs } of history.invalidations) {
+        if (key !== lookup.key || line >= lookup.line || lookup.atMs - atMs < history.options.localMs)
+          continue
+        if (hasSourceBefore(history, key, line)) yield APPLIED
+        if (source.line < line)
           yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
+      }
     }
   },
   *'no lookup returns a value from before the invalidation of a tag'(history) {
@@ -79,9 +83,12 @@ export const guarantees: Guarantees<History> = {
       const isJoined = source.process === lookup.process && source.endedAtMs >= lookup.atMs
       if (isJoined && history.disconnected.has(lookup.process)) continue
       const tags = [...(source.tags ?? []), ...(lookup.tags ?? [])]
-      for (const { key: tag, line } of history.tagInvalidations)
-        if (tags.includes(tag) && source.line < line && line < lookup.line)
+      for (const { key: tag, line } of history.tagInvalidations) {
+        if (!tags.includes(tag) || line >= lookup.line) continue
+        if (hasSourceBefore(history, lookup.key, line)) yield APPLIED
+        if (source.line < line)
           yield `lookup ${lookup.line} returned ${source.line} after invalidation ${line}`
+      }
     }
   },
   *'one computation runs at a time'(history) {
@@ -91,21 +98,30 @@ export const guarantees: Guarantees<History> = {
     )
     for (const first of claimed) {
       const next = claimed.find(({ key, line }) => key === first.key && line > first.line)
-      if (next === undefined || next.atMs >= first.endedAtMs) continue
       const fences = [
         ...invalidations.filter(({ key }) => key === first.key),
         ...tagInvalidations.filter(({ key: tag }) => first.tags?.includes(tag)),
       ]
-      if (!fences.some(({ line }) => first.line < line && line < next.line))
-        yield `computation ${next.line} began during ${first.line}`
+      const mustWait = (later: Event): boolean =>
+        later.atMs < first.endedAtMs && !fences.some(({ line }) => first.line < line && line < later.line)
+      for (const lookup of history.lookups)
+        if (
+          lookup.key === first.key &&
+          lookup.line > first.line &&
+          !disconnected.has(lookup.process) &&
+          mustWait(lookup)
+        )
+          yield APPLIED
+      if (next !== undefined && mustWait(next)) yield `computation ${next.line} began during ${first.line}`
     }
   },
   *'a lookup fails with neither a cached error nor an outage'({ lookups, sources }) {
     for (const { outcome, line, atMs } of lookups) {
       if (outcome === undefined || 'value' in outcome) continue
       const isCurrent = sources.some((source) => source.line === outcome.error && source.endedAtMs >= atMs)
-      if (!isCurrent && !/computeTimeoutMs|aborted|closed/.test(`${outcome.error}`))
-        yield `lookup ${line} failed with ${outcome.error}`
+      if (/computeTimeoutMs|aborted|closed/.test(`${outcome.error}`)) continue
+      yield APPLIED
+      if (!isCurrent) yield `lookup ${line} failed with ${outcome.error}`
     }
   },
-}
+})

@@ -1,6 +1,7 @@
 import type { BackoffMs } from '../../../src/blocks/core/failure-policy.ts'
 import { deadLetter, retrySoon, skip, snooze } from './draw.ts'
 import type { Attempt, Work } from './handler.ts'
+import { APPLIED, type Findings } from './verify.ts'
 import type { World } from './world.ts'
 
 /** The circuit breaker opens when this many jobs or events fail, among the last `BREAKER_WINDOW` failures. */
@@ -55,7 +56,7 @@ function earliestDeadlineMs(
 }
 
 /** Yields the attempts that were the last before `retryForMs` had passed, or were not after it. `isPrompt` says that failures are stored at once. */
-export function* retriedByTime(world: World, work: Work, policy: Policy, isPrompt = true): Generator<string> {
+export function* retriedByTime(world: World, work: Work, policy: Policy, isPrompt = true): Findings {
   const { retryForMs, onError } = policy
   if (retryForMs === undefined) return
   const failed = work.attempts.find(hasFailed)
@@ -63,6 +64,7 @@ export function* retriedByTime(world: World, work: Work, policy: Policy, isPromp
   const next = failed && work.attempts[work.attempts.indexOf(failed) + 1]
   const isStored =
     isPrompt && onError !== snooze && next !== undefined && !mayHaveCrashed(world, failed!, next)
+  if (isStored) yield APPLIED
   for (const { told, startMs } of work.attempts) {
     if (
       told.isLastAttempt &&
@@ -117,15 +119,17 @@ export function* repeatedLastAttempts(
   }
 }
 
-export function* earlyRetries(world: World, work: Work, policy: Policy): Generator<string> {
+export function* earlyRetries(world: World, work: Work, policy: Policy): Findings {
   const { name, attempts } = work
   const { skewMs } = world
   for (const [at, next] of attempts.slice(1).entries()) {
     // The last attempt starts when the time is up.
     if (next.startMs >= earliestDeadlineMs(world, work, policy)) return
     const waitedMs = next.startMs - attempts[at]!.endMs
-    if (hasFailed(attempts[at]!) && waitedMs < (fixedBackoffMs(policy) ?? 0) - skewMs)
-      yield `${name} was retried after ${waitedMs} ms`
+    if (!hasFailed(attempts[at]!)) continue
+    const leastMs = (fixedBackoffMs(policy) ?? 0) - skewMs
+    if (leastMs > 0) yield APPLIED
+    if (waitedMs < leastMs) yield `${name} was retried after ${waitedMs} ms`
   }
 }
 
@@ -133,7 +137,7 @@ export function* earlyRetries(world: World, work: Work, policy: Policy): Generat
  * Yields the last attempts that started within `outageMs` of their first failure, although the failures in their process
  * had opened its circuit breaker. `all` is the work of one queue or consumer group.
  */
-export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Generator<string> {
+export function* probingLastAttempts(world: World, all: readonly Work[], worker: Policy): Findings {
   const outageMs = outageMsOf(worker)
   // These failures are not reported to the breaker.
   if (failsAtOnce(worker) || worker.onError === snooze) return
@@ -142,21 +146,34 @@ export function* probingLastAttempts(world: World, all: readonly Work[], worker:
     const { name, attempts, isHurried } = work
     if (isHurried) continue
     const last = attempts.find(({ told }) => told.isLastAttempt)
-    // The breaker holds back only the last of the allowed attempts.
-    if (worker.retryForMs !== undefined && last && last.startMs >= earliestDeadlineMs(world, work, worker))
-      continue
     if (last === undefined || last === attempts[0] || !hasFailed(attempts[0]!)) continue
-    // A recovered job starts without asking the breaker.
-    if (world.crashes.some(({ line }) => attempts[0]!.start < line && line < last.start)) continue
-    if (last.startMs >= attempts[0]!.endMs + outageMs - world.skewMs) continue
-    const before = byEnd.filter(({ process, end }) => process === last.process && end < last.start)
-    // A failure in the same millisecond may have come after the claim.
-    const failed = before
-      .slice(before.findLastIndex((each) => !hasFailed(each)) + 1)
-      .filter(({ endMs }) => endMs < last.startMs)
-    const ids = new Set(failed.slice(-BREAKER_WINDOW).map(({ told }) => told.id))
-    // The failures of a dead letter count only briefly.
-    for (const { told } of before) if (told.isLastAttempt) ids.delete(told.id)
-    if (ids.size >= BREAKER_JOBS) yield `${name} had its last attempt in an outage`
+    const isHeld = (moment: Moment): boolean => {
+      // The breaker holds back only the last of the allowed attempts.
+      if (worker.retryForMs !== undefined && moment.startMs >= earliestDeadlineMs(world, work, worker))
+        return false
+      // A recovered job starts without asking the breaker.
+      if (world.crashes.some(({ line }) => attempts[0]!.start < line && line < moment.start)) return false
+      return moment.startMs < attempts[0]!.endMs + outageMs - world.skewMs && isBreakerOpen(byEnd, moment)
+    }
+    // The guarantee applies if a failure left one attempt, which was not allowed to follow immediately.
+    for (const { told, process, end, endMs } of attempts.filter(hasFailed))
+      if (told.attempt === last.told.attempt! - 1 && isHeld({ process, start: end + 1, startMs: endMs + 1 }))
+        yield APPLIED
+    if (isHeld(last)) yield `${name} had its last attempt in an outage`
   }
+}
+
+/** Where and when an attempt starts, or could start. */
+type Moment = Pick<Attempt, 'process' | 'start' | 'startMs'>
+
+function isBreakerOpen(byEnd: readonly Attempt[], moment: Moment): boolean {
+  const before = byEnd.filter(({ process, end }) => process === moment.process && end < moment.start)
+  // A failure in the same millisecond may have come after the claim.
+  const failed = before
+    .slice(before.findLastIndex((each) => !hasFailed(each)) + 1)
+    .filter(({ endMs }) => endMs < moment.startMs)
+  const ids = new Set(failed.slice(-BREAKER_WINDOW).map(({ told }) => told.id))
+  // The failures of a dead letter count only briefly.
+  for (const { told } of before) if (told.isLastAttempt) ids.delete(told.id)
+  return ids.size >= BREAKER_JOBS
 }

@@ -4,7 +4,10 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { TestProcess } from '../../../src/proof/test-dure/test-process.ts'
 import { TestWorld } from '../../../src/proof/test-dure/test-world.ts'
 import { HOUR_MS } from './draw.ts'
-import { Violation } from './verify.ts'
+import { Guarantee, Violation } from './verify.ts'
+
+const COST_FOLLOWS_WORK = new Guarantee('harness', 'cost follows the work')
+const CALLS_RETURN = new Guarantee('harness', 'every call returns')
 
 /** Event-loop iterations of one scenario. Most need a few thousand, however many days they skip. */
 const ITERATIONS_MAX = 20_000
@@ -58,14 +61,12 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
 /** The store and the clock of `testDure`, for any number of processes. */
 export function virtualEnvironment({ seed = 1, iterationsMax = ITERATIONS_MAX } = {}): Environment {
   const world = new TestWorld({ seed, realWaitMs: 0 })
+  COST_FOLLOWS_WORK.applied()
   let iterations = 0
   const run = (durationMs: number, isDone: () => boolean): Promise<boolean> =>
     world.runUntil(world.clock.nowMs + durationMs, () => {
       if (++iterations < iterationsMax) return isDone()
-      throw new Violation(
-        'cost follows the work',
-        `the processes are still busy at ${new Date().toISOString()}`,
-      )
+      throw new Violation(COST_FOLLOWS_WORK, `the processes are still busy at ${new Date().toISOString()}`)
     })
   return {
     isVirtual: true,
@@ -74,8 +75,9 @@ export function virtualEnvironment({ seed = 1, iterationsMax = ITERATIONS_MAX } 
     async complete(call) {
       let hasReturned = false
       void Promise.allSettled([call]).then(() => (hasReturned = true))
+      CALLS_RETURN.applied()
       if (await run(HOUR_MS, () => hasReturned)) return call
-      throw new Violation('every call returns', 'the last operation was pending for an hour')
+      throw new Violation(CALLS_RETURN, 'the last operation was pending for an hour')
     },
     [Symbol.asyncDispose]: async () => world.close(),
   }

@@ -7,8 +7,13 @@ import { DAY_MS, HOUR_MS } from './draw.ts'
 import type { Environment } from './environment.ts'
 import type { Application, Feature } from './feature.ts'
 import type { Disturbance, Scenario } from './scenario.ts'
-import { Violation } from './verify.ts'
+import { Guarantee, Violation } from './verify.ts'
 import { type Comparison, type Process, type Release, World } from './world.ts'
+
+const RUNS_INSIDE_AROUND = new Guarantee('harness', 'every handler runs inside around')
+const CLOSES_WHEN_IDLE = new Guarantee('harness', 'a close with whenIdle leaves no due work, or warns')
+const WORK_ENDS = new Guarantee('harness', 'all accepted work ends, and every result() settles')
+const NO_ROW_REMAINS = new Guarantee('harness', 'after retention, no row remains')
 
 const OBSERVE_EVERY_MS = 500
 /** Longer than all the delays and retention periods that a scenario can add up. */
@@ -42,8 +47,8 @@ export class ScenarioRun {
   async run(scenario: Scenario): Promise<void> {
     const { world } = this
     await this.play(scenario)
-    if (world.unwrapped.length > 0)
-      throw new Violation('every handler runs inside around', world.unwrapped.join(', '))
+    if (world.around && world.calls.length > 0) RUNS_INSIDE_AROUND.applied()
+    if (world.unwrapped.length > 0) throw new Violation(RUNS_INSIDE_AROUND, world.unwrapped.join(', '))
     await this.#each((application) => application.check())
     if (this.#environment.isVirtual) await this.#checkRetention()
   }
@@ -135,8 +140,10 @@ export class ScenarioRun {
     const left = (
       await this.#each(async (application) => (await application.dueWork?.(sinceMs)) ?? [])
     ).flat()
-    if (left.length > 0)
-      throw new Violation('a close with whenIdle leaves no due work, or warns', left.join(', '))
+    const hasWorked = world.calls.some(({ start }) => start > line)
+    if (hasWorked && [...this.#applications.values()].every((each) => each.dueWork))
+      CLOSES_WHEN_IDLE.applied()
+    if (left.length > 0) throw new Violation(CLOSES_WHEN_IDLE, left.join(', '))
   }
 
   /** Waits for a call, or until a handler crashes the process that makes it. */
@@ -194,21 +201,19 @@ export class ScenarioRun {
       unfinished = (await this.#each((application) => application.finish())).flat()
       // A handler that was abandoned may still have its effect.
       if (unfinished.length === 0) return this.#advance(this.#environment.isVirtual ? HOUR_MS : 1_500)
+      WORK_ENDS.applied()
     }
-    throw new Violation(
-      'all accepted work ends, and every result() settles',
-      `unfinished: ${unfinished.join(', ')}`,
-    )
+    throw new Violation(WORK_ENDS, `unfinished: ${unfinished.join(', ')}`)
   }
 
   async #checkRetention(): Promise<void> {
     await this.#each((application) => application.cleanUp())
     await this.#advance(LONG_AFTER_MS)
+    if (this.world.calls.length > 0) NO_ROW_REMAINS.applied()
     const permanent = [/^\+session\//, ...Object.values(this.#features).map((each) => each.permanentRows)]
     for await (const { key, value } of this.world.observer.store.range(prefixRange(utf8('+')))) {
       const row = `${text(key).replaceAll('\0', '/')} = ${text(value).trim()}`
-      if (!permanent.some((pattern) => pattern.test(row)))
-        throw new Violation('after retention, no row remains', show(row))
+      if (!permanent.some((pattern) => pattern.test(row))) throw new Violation(NO_ROW_REMAINS, show(row))
     }
   }
 

@@ -11,7 +11,7 @@ import { pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, isPending, readEffects } from '../harness/handler.ts'
 import { InvalidData } from '../harness/invalid-data.ts'
-import { Violation, verify } from '../harness/verify.ts'
+import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
 import { attemptGuarantees, timedAttemptGuarantees } from './attempt-guarantees.ts'
@@ -21,6 +21,10 @@ import { handleJob } from './handle-job.ts'
 import { concurrencyAt, type History, type Job, type Observation, resultOf } from './history.ts'
 import { keyGuarantees, timedKeyGuarantees } from './key-guarantees.ts'
 import { laws } from './laws.ts'
+
+const KEEPS_RECORD = new Guarantee('jobs', 'with history, an ended job keeps its record')
+const PURGES_OWN_JOBS = new Guarantee('jobs', 'a purge deletes the ended jobs of its key, and no others')
+const KEEPS_DATA = new Guarantee('jobs', 'a job keeps its data')
 
 export const jobs: Feature<Setup, Operation> = {
   setup,
@@ -216,9 +220,9 @@ class JobsApplication implements Application<Operation> {
   async check(): Promise<void> {
     this.#history.effects = await readEffects(this.#world.observer)
     if (this.#world.environment.isVirtual) verify(laws, this.#history)
-    verify({ ...keyGuarantees, ...attemptGuarantees, ...guarantees }, this.#history)
+    verify([...keyGuarantees, ...attemptGuarantees, ...guarantees], this.#history)
     if (this.#world.environment.isVirtual)
-      verify({ ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees }, this.#history)
+      verify([...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
   }
 
   async finalStates(): Promise<Record<string, unknown>> {
@@ -254,14 +258,16 @@ class JobsApplication implements Application<Operation> {
     const recorded = await collect(this.#queue.list({ newestFirst: true }))
     for (const { id, data, endedAtMs } of ended) {
       const own = recorded.filter((job) => job.id === id && job.data === data && job.endedAtMs === endedAtMs)
+      KEEPS_RECORD.applied()
       if (data === undefined || own.length === 0)
-        throw new Violation('with history, an ended job keeps its record', JSON.stringify({ id, recorded }))
+        throw new Violation(KEEPS_RECORD, JSON.stringify({ id, recorded }))
     }
   }
 
   async cleanUp(): Promise<void> {
     if (this.#history.setup.queue.history) await this.#checkRecords()
-    const others = (await collect(this.#queue.list())).filter(({ key }) => key !== 'a')
+    const before = await collect(this.#queue.list())
+    const others = before.filter(({ key }) => key !== 'a')
     const { kept } = await this.#queue.purge({ key: 'a' })
     const left = (await collect(this.#queue.list())).filter(({ id }) => !kept.some((job) => job.id === id))
     // A dead letter gets its own id back if the later job with that id is purged.
@@ -270,8 +276,9 @@ class JobsApplication implements Application<Operation> {
     // On real time, a result may expire between the two lists.
     const hasLost =
       this.#world.environment.isVirtual && others.some((job) => !left.some((each) => isSame(job, each)))
+    if (others.length > 0 && before.length > others.length + kept.length) PURGES_OWN_JOBS.applied()
     if (hasLost || left.some(({ key }) => key === 'a'))
-      throw new Violation('a purge deletes the ended jobs of its key, and no others', JSON.stringify(left))
+      throw new Violation(PURGES_OWN_JOBS, JSON.stringify(left))
     await this.#queue.discardDeadLetters()
   }
 
@@ -290,7 +297,8 @@ class JobsApplication implements Application<Operation> {
 
   #identify({ id, data }: { readonly id: string; readonly data?: number }): Job {
     const job = this.#history.jobs.findLast(({ number }) => number === data)
-    if (job === undefined) throw new Violation('a job keeps its data', `${id} has ${data}`)
+    KEEPS_DATA.applied()
+    if (job === undefined) throw new Violation(KEEPS_DATA, `${id} has ${data}`)
     // A dead letter gets another id when its idempotency key is reused.
     job.id = id
     return job

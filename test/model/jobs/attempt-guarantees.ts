@@ -9,13 +9,16 @@ import {
   repeatedLastAttempts,
 } from '../harness/attempt-rules.ts'
 import type { Attempt } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { canNeverFit, type History } from './history.ts'
 
 /** The options that a job brings with it, and its last attempt. */
-export const attemptGuarantees: Guarantees<History> = {
+export const attemptGuarantees = defineGuarantees<History>('jobs', {
   *'a job keeps its own name and attempt limit'({ jobs, setup, observations }) {
-    for (const job of jobs) yield* misinformed(job, policyOf(setup.work, job.options), 'jobs')
+    for (const job of jobs) {
+      if (job.attempts.length > 0 && (job.options.name ?? job.options.attempts) !== undefined) yield APPLIED
+      yield* misinformed(job, policyOf(setup.work, job.options), 'jobs')
+    }
     for (const open of new Set(observations.map((each) => each.open)))
       for (const [{ name, options }, state] of open)
         if (state.name !== options.name) yield `${name} is listed with the name ${state.name}`
@@ -24,9 +27,11 @@ export const attemptGuarantees: Guarantees<History> = {
   *"an attempt is aborted when its job's handlerTimeoutMs has passed"({ jobs, setup, world }) {
     if (setup.batch || !world.environment.isVirtual) return
     for (const { name, attempts, options } of jobs)
-      for (const { startMs, endMs, abortMs } of attempts)
-        if (Math.min(endMs, abortMs) > startMs + (options.handlerTimeoutMs ?? Infinity))
-          yield `${name} ran longer`
+      for (const { startMs, endMs, abortMs } of attempts) {
+        const deadlineMs = startMs + (options.handlerTimeoutMs ?? Infinity)
+        if (deadlineMs < Infinity && endMs >= deadlineMs) yield APPLIED
+        if (Math.min(endMs, abortMs) > deadlineMs) yield `${name} ran longer`
+      }
   },
 
   *'a job that runs out of attempts sees exactly one last attempt'({ jobs, setup, world, calls }) {
@@ -40,13 +45,15 @@ export const attemptGuarantees: Guarantees<History> = {
       const mayBeLost = world.crashes.some(
         ({ atMs }) => atMs >= (job.attempts.at(-1)?.startMs ?? job.addedMs),
       )
-      if (hasRunOut && !mayBeLost && !job.attempts.at(-1)?.told.isLastAttempt)
+      if (!hasRunOut || mayBeLost) continue
+      yield APPLIED
+      if (!job.attempts.at(-1)?.told.isLastAttempt)
         yield `${job.name} is a dead letter without a last attempt`
     }
   },
-}
+})
 
-export const timedAttemptGuarantees: Guarantees<History> = {
+export const timedAttemptGuarantees = defineGuarantees<History>('jobs', {
   *'a retry is due after the backoffMs of its job, or else of its worker'({
     jobs,
     setup,
@@ -73,4 +80,4 @@ export const timedAttemptGuarantees: Guarantees<History> = {
     // A job that waits for its batch or its units may have been claimed before the breaker opened.
     if (!setup.batch && !setup.quota) yield* probingLastAttempts(world, jobs, setup.work)
   },
-}
+})

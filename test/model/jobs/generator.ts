@@ -183,6 +183,25 @@ export const operation = fc.oneof(
   variant(2, 'resume', {}),
 )
 
+/** Jobs that share an idempotency key and fail at once, so that the key is used again after its dead letter is gone. */
+export const deadLettersSetup: typeof setup = setup.map(({ queue }) => ({
+  usual: {
+    options: { idempotencyKey: 'y' },
+    uniqueKey: undefined,
+    debounce: undefined,
+    behaviour: { failures: 1 },
+  },
+  queue: { keepFailedMs: 20_000, ...queue },
+  perKey: {},
+  work: { attempts: 1 },
+  batch: undefined,
+  quota: undefined,
+}))
+
+export const deadLettersOperation: typeof operation = operation.map((drawn) =>
+  drawn.kind === 'add' ? { ...drawn, count: 1, own: undefined } : drawn,
+)
+
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
 
 export type Setup = Drawn<typeof setup> & SetupWithSchema & { readonly work: RetryLimits }

@@ -1,6 +1,6 @@
 import { failsAtOnce, isOutOfTime, mayBeUsedUp, policyOf } from '../harness/attempt-rules.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees, type Findings } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
 import {
   canNeverFit,
@@ -15,12 +15,13 @@ import {
 /** How long a job may wait although it could start. */
 const START_WITHIN_MS = 1_500
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('jobs', {
   *'every accepted job reaches one end state, for a reason'(history) {
     for (const job of history.jobs) {
       if (job.duplicateOf || job.mergedInto) continue
       const possible = possibleEnds(history, job)
       const reported = reportedEnds(job)
+      yield APPLIED
       if (possible.length === 0 || reported.length > 1 || reported.some((end) => !possible.includes(end)))
         yield `${job.name} is reported as [${reported}], and can only be [${possible}]`
     }
@@ -30,6 +31,7 @@ export const guarantees: Guarantees<History> = {
     for (const job of jobs) {
       const { reply = {} } = job
       const owner = ownerOf(job)
+      if ('value' in reply) yield APPLIED
       if ('value' in reply && reply.value !== resultOf(owner)) yield `${job.name} returned ${reply.value}`
       const mayHaveNone =
         setup.queue.keepMs === 0 || job.duplicateOf || owner.behaviour.quirk === 'returns too much'
@@ -40,6 +42,7 @@ export const guarantees: Guarantees<History> = {
   *'a job takes effect once'({ jobs, effects, world }) {
     for (const { name, attempts, duplicateOf, deadLettered = Infinity } of jobs) {
       if (attempts.some(({ start }) => start > deadLettered)) yield `${name} ran after it had failed`
+      if (effects.has(name) || (world.crashes.length === 0 && attempts.some(hasSucceeded))) yield APPLIED
       if ((effects.get(name) ?? 0) > 1) yield `${name} was confirmed twice`
       if (duplicateOf && attempts.length > 0) yield `${name} is a duplicate, and ran`
       if (world.crashes.length === 0 && attempts.filter(hasSucceeded).length > 1)
@@ -53,8 +56,9 @@ export const guarantees: Guarantees<History> = {
     for (const attempt of calls.flat()) {
       const own = calls.filter((call) => call[0]?.process === attempt.process)
       const running = own.filter((call) => runningAt(attempt, call, work.graceMs).length > 0)
-      if (running.length > concurrencyAt(history, attempt.process, attempt.start))
-        yield `${names(running.flat())} ran together`
+      const limit = concurrencyAt(history, attempt.process, attempt.start)
+      if (running.length === limit) yield APPLIED
+      if (running.length > limit) yield `${names(running.flat())} ran together`
     }
     for (const call of calls) if (call.length > (batch?.size ?? 3)) yield `${names(call)} were one batch`
   },
@@ -64,6 +68,7 @@ export const guarantees: Guarantees<History> = {
       for (const attempt of attempts) {
         const limit = (setup.perKey.concurrency ?? Infinity) + (attempt.start > limitRaised ? 1 : 0)
         const running = runningAt(attempt, attempts.map(untilConfirmed), setup.work.graceMs)
+        if (running.length === limit && attempts.length > limit) yield APPLIED
         if (running.length > limit) yield `${names(running)} ran together`
       }
     }
@@ -76,16 +81,19 @@ export const guarantees: Guarantees<History> = {
     )) {
       if (first.key !== second.key || first.options.priority !== second.options.priority) continue
       const overtaking = second.attempts[0]?.start ?? Infinity
-      if (overtaking < limitRaised && first.attempts.some(({ start }) => start > overtaking))
+      if (overtaking >= limitRaised) continue
+      if (first.attempts.some(({ startMs }) => startMs >= second.addedMs)) yield APPLIED
+      if (first.attempts.some(({ start }) => start > overtaking))
         yield `${second.name} overtook ${first.name}`
     }
   },
-}
+})
 
 /** These need exact times, or observations during which nothing changes. */
-export const timedGuarantees: Guarantees<History> = {
+export const timedGuarantees = defineGuarantees<History>('jobs', {
   *'counts agree with lists'({ listings }) {
     for (const { counts, listed } of listings) {
+      if (listed.length > 0) yield APPLIED
       const count = (phase: string): number => listed.filter(({ state }) => state === phase).length
       if (new Set(listed.map(({ id }) => id)).size < listed.length) yield 'an id is listed twice'
       for (const phase of ['waiting', 'delayed', 'running'] as const) {
@@ -105,7 +113,7 @@ export const timedGuarantees: Guarantees<History> = {
     observations,
   }) {
     const fillMs = setup.batch ? (setup.batch.waitMs ?? 0) : 0
-    for (const { name, attempts, dueMs, expiryMs, cancelled = Infinity } of jobs) {
+    for (const { name, attempts, addedMs, dueMs, expiryMs, cancelled = Infinity } of jobs) {
       if (
         world.crashes.length === 0 &&
         attempts[0] &&
@@ -113,6 +121,7 @@ export const timedGuarantees: Guarantees<History> = {
       )
         yield `${name} had expired`
       for (const { start, startMs } of attempts) {
+        if (addedMs < dueMs - world.skewMs) yield APPLIED
         if (startMs < dueMs - world.skewMs) yield `${name} was not due`
         if (start > cancelled && fillMs === 0) yield `${name} was cancelled`
         const from = observations.findLastIndex(({ atMs }) => atMs < startMs - fillMs)
@@ -125,11 +134,14 @@ export const timedGuarantees: Guarantees<History> = {
   *'jobs start no faster than the rate limits'({ jobs, calls, setup, world }) {
     // The jobs of 100 ms may start together, and so may those of a batch.
     const slackMs = 101 + (setup.batch?.waitMs ?? 0) + world.skewMs
-    function* tooFast(attempts: readonly Attempt[], perSecond = Infinity): Generator<string> {
+    function* tooFast(attempts: readonly Attempt[], perSecond = Infinity): Findings {
       const sorted = attempts.toSorted((left, right) => left.start - right.start)
-      for (const [[from, first], [to, last]] of pairs([...sorted.entries()]))
+      for (const [[from, first], [to, last]] of pairs([...sorted.entries()])) {
+        // These attempts are too many to start together.
+        if (to - from > (slackMs * perSecond) / 1_000) yield APPLIED
         if (to - from > ((last.startMs - first.startMs + slackMs) * perSecond) / 1_000)
           yield `${names(sorted.slice(from, to + 1))} started within ${last.startMs - first.startMs} ms`
+      }
     }
     yield* tooFast(calls.flat(), setup.work.perSecond)
     for (const attempts of attemptsByKey(jobs)) yield* tooFast(attempts, setup.perKey.perSecond)
@@ -140,6 +152,7 @@ export const timedGuarantees: Guarantees<History> = {
     const { count, perMs } = history.setup.quota.limiter
     for (const { name, startMs } of history.calls.flat()) {
       const units = unitsBetween(history, startMs - perMs + history.world.skewMs + 1, startMs)
+      if (units === count) yield APPLIED
       if (units > count) yield `${name} brought the usage to ${units}`
     }
   },
@@ -168,16 +181,15 @@ export const timedGuarantees: Guarantees<History> = {
         // In an ordered key, a retry keeps its place.
         const attempts =
           key !== undefined && setup.perKey.concurrency === 1 ? lower.attempts.slice(0, 1) : lower.attempts
-        if (
-          attempts.some(
-            ({ startMs, process }) =>
-              knownMs < startMs &&
-              !waitsSince(startMs) &&
-              !waitsElsewhere(startMs, process) &&
-              startMs < first.startMs - (setup.batch?.waitMs ?? 0),
-          )
-        )
-          yield `${lower.name} overtook ${name}`
+        const mustWait = (startMs: number, process: Attempt['process']): boolean =>
+          knownMs < startMs && !waitsSince(startMs) && !waitsElsewhere(startMs, process)
+        const claimedMs = first.startMs - (setup.batch?.waitMs ?? 0)
+        for (const { startMs, process } of attempts) {
+          if (startMs < claimedMs && mustWait(startMs, process)) yield `${lower.name} overtook ${name}`
+          // The lower job was waiting too, and nothing would have excused it for starting first.
+          const wasWaiting = Math.max(lower.dueMs, lower.addedMs) < claimedMs && claimedMs <= startMs
+          if (wasWaiting && mustWait(claimedMs, process)) yield APPLIED
+        }
       }
     }
   },
@@ -194,9 +206,11 @@ export const timedGuarantees: Guarantees<History> = {
       })
       if (initial === 1 && resizes.length === 0) return
       const waiting = claimed.filter((job) => job.key !== undefined && open.get(job)?.state === 'waiting')
-      for (const [key, own] of Map.groupBy(waiting, (job) => job.key))
+      for (const [key, own] of Map.groupBy(waiting, (job) => job.key)) {
+        if (setup.quota !== undefined) yield APPLIED
         if (own.length > places.reduce((sum, count) => sum + count, 0))
           yield `${own.length} jobs of ${key} are claimed`
+      }
     }
   },
 
@@ -207,10 +221,11 @@ export const timedGuarantees: Guarantees<History> = {
         if (!couldStart(history, job, since, now)) since = now
         else if (now.atMs - since.atMs > START_WITHIN_MS + history.world.skewMs)
           yield `${job.name} could have started from ${history.world.timeOf(since.atMs)} to ${history.world.timeOf(now.atMs)}`
+        else if (now.atMs > since.atMs) yield APPLIED
       }
     }
   },
-}
+})
 
 /** The end states that the application's own actions can explain. */
 function possibleEnds(history: History, job: Job): string[] {

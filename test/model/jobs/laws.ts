@@ -1,11 +1,11 @@
 import { policyOf, retriedByTime } from '../harness/attempt-rules.ts'
 import { isUndisputed } from '../harness/finished-work.ts'
 import type { Attempt } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { History, Job } from './history.ts'
 
 /** The three laws for jobs. They need exact times. */
-export const laws: Guarantees<History> = {
+export const laws = defineGuarantees<History>('jobs', {
   *'with retryForMs, a job is retried until that time has passed or its attempts are used'({
     jobs,
     setup,
@@ -20,6 +20,7 @@ export const laws: Guarantees<History> = {
       // A claim counts before its handler starts: it may wait for its batch or its units, or be lost with its worker.
       const isClaimed = state === 'running' || (job.cancelled !== undefined && (setup.batch || setup.quota))
       const lost = world.crashes.filter((each) => each.atMs >= job.addedMs && each.line <= line).length
+      if (started > 0) yield APPLIED
       if (runs < started || runs > started + lost + (isClaimed ? 1 : 0))
         yield `${job.name} is ${state} with ${runs} runs, and its handler had started ${started} times`
     }
@@ -30,15 +31,16 @@ export const laws: Guarantees<History> = {
       for (const [at, attempt] of job.attempts.entries()) {
         const discarded = job.attempts[at + 1]?.start ?? job.deadLettered
         if (
-          discarded !== undefined &&
-          isFinished(history, job, attempt) &&
-          isUndisputed(history.world, attempt, discarded)
+          !isFinished(history, job, attempt) ||
+          !isUndisputed(history.world, attempt, discarded ?? attempt.end)
         )
-          yield `${job.name} ran again or failed after it had returned`
+          continue
+        yield APPLIED
+        if (discarded !== undefined) yield `${job.name} ran again or failed after it had returned`
       }
     }
   },
-}
+})
 
 /** Whether the handler has returned, and neither it nor its batch was aborted. A handler that has seen that may have stopped early. */
 const isFinished = ({ calls }: History, job: Job, attempt: Attempt): boolean =>

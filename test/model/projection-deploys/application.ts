@@ -5,10 +5,12 @@ import type { Upcasts } from '../../../src/blocks/event-store/event-versions.ts'
 import type { Projection } from '../../../src/blocks/projection/projection.ts'
 import { HOUR_MS, ignore } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { Violation, verify } from '../harness/verify.ts'
+import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import type { Process, Release, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, STREAMS, setup } from './generator.ts'
 import { guarantees, type History, type Row } from './guarantees.ts'
+
+const STOPS_ARE_REPAIRED = new Guarantee('projection-deploys', 'every stop has a repair that works')
 
 export const projectionDeploys: Feature<Setup, Operation> = {
   setup,
@@ -63,7 +65,7 @@ class Orders implements Application<Operation> {
   readonly waitMsMax = 120_000
   readonly #world: World
   readonly #setup: Setup
-  readonly #history: History = { reads: [], timeouts: [], scrapes: [], states: [] }
+  readonly #history: History = { reads: [], waits: [], scrapes: [], states: [] }
   readonly #paid = { a: [] as number[], b: [] as number[] }
   #count = 0
   #hasNewFormat = false
@@ -111,13 +113,15 @@ class Orders implements Application<Operation> {
       this.#count === 0 ||
       (row?.version === this.#versionOf(release) && row.amounts.length >= this.#count)
     ) {
+      if (this.#hasNewFormat && [...this.#world.releases].some((each) => this.#codeOf(each) === 'faulty'))
+        STOPS_ARE_REPAIRED.applied()
       for (const { dure } of this.#world.workers) await dure.close()
       return []
     }
     this.#finishByMs ??= Date.now() + HOUR_MS
     if (Date.now() < this.#finishByMs) return ['the projection']
     verify(guarantees, this.#history)
-    throw new Violation('every stop has a repair that works', JSON.stringify(row))
+    throw new Violation(STOPS_ARE_REPAIRED, JSON.stringify(row))
   }
 
   async check(): Promise<void> {
@@ -166,23 +170,30 @@ class Orders implements Application<Operation> {
     const reader = this.#reader(release)
     try {
       await reader.upTo('end', { waitMs: WAIT_MS })
-      return await this.#read(release, reader, this.#count)
+      const row = await this.#read(release, reader, this.#count)
+      if (row) this.#history.waits.push({ hasTimedOut: false, ableWorkers: this.#ableWorkers(row.version) })
+      return row
     } catch (error) {
       if (!hasCode(error, 'not-acquired')) throw error
       const needed = Math.max(this.#versionOf(release), (await this.#read(release))?.version ?? 0)
-      const isAble = ({ state, release }: Process): boolean =>
-        state === 'up' &&
-        this.#versionOf(release) >= needed &&
-        !(this.#codeOf(release) === 'faulty' && this.#hasNewFormat)
       // A version without rows may be live too, and then stops the older one.
       const isOvertaken =
         needed === 1 &&
         (await this.#world.observer.metrics()).includes(
           'live{projection="revenue",version="2",topic="orders"} 1',
         )
-      const ableWorkers = isOvertaken ? [] : this.#world.workers.filter(isAble).map(({ name }) => name)
-      return this.#history.timeouts.push({ ableWorkers })
+      const ableWorkers = isOvertaken ? [] : this.#ableWorkers(needed)
+      return this.#history.waits.push({ hasTimedOut: true, ableWorkers })
     }
+  }
+
+  /** The workers that can read every event, and have at least the `needed` version. */
+  #ableWorkers(needed: number): string[] {
+    const isAble = ({ state, release }: Process): boolean =>
+      state === 'up' &&
+      this.#versionOf(release) >= needed &&
+      !(this.#codeOf(release) === 'faulty' && this.#hasNewFormat)
+    return this.#world.workers.filter(isAble).map(({ name }) => name)
   }
 
   async #read(release: Release, reader = this.#reader(release), awaited?: number): Promise<Row | undefined> {

@@ -1,4 +1,4 @@
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 
 /** The row of the read model: the version that wrote it, and the payments that it has applied. */
 export interface Row {
@@ -17,39 +17,54 @@ export interface Read {
 
 export interface History {
   readonly reads: Read[]
-  /** The calls of `upTo('end')` that timed out, and the workers whose code could have applied every event. */
-  readonly timeouts: { readonly ableWorkers: readonly string[] }[]
+  /** The calls of `upTo('end')`, and the workers whose code could have applied every event. */
+  readonly waits: { readonly hasTimedOut: boolean; readonly ableWorkers: readonly string[] }[]
   /** The lag in the metrics, and the true lag before and after the scrape. */
   readonly scrapes: { readonly reported: number | undefined; readonly most: number; readonly least: number }[]
   /** The payments of a stream, and what a release of the documented deploy read or threw. */
   readonly states: { readonly paid: readonly number[]; readonly found: unknown }[]
 }
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('projection-deploys', {
   *'no event is skipped or repeated, in either format'({ reads }) {
-    for (const { row } of reads)
+    for (const { row } of reads) {
+      if (row !== undefined) yield APPLIED
       if (row?.amounts.some((amount, at) => amount !== at + 1))
         yield `version ${row.version} has ${row.amounts}`
+    }
   },
   *'after upTo(end), a read has every earlier event and no older version'({ reads }) {
-    for (const { declared, row, awaited = 0 } of reads)
-      if (awaited > 0 && !(row && row.amounts.length >= awaited && row.version >= declared))
+    for (const { declared, row, awaited = 0 } of reads) {
+      if (awaited === 0) continue
+      yield APPLIED
+      if (!(row && row.amounts.length >= awaited && row.version >= declared))
         yield `version ${declared} read ${JSON.stringify(row)} after ${awaited} events`
+    }
   },
   *'a read of another version warns'({ reads }) {
-    for (const { declared, row, hasWarned } of reads)
-      if (row !== undefined && row.version !== declared && !hasWarned)
-        yield `version ${declared} read the row of version ${row.version}`
+    for (const { declared, row, hasWarned } of reads) {
+      if (row === undefined || row.version === declared) continue
+      yield APPLIED
+      if (!hasWarned) yield `version ${declared} read the row of version ${row.version}`
+    }
   },
-  *'a projection keeps up while a process can read its events'({ timeouts }) {
-    for (const { ableWorkers } of timeouts)
-      if (ableWorkers.length > 0) yield `it stood still beside ${ableWorkers.join(' and ')}`
+  *'a projection keeps up while a process can read its events'({ waits }) {
+    for (const { hasTimedOut, ableWorkers } of waits) {
+      if (ableWorkers.length === 0) continue
+      yield APPLIED
+      if (hasTimedOut) yield `it stood still beside ${ableWorkers.join(' and ')}`
+    }
   },
   *'the metrics show the lag of the live version'({ scrapes }) {
-    for (const { reported = Number.NaN, most, least } of scrapes)
+    for (const { reported = Number.NaN, most, least } of scrapes) {
+      if (least > 0) yield APPLIED
       if (!(reported >= least && reported <= most)) yield `they show ${reported} instead of ${least}`
+    }
   },
   *'both steps of the deploy read every stream, also after a rollback'({ states }) {
-    for (const { paid, found } of states) if (`${found}` !== `${paid}`) yield `${paid} was read as ${found}`
+    for (const { paid, found } of states) {
+      if (paid.length > 0) yield APPLIED
+      if (`${found}` !== `${paid}`) yield `${paid} was read as ${found}`
+    }
   },
-}
+})

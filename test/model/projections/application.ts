@@ -6,10 +6,12 @@ import type { Projection } from '../../../src/blocks/projection/projection.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
 import { HOUR_MS, ignore } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { Violation, verify } from '../harness/verify.ts'
+import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, type Setup, STREAMS, setup } from './generator.ts'
 import { guarantees, type History, isLarge, type Row } from './guarantees.ts'
+
+const CATCHES_UP = new Guarantee('projections', 'a projection catches up, or asks for consent')
 
 export const projections: Feature<Setup, Operation> = {
   setup,
@@ -106,13 +108,14 @@ class Ledger implements Application<Operation> {
   }
 
   async finish(): Promise<readonly string[]> {
+    if (this.#history.log.length > 0) CATCHES_UP.applied()
     if (await this.#isCurrentOrRefused()) {
       for (const { dure } of this.#world.workers) await dure.close()
       return []
     }
     this.#finishByMs ??= Date.now() + HOUR_MS
     if (Date.now() < this.#finishByMs) return ['the projection']
-    throw new Violation('a projection catches up, or asks for consent', JSON.stringify(await this.#read()))
+    throw new Violation(CATCHES_UP, JSON.stringify(await this.#read()))
   }
 
   async check(): Promise<void> {

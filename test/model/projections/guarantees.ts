@@ -1,4 +1,4 @@
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 
 /** Such an event is also appended to more rows than one commit can write. */
 export const isLarge = (id: number): boolean => id % 7 === 0
@@ -21,30 +21,36 @@ export interface History {
   readonly reads: Row[]
 }
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('projections', {
   *'the log has each decided event once'({ log, decided }) {
     const ids = log.map(({ id }) => id).sort((left, right) => left - right)
+    if (decided.length > 0) yield APPLIED
     if (`${ids}` !== `${decided}`) yield `the log has ${ids}`
   },
   *'the state of a stream is the fold of its events'({ log, states }) {
     for (const [name, state] of states) {
       const ids = log.filter(({ stream }) => stream === name).map(({ id }) => id)
+      if (ids.length > 0) yield APPLIED
       if (`${state}` !== `${ids}`) yield `${name} has ${state} instead of ${ids}`
     }
   },
   *'a read model is the fold of a prefix of the events'({ log, origins, reads }) {
-    for (const { version, ids } of reads)
+    for (const { version, ids } of reads) {
+      if (ids.length > 0) yield APPLIED
       if (![...origins].some((origin) => ids.every((id, at) => log[origin + at]?.id === id)))
         yield `version ${version} has ${ids}`
+    }
   },
   *'a large event is applied once to all its rows'({ reads }) {
     for (const { ids, found = [] } of reads) {
       const expected = `${ids.slice(0, -1).filter(isLarge)}`
+      if (expected !== '') yield APPLIED
       if (found.join(' ') !== expected) yield `the rows have ${found.join(' and ')} instead of ${expected}`
     }
   },
   *'a read model never goes back'({ log, reads }) {
     const offsets = reads.map(({ ids }) => log.findIndex(({ id }) => id === ids.at(-1)))
+    if (new Set(offsets).size > 1) yield APPLIED
     if (offsets.some((offset, at) => offset < (offsets[at - 1] ?? 0))) yield `it was at ${offsets}`
   },
-}
+})

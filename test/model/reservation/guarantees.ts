@@ -1,4 +1,4 @@
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { Reserve } from './generator.ts'
 
 /** A call of `dure.reserve`. */
@@ -31,35 +31,46 @@ const describe = ({ name, outcome, phases }: Call): string =>
 const canConfirm = ({ parts, ending }: Reserve): boolean =>
   ending === 'return' && parts.every(({ use, isSoldOut }) => use === 'catch' || !isSoldOut)
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('reservation', {
   *'a reservation is confirmed only if every required part is'({ calls }) {
     for (const call of calls) {
       const { drawn, outcome, phases } = call
       const isWhole = drawn.parts.every(({ use }, at) => use === 'catch' || phases[at] === CONFIRMED)
-      if ((outcome === 'confirmed' || phases.includes(CONFIRMED)) && !(isWhole && canConfirm(drawn)))
-        yield describe(call)
+      if (outcome !== 'confirmed' && !phases.includes(CONFIRMED)) continue
+      yield APPLIED
+      if (!(isWhole && canConfirm(drawn))) yield describe(call)
     }
   },
 
   *'a cancelled reservation confirms nothing'({ calls }) {
-    for (const call of calls)
-      if (call.outcome === 'cancelled' && call.phases.includes(CONFIRMED)) yield describe(call)
+    for (const call of calls) {
+      if (call.outcome !== 'cancelled') continue
+      yield APPLIED
+      if (call.phases.includes(CONFIRMED)) yield describe(call)
+    }
   },
 
   *'a cancelled reservation waits 3 seconds for its holds to be released'({ calls }) {
-    for (const { name, outcome, leftHoldsAfterMs = Infinity } of calls)
-      if (outcome === 'cancelled' && leftHoldsAfterMs < 3_000)
-        yield `${name} threw after ${leftHoldsAfterMs} ms, and still had a hold`
+    for (const { name, outcome, leftHoldsAfterMs } of calls) {
+      if (outcome !== 'cancelled' || leftHoldsAfterMs === undefined) continue
+      yield APPLIED
+      if (leftHoldsAfterMs < 3_000) yield `${name} threw after ${leftHoldsAfterMs} ms, and still had a hold`
+    }
   },
 
   *'every hold is confirmed or cancelled once'({ calls }) {
-    for (const call of calls)
+    for (const call of calls) {
+      if (call.phases.some((phases) => phases !== '')) yield APPLIED
       if (!call.phases.every((phases) => ['', CONFIRMED, 'try,cancel'].includes(phases))) yield describe(call)
+    }
   },
 
   *'a broken service fails only its own reservations'({ calls, hasLostWorkers }) {
     if (hasLostWorkers) return
-    for (const call of calls)
-      if (canConfirm(call.drawn) && !call.hasMetFault && call.outcome !== 'confirmed') yield describe(call)
+    for (const call of calls) {
+      if (!canConfirm(call.drawn) || call.hasMetFault) continue
+      if (calls.some(({ hasMetFault }) => hasMetFault)) yield APPLIED
+      if (call.outcome !== 'confirmed') yield describe(call)
+    }
   },
-}
+})

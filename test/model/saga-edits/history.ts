@@ -90,6 +90,6 @@ export interface History {
   readonly attempts: { readonly run: Run; readonly step: string }[]
   readonly endings: (Ending & { readonly run: Run })[]
   readonly compensations: { readonly run: Run; readonly error: string }[]
-  /** A step had a second effect while its first had not been reversed. */
-  readonly repetitions: { readonly run: Run; readonly charge: Charge }[]
+  /** A step called the service again. With a new key, it had a second effect while its first had not been reversed. */
+  readonly repetitions: { readonly run: Run; readonly charge: Charge; readonly hasNewKey: boolean }[]
 }

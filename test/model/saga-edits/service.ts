@@ -25,11 +25,15 @@ export class Service {
     const { step, key, cycle } = request
     this.#history.attempts.push({ run: { ...run }, step })
     return this.#call(`${run.id}/${step}`, { signal, key }, durationMs, () => {
-      if (run.charges.some((each) => each.key === key)) return
+      const known = run.charges.find((each) => each.key === key)
+      if (known !== undefined) {
+        this.#history.repetitions.push({ run: { ...run }, charge: known, hasNewKey: false })
+        return
+      }
       if (declines || run.declinesAt === positionOf(step)) throw new Declined(`<${step}> is declined`)
       const charge = { ...request, isReversed: false }
       if (run.charges.some((each) => each.step === step && each.cycle === cycle && !each.isReversed))
-        this.#history.repetitions.push({ run: { ...run }, charge })
+        this.#history.repetitions.push({ run: { ...run }, charge, hasNewKey: true })
       run.charges.push(charge)
     })
   }

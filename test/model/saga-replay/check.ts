@@ -1,5 +1,5 @@
 import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
-import { Violation, verify } from '../harness/verify.ts'
+import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import { runOnDure } from './application.ts'
 import { guarantees } from './guarantees.ts'
 import type { History } from './history.ts'
@@ -7,6 +7,8 @@ import { drawTiming, type Mode } from './modes.ts'
 import { describeOutcome } from './outcome.ts'
 import type { Program } from './program.ts'
 import { referenceOutcome } from './reference.ts'
+
+const ENDS_AS_PLAIN_FUNCTION = new Guarantee('saga-replay', 'a run ends as the plain function does')
 
 /** How many timings must leave the reference's outcome unchanged, before a different outcome on Dure is a violation. */
 const TIMINGS = 300
@@ -20,7 +22,10 @@ export async function checkProgram(program: Program, mode: Mode): Promise<'equal
   verify(guarantees, history)
   const found = outcomeOf(history)
   const expected = await referenceOutcome(program)
-  if (found === expected) return 'equal'
+  if (found === expected) {
+    ENDS_AS_PLAIN_FUNCTION.applied()
+    return 'equal'
+  }
   // A run that never ends is excused only by a timing with which the plain function never ends either.
   const isWaiting = (outcome: string) => outcome.startsWith('waiting')
   const random = new SeededRandom(1)
@@ -29,7 +34,7 @@ export async function checkProgram(program: Program, mode: Mode): Promise<'equal
     if (other !== expected && (!isWaiting(found) || isWaiting(other) || isWaiting(expected)))
       return 'depends on timing'
   }
-  throw new Violation('a run ends as the plain function does', `\nDure:  ${found}\nplain: ${expected}`)
+  throw new Violation(ENDS_AS_PLAIN_FUNCTION, `\nDure:  ${found}\nplain: ${expected}`)
 }
 
 function outcomeOf({ parent, runs }: History): string {

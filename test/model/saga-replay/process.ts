@@ -126,7 +126,9 @@ export class Process {
   #callService(): void {
     const { history, program, nowMs } = this.#options
     const { fromMs, toMs } = program.trouble
-    if (history.mode.hasOutage && fromMs <= nowMs() && nowMs() < toMs) throw new Outage('the service is down')
+    if (!history.mode.hasOutage || nowMs() < fromMs || nowMs() >= toMs) return
+    history.hasMetOutage = true
+    throw new Outage('the service is down')
   }
 
   async #fill(steps: SagaSteps, { untilMs }: Filler): Promise<string> {

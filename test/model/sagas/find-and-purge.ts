@@ -4,13 +4,15 @@ import { SAGA_STATES } from '../../../src/blocks/saga/inspect.ts'
 import { isComplete, sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { never } from '../harness/handler.ts'
-import { Violation } from '../harness/verify.ts'
+import { Guarantee, Violation } from '../harness/verify.ts'
+
+const LISTS_MATCHING_RUNS = new Guarantee('sagas', 'the index lists exactly the matching runs, newest first')
+const PURGES_OWN_RUNS = new Guarantee('sagas', 'a purge deletes or reports each run of its key, and no other')
 
 /** Compares the index with a scan. Nothing may write meanwhile. */
 export async function checkLists(dure: Dure, name: string): Promise<void> {
-  const guarantee = 'the index lists exactly the matching runs, newest first'
   if (!isComplete((await dure.store.get(sentinelKey(name))).value))
-    throw new Violation(guarantee, `the index of ${name} is no longer in use`)
+    throw new Violation(LISTS_MATCHING_RUNS, `the index of ${name} is no longer in use`)
   const saga = dure.saga(name, never)
   const all = (await collect(saga.list()))
     .sort((left, right) => left.startedAtMs - right.startedAtMs)
@@ -19,6 +21,7 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
     for (const state of [undefined, ...SAGA_STATES]) {
       const expected = all.filter((run) => (key ?? run.key) === run.key && (state ?? run.state) === run.state)
       if (expected.length === 0) continue
+      LISTS_MATCHING_RUNS.applied()
       const listed = (await collect(saga.list({ key, state, newestFirst: true }))).map(({ id }) => id)
       if (
         !isDeepStrictEqual(
@@ -26,7 +29,10 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
           expected.map(({ id }) => id),
         )
       )
-        throw new Violation(guarantee, `${name} lists [${listed}] for the key ${key} and the state ${state}`)
+        throw new Violation(
+          LISTS_MATCHING_RUNS,
+          `${name} lists [${listed}] for the key ${key} and the state ${state}`,
+        )
     }
   }
 }
@@ -39,14 +45,12 @@ export async function purgeAndCheck(dure: Dure, name: string, key: string): Prom
   const { kept } = await saga.purge({ key })
   for (const { id, state, steps, key: own } of runs.filter((run) => run !== undefined)) {
     const refuse = (detail: string): never => {
-      throw new Violation(
-        'a purge deletes or reports each run of its key, and no other',
-        `${name}/${id} ${detail}`,
-      )
+      throw new Violation(PURGES_OWN_RUNS, `${name}/${id} ${detail}`)
     }
     const isKept = own !== key || kept.some((run) => run.id === id)
     if (isKept !== ((await saga.get(id).state()) !== undefined)) refuse(isKept ? 'is gone' : 'remains')
     if (isKept) continue
+    PURGES_OWN_RUNS.applied()
     if (state !== 'done' && state !== 'undone') refuse(`was ${state}`)
     for (const { child, jobs } of steps) {
       const { parent } = (child && (await dure.saga(child.saga, never).get(child.id).state())) ?? {}

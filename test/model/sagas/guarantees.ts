@@ -1,5 +1,6 @@
 import {
   earlyRetries,
+  hasFailed,
   isOutOfTime,
   mayBeUsedUp,
   misinformed,
@@ -8,11 +9,11 @@ import {
 } from '../harness/attempt-rules.ts'
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { failAtOnce, holds } from './generator.ts'
 import type { Action, History, Run } from './history.ts'
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('sagas', {
   *'after done, every effect has happened once, and the run has its own results'(history) {
     for (const { name, reply, actions, isCancelled, repetitions } of accepted(history)) {
       if (!('value' in reply)) continue
@@ -24,8 +25,9 @@ export const guarantees: Guarantees<History> = {
         const count = history.effects.get(action.name) ?? 0
         // Without an `undo`, the effect of each repetition stays. A retry also repeats a child that has failed.
         const mayRepeat = repetitions.length > 0 || (holds(history.setup.parent) && isInChild(action))
-        if (count !== 1 && !(count > 1 && ((mayRepeat && !action.undo) || outlivesKey(history, action))))
-          yield `${action.name} took effect ${count} times`
+        const isExempt = (mayRepeat && !action.undo) || outlivesKey(history, action)
+        if (!isExempt) yield APPLIED
+        if (count !== 1 && !(count > 1 && isExempt)) yield `${action.name} took effect ${count} times`
         if (results[at] !== action.name) yield `${action.name} returned ${results[at]}`
       }
     }
@@ -33,14 +35,11 @@ export const guarantees: Guarantees<History> = {
 
   *'after undone, no effect remains'(history) {
     for (const { reply, actions } of accepted(history))
-      for (const action of actions)
-        if (
-          reply.code === 'undone' &&
-          action.undo &&
-          history.effects.get(action.name) &&
-          !outlivesKey(history, action)
-        )
-          yield `the effect of ${action.name} remains`
+      for (const action of actions) {
+        if (reply.code !== 'undone' || !action.undo || outlivesKey(history, action)) continue
+        if (action.attempts.some(hasSucceeded)) yield APPLIED
+        if (history.effects.get(action.name)) yield `the effect of ${action.name} remains`
+      }
   },
 
   *'a run is compensated only if it fails or is cancelled, and never because of a deploy'(history) {
@@ -49,6 +48,7 @@ export const guarantees: Guarantees<History> = {
         (each) => each.kind === 'throw' || (each.kind === 'receive' && each.options.waitMs),
       )
       const hasReason = isCancelled || mayThrow || actions.some((action) => mayFail(history, action))
+      if (!hasReason) yield APPLIED
       if (reply.code !== undefined && !(reply.code === 'undone' && hasReason))
         yield `${name} ended as ${reply.code}`
     }
@@ -66,6 +66,7 @@ export const guarantees: Guarantees<History> = {
       )
       const first = undo?.attempts[0]
       if (first === undefined) continue
+      if (attempts.length > 0) yield APPLIED
       const graceMs = instruction.kind === 'jobs' ? setup.queueWork.graceMs : setup.work.graceMs
       if (runningAt(first, attempts.map(untilConfirmed), graceMs).length > 0)
         yield `${name} was still running`
@@ -79,24 +80,33 @@ export const guarantees: Guarantees<History> = {
       for (const action of actions) {
         // A repetition of the step starts without a result.
         const mayRepeat = repetitions.length > 0 || (holds(setup.parent) && isInChild(action))
-        if (action.isUndoneWithoutResult && !mayRepeat) yield `the undo of ${action.name} had no result`
+        if (mayRepeat || action.isUndoneWithoutResult === undefined) continue
+        yield APPLIED
+        if (action.isUndoneWithoutResult) yield `the undo of ${action.name} had no result`
       }
   },
 
   *'a sleep does not end early, even in the replay for a compensation'({ programs }) {
-    for (const { name, hasWokenEarly } of programs) if (hasWokenEarly) yield `${name} woke early`
+    for (const { name, hasWokenEarly } of programs) {
+      if (hasWokenEarly !== undefined) yield APPLIED
+      if (hasWokenEarly) yield `${name} woke early`
+    }
   },
 
   *'with an onError or undoOn that holds it, a run is compensated only if it is cancelled'(history) {
-    for (const { name, reply, isCancelled } of accepted(history))
-      if (holds(history.setup.parent) && reply.code === 'undone' && !isCancelled)
-        yield `${name} was compensated`
+    for (const { name, reply, actions, isCancelled } of accepted(history)) {
+      if (!holds(history.setup.parent) || isCancelled) continue
+      if (actions.some((action) => action.attempts.some(hasFailed) && mayFail(history, action))) yield APPLIED
+      if (reply.code === 'undone') yield `${name} was compensated`
+    }
   },
 
   *'the jobs of a step have its name, attempts and backoffMs'({ runs, actions, setup, world }) {
     for (const action of actions) {
       if (action.instruction.kind !== 'jobs') continue
       const policy = policyOf(setup.queueWork, action.instruction.options)
+      const own = action.instruction.options
+      if (action.attempts.length > 0 && (own.name ?? own.attempts) !== undefined) yield APPLIED
       yield* misinformed(action, policy, 'tasks')
       // A step that an operator repeats adds its jobs again.
       const { repetitions } = runs.find((run) => run.actions.includes(action))!
@@ -113,10 +123,12 @@ export const guarantees: Guarantees<History> = {
   },
 
   *'a duplicate start runs nothing'({ runs }) {
-    for (const { name, isDuplicate, actions } of runs)
+    for (const { name, isDuplicate, actions } of runs) {
+      if (isDuplicate && actions.length > 0) yield APPLIED
       if (isDuplicate && actions.some(({ attempts }) => attempts.length > 0)) yield `${name} ran`
+    }
   },
-}
+})
 
 /** Whether a held step had its effect in an aborted attempt, and was retried with a warning after its key had expired. */
 function outlivesKey({ setup, world }: History, { name, instruction, attempts }: Action): boolean {

@@ -9,8 +9,9 @@ export interface Action extends Work {
   readonly behaviour: JobBehaviour
   readonly instruction: Extract<Instruction, { kind: 'step' | 'jobs' }>
   readonly undo: Work | undefined
-  /** Whether the saga function has received the step's result, and whether a later compensation lacked it. */
+  /** Whether the saga function has received the step's result. */
   hasReturned?: boolean
+  /** Whether a later compensation lacked that result. Absent if there was no such compensation. */
   isUndoneWithoutResult?: boolean
 }
 
@@ -21,6 +22,7 @@ export interface Program {
   readonly instructions: readonly Instruction[]
   hasCompletedStep: boolean
   firstSleepMs?: number
+  /** Absent until a long sleep has ended. */
   hasWokenEarly?: boolean
 }
 

@@ -65,7 +65,7 @@ export class SagaCode {
     const undo =
       compensation &&
       ((step: Step) => {
-        if (result === undefined && actions[0]!.hasReturned) actions[0]!.isUndoneWithoutResult = true
+        if (actions[0]!.hasReturned) actions[0]!.isUndoneWithoutResult ||= result === undefined
         return handle(world, this.#process, compensation, step, () => this.#change(actions, step, -1))
       })
     switch (instruction.kind) {
@@ -101,7 +101,7 @@ export class SagaCode {
         const sinceMs = (program.firstSleepMs ??= Date.now())
         await steps.sleep(name, durationMs)
         // Shorter sleeps are within the skew of the clocks.
-        if (durationMs > DAY_MS && Date.now() < sinceMs + DAY_MS) program.hasWokenEarly = true
+        if (durationMs > DAY_MS) program.hasWokenEarly ||= Date.now() < sinceMs + DAY_MS
         return []
       }
       case 'receive': {

@@ -1,6 +1,6 @@
 import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import { type Setup, WORK_OPTIONS } from './generator.ts'
 
@@ -28,34 +28,39 @@ export interface History {
   effects: ReadonlyMap<string, number>
 }
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('schedules', {
   *'an occurrence takes effect once'({ runs, effects }) {
-    for (const { name } of runs.values())
+    for (const { name } of runs.values()) {
+      if (effects.has(name)) yield APPLIED
       if ((effects.get(name) ?? 0) > 1) yield `${name} was confirmed twice`
+    }
   },
 
   *'the runs of an exclusive schedule do not overlap'({ runs, isExclusive, options }) {
     const attempts = [...runs.values()].flatMap((run) => run.attempts).map(untilShutdown)
-    for (const attempt of attempts)
+    for (const attempt of attempts) {
+      if (isExclusive && runs.size > 1 && attempt.endMs > attempt.startMs) yield APPLIED
       if (isExclusive && runningAt(attempt, attempts, options.graceMs).length > 1)
         yield `${attempt.name} started beside another run`
+    }
   },
-}
+})
 
 /** Only a stored schedule adds jobs. */
-export const jobGuarantees: Guarantees<History> = {
+export const jobGuarantees = defineGuarantees<History>('schedules', {
   *'the jobs of a schedule have its name, attempts and backoffMs'({ runs, options, world }) {
     const policy = policyOf(WORK_OPTIONS, options)
     for (const run of runs.values()) {
+      if (run.attempts.length > 0 && (options.name ?? options.attempts) !== undefined) yield APPLIED
       yield* misinformed(run, policy, 'digests')
       yield* repeatedLastAttempts(world, run, policy)
       yield* earlyRetries(world, run, policy)
     }
   },
-}
+})
 
 /** These need exact times. */
-export const timedGuarantees: Guarantees<History> = {
+export const timedGuarantees = defineGuarantees<History>('schedules', {
   *'a schedule runs only at its occurrences, and not after they have expired'({
     runs,
     periods,
@@ -67,6 +72,7 @@ export const timedGuarantees: Guarantees<History> = {
     for (const [dueMs, { name, attempts }] of runs) {
       const isDue = ({ everyMs, fromMs, toMs }: Period): boolean =>
         dueMs % everyMs === 0 && dueMs >= fromMs - skewMs - spreadMs && dueMs <= toMs + skewMs
+      yield APPLIED
       if (!periods.some(isDue)) yield `${name} is not an occurrence`
       const lateMs = (attempts[0]?.startMs ?? dueMs) - dueMs
       if (lateMs < -skewMs) yield `${name} started early`
@@ -103,17 +109,19 @@ export const timedGuarantees: Guarantees<History> = {
         dueMs < toMs - marginMs;
         dueMs += everyMs
       ) {
+        const own = runs.get(dueMs)?.attempts ?? []
         const isBusy = attempts.some(
-          ({ startMs, endMs }) => startMs <= dueMs + marginMs && dueMs <= endMs + 1_000,
+          (each) => each.startMs <= dueMs + marginMs && dueMs <= each.endMs + 1_000 && !own.includes(each),
         )
         const catchesUp =
           options.catchUp === 'all' &&
           options.expiresInMs === undefined &&
           !(options.overlap === 'skip' && mayOverlap(dueMs)) &&
           [...runs.keys()].some((laterMs) => dueMs < laterMs && laterMs < droppedMs - marginMs)
-        if (!runs.has(dueMs) && (catchesUp || (isCalm(dueMs) && !isBusy)))
-          yield `${name} did not run for ${world.timeOf(dueMs)}`
+        if (!catchesUp && (!isCalm(dueMs) || isBusy)) continue
+        yield APPLIED
+        if (!runs.has(dueMs)) yield `${name} did not run for ${world.timeOf(dueMs)}`
       }
     }
   },
-}
+})

@@ -59,6 +59,18 @@ export const operation = fc.oneof(
   variant(1, 'replay', {}),
 )
 
+/** Five events without keys fail together, which opens the circuit breaker of their one consumer group. */
+export const breakerSetup: typeof setup = group.map(({ confirms, options }) => ({
+  topic: {},
+  groups: [{ confirms, options: { ...options, concurrency: 5, attempts: 2, onError: undefined } }],
+}))
+
+export const breakerOperation: typeof operation = operation.map((drawn) =>
+  drawn.kind === 'publish' && drawn.count > 1
+    ? { ...drawn, count: 5, options: {}, behaviour: { failures: 6 } }
+    : drawn,
+)
+
 export const recent = {
   'topics.groups.options': fc
     .tuple(retryLimits, options<Pick<SubscribeOptions<number>, 'ifExpired'>>({ ifExpired: ['continue'] }))

@@ -11,7 +11,7 @@ import {
 import { skip } from '../harness/draw.ts'
 import { isUndisputed } from '../harness/finished-work.ts'
 import { type Attempt, hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
-import type { Guarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
 
@@ -43,7 +43,7 @@ const untilLost = (attempt: Attempt): Attempt => ({
 const roundsOf = ({ attempts, replays }: Delivery): Map<number, Attempt[]> =>
   Map.groupBy(attempts, ({ start }) => replays.filter((line) => line < start).length)
 
-export const guarantees: Guarantees<History> = {
+export const guarantees = defineGuarantees<History>('topics', {
   *'with retryForMs, an event is retried until that time has passed or its attempts are used'({
     deliveries,
     options,
@@ -60,8 +60,9 @@ export const guarantees: Guarantees<History> = {
     if (world.crashes.length > 0) return
     for (const delivery of deliveries) {
       const started = roundsOf(delivery).get(delivery.replays.length)?.length ?? 0
-      if (delivery.isDeadLetter && delivery.runs !== started)
-        yield `${delivery.name} shows ${delivery.runs} of ${started} runs`
+      if (!delivery.isDeadLetter) continue
+      yield APPLIED
+      if (delivery.runs !== started) yield `${delivery.name} shows ${delivery.runs} of ${started} runs`
     }
   },
 
@@ -69,10 +70,14 @@ export const guarantees: Guarantees<History> = {
     deliveries,
     world,
   }) {
-    for (const { name, attempts } of deliveries)
-      for (const [at, next] of attempts.slice(1).entries())
-        if (hasSucceeded(attempts[at]!) && isUndisputed(world, attempts[at]!, next.start))
-          yield `${name} ran again`
+    for (const { name, attempts } of deliveries) {
+      for (const [at, attempt] of attempts.entries()) {
+        const next = attempts[at + 1]
+        if (!hasSucceeded(attempt) || !isUndisputed(world, attempt, next?.start ?? attempt.end)) continue
+        yield APPLIED
+        if (next !== undefined) yield `${name} ran again`
+      }
+    }
   },
 
   *'every event is handled, or fails for a reason'({ deliveries, options, confirms, effects, world }) {
@@ -84,6 +89,7 @@ export const guarantees: Guarantees<History> = {
         failures >= allowed ||
         (failures > 0 && isOutOfTime({ attempts }, options)) ||
         mayBeUsedUp(options, 0, Math.min(attempts.length, world.crashes.length))
+      if (!isDuplicate && !mayFail) yield APPLIED
       if (isDeadLetter && !mayFail) yield `${name} is a dead letter with attempts left`
       if (!isDuplicate && !isHandled && !isDeadLetter && !(mayFail && options.onError === skip))
         yield `${name} is lost`
@@ -92,6 +98,7 @@ export const guarantees: Guarantees<History> = {
 
   *'an event takes effect once'({ deliveries, effects }) {
     for (const { name, attempts, isDuplicate, isDeadLetter } of deliveries) {
+      if (effects.has(name)) yield APPLIED
       if ((effects.get(name) ?? 0) > (isDeadLetter ? 0 : 1)) yield `${name} was confirmed too often`
       if (isDuplicate && attempts.length > 0) yield `${name} is a duplicate, and was delivered`
     }
@@ -106,8 +113,9 @@ export const guarantees: Guarantees<History> = {
       for (const [round, attempts] of roundsOf(delivery)) {
         yield* repeatedLastAttempts(world, { ...delivery, attempts }, options)
         const hasRunOut = (round < replays.length || isDeadLetter) && !failsAtOnce(options)
-        if (hasRunOut && !attempts.at(-1)!.told.isLastAttempt)
-          yield `${name} is a dead letter without a last attempt`
+        if (!hasRunOut) continue
+        yield APPLIED
+        if (!attempts.at(-1)!.told.isLastAttempt) yield `${name} is a dead letter without a last attempt`
       }
     }
   },
@@ -132,11 +140,10 @@ export const guarantees: Guarantees<History> = {
               .map(untilLost),
             options.graceMs,
           )
-        if (
-          running(deliveries).filter(({ process }) => process === attempt.process).length >
-          (options.concurrency ?? 1)
-        )
-          yield `${attempt.name} started in a full member`
+        const { concurrency = 1 } = options
+        const load = running(deliveries).filter(({ process }) => process === attempt.process).length
+        if (load === concurrency) yield APPLIED
+        if (load > concurrency) yield `${attempt.name} started in a full member`
         if (key !== undefined && running(deliveries.filter((each) => each.key === key)).length > 1)
           yield `${attempt.name} started beside another handler of its key`
       }
@@ -147,9 +154,10 @@ export const guarantees: Guarantees<History> = {
     const latest = new Map<string, number>()
     for (const { name, key, attempts, replays } of deliveries) {
       if (key === undefined || attempts.length === 0) continue
+      if (latest.has(key)) yield APPLIED
       if (attempts[0]!.start < (latest.get(key) ?? 0)) yield `${name} overtook an earlier event`
       // A crash or a replay delivers an event again after later ones.
       latest.set(key, attempts.at(world.crashes.length > 0 || replays.length > 0 ? 0 : -1)!.start)
     }
   },
-}
+})

@@ -1,0 +1,20 @@
+import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
+import { withSoloSeeds } from './run-seed.ts'
+
+const DEFAULT_RANGE = testSeeds('1-80')
+
+/** Seeds for the guarantees that do not apply in the default range. */
+const RARE_SEEDS = [
+  133, // Jobs of different priorities wait together.
+  194, // A circuit breaker holds back the last attempt of a job.
+  4633, // The jobs of one key wait for units.
+  1000067, // A reservation succeeds while another meets a broken service.
+  8000036, // A generated saga replies to a question.
+]
+
+/** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */
+export function selectSeeds(asked: string | undefined): { seeds: number[]; isComplete: boolean } {
+  const range = testSeeds(asked, DEFAULT_RANGE)
+  const isComplete = DEFAULT_RANGE.every((seed) => range.includes(seed))
+  return { seeds: [...new Set([...withSoloSeeds(range), ...(isComplete ? RARE_SEEDS : [])])], isComplete }
+}
