@@ -5,9 +5,12 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { hasHotel } from '../promises/data/applications.ts'
+import { finishTenants } from '../promises/data/finish-tenants.ts'
 import { finishWork } from '../promises/data/finish-work.ts'
 import { mixedWorkers } from '../promises/mixed-workers.ts'
 import { unpackDirectory } from '../promises/packed-directory.ts'
+import { pairedReleases } from '../promises/release/pairs.ts'
 import { openRelease, releasesWithBlocks } from '../promises/release/release.ts'
 import { rollingDeploy } from '../promises/rolling-deploy.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
@@ -32,11 +35,16 @@ begin
   update dure.client set at = at + shift;
 end $$`
 
-describe.runIf(requirePostgres()).for(releasesWithBlocks)('release %s, on PostgreSQL', (commit) => {
+describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   const server = new PostgresServer()
   let directory: string
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    for (const commit of releasesWithBlocks)
+      unpackDirectory(
+        readFileSync(join(import.meta.dirname, `../promises/data/testdata/${commit}.br`)),
+        join(directory, commit),
+      )
     return server.start()
   })
   afterAll(async () => {
@@ -44,16 +52,12 @@ describe.runIf(requirePostgres()).for(releasesWithBlocks)('release %s, on Postgr
     rmSync(directory, { recursive: true, force: true })
   })
 
-  test('the work in its dump is completed', async () => {
-    unpackDirectory(
-      readFileSync(join(import.meta.dirname, `../promises/data/testdata/${commit}.br`)),
-      directory,
-    )
+  test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
     const client = new pg.Client(server.url)
     await client.connect()
     try {
-      await client.query('drop schema dure cascade')
-      await client.query(readFileSync(join(directory, 'postgres.sql'), 'utf8'))
+      await client.query('drop schema if exists dure cascade')
+      await client.query(readFileSync(join(directory, commit, 'postgres.sql'), 'utf8'))
       await client.query(MOVE_TIMES)
     } finally {
       await client.end()
@@ -62,15 +66,23 @@ describe.runIf(requirePostgres()).for(releasesWithBlocks)('release %s, on Postgr
     await finishWork(commit, dure.store, { isSplit: false })
   })
 
-  test('its client and one of today share a queue, a consumer group and a saga', async () => {
-    const release = openRelease(commit)
-    const options = { url: server.url, schema: 'rolling' }
-    const engine = (await release.loadPostgres()).postgres(options)
-    await using released = await (await release.load()).open({ engine })
-    // The release creates the schema.
-    await released.cursor()
-    await using today = await open({ engine: postgres(options) })
-    await mixedWorkers(commit, released, today)
-    await rollingDeploy(released, today)
-  })
+  test.for(releasesWithBlocks.filter(hasHotel))(
+    'the move and the work in a set of stores of %s are completed',
+    (commit) => finishTenants(join(directory, commit, 'stores'), server.url),
+  )
+
+  test.for(pairedReleases(releasesWithBlocks))(
+    'clients of %s and of today share a queue, a consumer group and a saga',
+    async (commit) => {
+      const release = openRelease(commit)
+      const options = { url: server.url, schema: `rolling_${commit}` }
+      const engine = (await release.loadPostgres()).postgres(options)
+      await using released = await (await release.load()).open({ engine })
+      // The release creates the schema.
+      await released.cursor()
+      await using today = await open({ engine: postgres(options) })
+      await mixedWorkers(commit, released, today)
+      await rollingDeploy(released, today)
+    },
+  )
 })

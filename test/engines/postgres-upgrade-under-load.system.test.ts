@@ -7,6 +7,7 @@ import { type Dure, type Job, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { eventually } from '../promises/eventually.ts'
 import { openRelease } from '../promises/release/release.ts'
+import { isLong } from '../suites/size.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const KINDS = ['plain', 'bulk', 'keyed', 'staged', 'confirmed', 'saga'] as const
@@ -113,10 +114,15 @@ function application(dure: Dure, version: Version, pool: pg.Pool, ledger: Ledger
 const numberOf = (id: string): number => Number(id.split('/')[1])
 const keyOf = (id: string): string => `key-${numberOf(id) % KEYS}`
 
-test.runIf(requirePostgres()).for([
+const REVISIONS = [
   ['d0fd73ef', 7],
   ['e9567fdc', 8],
-] as const)(
+  ['a41d3011', 9],
+] as const
+/** CI begins at the latest release whose schema needs a migration, which may be older than the previous release. */
+const first = isLong ? 0 : REVISIONS.findLastIndex(([, revision]) => revision < REVISION)
+
+test.runIf(requirePostgres()).for(REVISIONS.slice(first))(
   'a store of %s is migrated under load, old and new clients share it, and all work runs once',
   { timeout: 240_000 },
   async ([commit, releasedRevision]) => {

@@ -6,12 +6,13 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, expect, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
+import { pairedReleases } from './release/pairs.ts'
+import { type Commit, previousRelease } from './release/release.ts'
 
 /** The error of both releases for a directory that another process is using. */
 const inUse = /another process is using this data directory/
 
 const parent = mkdtempSync(join(tmpdir(), 'dure-promises-'))
-const directory = join(parent, 'data')
 const children: ChildProcess[] = []
 afterAll(async () => {
   await killAll()
@@ -29,11 +30,11 @@ async function killAll(): Promise<void> {
  * Starts a process of the earlier release that keeps the directory open. Returns `held`, or the reason why it cannot
  * open it.
  */
-async function earlierRelease(): Promise<string> {
+async function earlierRelease(commit: Commit, directory: string): Promise<string> {
   const release = pathToFileURL(join(import.meta.dirname, 'release/release.ts')).href
   const script = `
     const { openRelease } = await import(${JSON.stringify(release)})
-    const { open } = await openRelease('8c670ad').load()
+    const { open } = await openRelease('${commit}').load()
     const opening = open({ directory: ${JSON.stringify(directory)} })
     opening.then(() => console.log('held'), (error) => console.log(error.message))
     setInterval(() => {}, 60_000)`
@@ -45,12 +46,16 @@ async function earlierRelease(): Promise<string> {
   return String(said).trim()
 }
 
-test('an earlier release and the current one never have the same directory open at once', async () => {
-  expect(await earlierRelease()).toBe('held')
-  await expect(open({ directory })).rejects.toThrow(inUse)
-  await killAll()
+test.for(pairedReleases(['8c670ad', previousRelease]))(
+  'release %s and the current one never have the same directory open at once',
+  async (commit) => {
+    const directory = join(parent, commit)
+    expect(await earlierRelease(commit, directory)).toBe('held')
+    await expect(open({ directory })).rejects.toThrow(inUse)
+    await killAll()
 
-  await using _ = await open({ directory })
-  cpSync(directory, join(parent, 'copy'), { recursive: true })
-  expect(await earlierRelease()).toMatch(inUse)
-})
+    await using _ = await open({ directory })
+    cpSync(directory, join(parent, `${commit}-copy`), { recursive: true })
+    expect(await earlierRelease(commit, directory)).toMatch(inUse)
+  },
+)

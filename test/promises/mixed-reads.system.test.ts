@@ -2,8 +2,10 @@ import { expect, test } from 'vitest'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitMs } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease, releasesWithKeys } from './release/release.ts'
 
+const commits = pairedReleases(releasesWithKeys)
 const KEYS = ['a', 'b', 'c', 'd']
 const KINDS = {
   ordinary: undefined,
@@ -12,7 +14,7 @@ const KINDS = {
   leaderless: { copies: 2, write: 2, read: 1 },
 } as const
 
-test.for([...releasesWithKeys, 'today'] as const)(
+test.for([...commits, 'today'] as const)(
   'clients of earlier releases and of today read every kind of keyspace from nodes of %s',
   async (nodes) => {
     await using cluster = await ProcessCluster.start(
@@ -20,7 +22,7 @@ test.for([...releasesWithKeys, 'today'] as const)(
     )
     await using cleanup = new AsyncDisposableStack()
     const released: Dure[] = []
-    for (const commit of releasesWithKeys)
+    for (const commit of commits)
       released.push(
         cleanup.use(await (await openRelease(commit).load()).open({ connect: cluster.addresses })),
       )

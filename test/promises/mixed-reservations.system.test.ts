@@ -10,9 +10,10 @@ import { ReferenceStore } from '../../src/ports/key-value/reference/reference-st
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { eventually, waitMs } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease, releasesWithKeys } from './release/release.ts'
 
-test.for(releasesWithKeys)(
+test.for(pairedReleases(releasesWithKeys))(
   '%s and today complete reservations that the other left in flight, and each phase takes effect once',
   async (commit) => {
     await using cluster = await ProcessCluster.start({ nodeCount: 1 })

@@ -3,7 +3,9 @@ import { sentinelKey } from '../../src/blocks/saga/storage/run-index.ts'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { completeIndex, documentPipeline, idsOf, rowsWith } from '../blocks/saga-runs-suite.ts'
+import { isLong } from '../suites/size.ts'
 import { eventually, waitMs } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease, releasesWithBlocks, releasesWithKeys } from './release/release.ts'
 
 const newestFirst = true
@@ -11,7 +13,7 @@ const newestFirst = true
 test('list and purge find the runs that earlier releases write', { timeout: 120_000 }, async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   await using dure = await open({ connect: cluster.addresses })
-  for (const commit of releasesWithBlocks) {
+  for (const commit of pairedReleases(releasesWithBlocks)) {
     await using old = await (await openRelease(commit).load()).open({ connect: cluster.addresses })
     const name = `of-${commit}`
     const [saga, oldSaga] = [dure.saga(name, () => 1), old.saga(name, () => 1)]
@@ -38,7 +40,7 @@ test('list and purge find the runs that earlier releases write', { timeout: 120_
     expect(await rowsWith(dure, `${name}\0list\0\0running`)).toEqual([])
   }
 
-  for (const commit of releasesWithKeys) {
+  for (const commit of pairedReleases(releasesWithKeys)) {
     await using old = await (await openRelease(commit).load()).open({ connect: cluster.addresses })
     await using app = await documentPipeline(old)
     const purge = (name: string, key: string) => dure.saga(name, () => {}).purge({ key })
@@ -52,33 +54,37 @@ test('list and purge find the runs that earlier releases write', { timeout: 120_
   }
 })
 
-test('a worker of 0.4 does not compensate a stopped run, and reads it as cancelled', {
-  timeout: 120_000,
-}, async () => {
-  await using cluster = await ProcessCluster.start({ nodeCount: 1 })
-  await using dure = await open({ connect: cluster.addresses })
-  await using old = await (await openRelease('d0fd73ef').load()).open({ connect: cluster.addresses })
-  const refunds: string[] = []
-  const [began, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-  const oldSaga = old.saga('plan', async (steps) => {
-    await steps.step('charge', () => 1, { undo: () => void refunds.push(steps.id) })
-    if (steps.id === 'running')
-      await steps.step('slow', () => Promise.resolve(began.resolve()).then(() => mayEnd.promise))
-    await steps.receive('never')
-  })
-  await using _old = await oldSaga.work()
-  const saga = dure.saga('plan', () => 1)
-  const ids = ['running', 'transaction', 'waiting']
-  for (const id of ids) await oldSaga.start(null, { id })
-  await began.promise
-  await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['transaction', 'waiting'])
-  await dure.transact((tx) => saga.get('transaction').stop('gone', { tx }))
-  for (const id of ['running', 'waiting']) await saga.get(id).stop('gone')
-  mayEnd.resolve()
-  await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['running', 'transaction'])
-  await using _current = await dure.saga('plan', () => 1, { version: 2 }).work()
-  await eventually(() => idsOf(saga, { state: 'stopped' })).toEqual(ids)
-  for (const id of ids)
-    expect(await oldSaga.get(id).state()).toMatchObject({ state: 'undone', isCancelled: true })
-  expect([await oldSaga.retryMany({ state: 'undone' }), refunds]).toEqual([0, []])
-})
+test.runIf(isLong)(
+  'a worker of 0.4 does not compensate a stopped run, and reads it as cancelled',
+  {
+    timeout: 120_000,
+  },
+  async () => {
+    await using cluster = await ProcessCluster.start({ nodeCount: 1 })
+    await using dure = await open({ connect: cluster.addresses })
+    await using old = await (await openRelease('d0fd73ef').load()).open({ connect: cluster.addresses })
+    const refunds: string[] = []
+    const [began, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const oldSaga = old.saga('plan', async (steps) => {
+      await steps.step('charge', () => 1, { undo: () => void refunds.push(steps.id) })
+      if (steps.id === 'running')
+        await steps.step('slow', () => Promise.resolve(began.resolve()).then(() => mayEnd.promise))
+      await steps.receive('never')
+    })
+    await using _old = await oldSaga.work()
+    const saga = dure.saga('plan', () => 1)
+    const ids = ['running', 'transaction', 'waiting']
+    for (const id of ids) await oldSaga.start(null, { id })
+    await began.promise
+    await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['transaction', 'waiting'])
+    await dure.transact((tx) => saga.get('transaction').stop('gone', { tx }))
+    for (const id of ['running', 'waiting']) await saga.get(id).stop('gone')
+    mayEnd.resolve()
+    await eventually(() => idsOf(saga, { state: 'waiting' })).toEqual(['running', 'transaction'])
+    await using _current = await dure.saga('plan', () => 1, { version: 2 }).work()
+    await eventually(() => idsOf(saga, { state: 'stopped' })).toEqual(ids)
+    for (const id of ids)
+      expect(await oldSaga.get(id).state()).toMatchObject({ state: 'undone', isCancelled: true })
+    expect([await oldSaga.retryMany({ state: 'undone' }), refunds]).toEqual([0, []])
+  },
+)

@@ -5,6 +5,7 @@ import { eventually, waitMs } from './eventually.ts'
 import { mixedBlobsAndRepairs } from './mixed-blobs-and-repairs.ts'
 import { mixedKeys } from './mixed-keys.ts'
 import { mixedNamesAndStops } from './mixed-names-and-stops.ts'
+import { mixedQuestionsAndTags } from './mixed-questions-and-tags.ts'
 import type { Commit } from './release/release.ts'
 
 const JOBS = 200
@@ -22,7 +23,9 @@ export async function mixedWorkers(commit: Commit, released: Dure, today: Dure):
   await mixedKeys(released, today)
   if (commit === '3f3a729') return
   await mixedBlobsAndRepairs(released, today)
-  if (commit !== 'd0fd73ef') await mixedNamesAndStops(released, today)
+  if (commit === 'd0fd73ef') return
+  await mixedNamesAndStops(released, today)
+  if (commit !== 'e9567fdc') await mixedQuestionsAndTags(released, today)
 }
 
 /** Without a fault, no handler may be called twice. */

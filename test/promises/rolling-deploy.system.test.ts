@@ -2,10 +2,15 @@ import { test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { mixedWorkers } from './mixed-workers.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease, releasesWithBlocks } from './release/release.ts'
 import { rollingDeploy } from './rolling-deploy.ts'
 
-test.for(releasesWithBlocks.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)))(
+test.for(
+  pairedReleases(releasesWithBlocks).flatMap((commit) =>
+    [commit, 'today'].map((node) => [commit, node] as const),
+  ),
+)(
   'clients of %s and of the current release share a queue, a consumer group and a saga, on a node of %s',
   async ([commit, node]) => {
     const release = openRelease(commit)

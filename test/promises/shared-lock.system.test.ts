@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { openRelease } from './release/release.ts'
+import { pairedReleases } from './release/pairs.ts'
+import { openRelease, previousRelease } from './release/release.ts'
 
-const release = openRelease('df238f8')
+const commits = pairedReleases(['df238f8', previousRelease])
 const ROUNDS = 10
 
-test.concurrent.for([
-  ['today', undefined],
-  ['df238f8', release.program],
-] as const)(
-  'clients of df238f8 and of the current release take turns with one lock, on a node of %s',
-  async ([, program]) => {
+test.concurrent.for(commits.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)))(
+  'clients of %s and of the current release take turns with one lock, on a node of %s',
+  async ([commit, node]) => {
+    const release = openRelease(commit)
+    const program = node === 'today' ? undefined : release.program
     await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
     await using cleanup = new AsyncDisposableStack()
     const openReleased = (await release.load()).open

@@ -3,9 +3,10 @@ import { PROTOCOL_VERSION_MAX, SELF_HEALING_VERSION } from '../../src/cluster/wi
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { DEAD_AFTER, loadOn, surviveTwoDeaths } from '../processes/permanent-deaths.ts'
 import { eventually, waitMs } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease, releasesWithKeys } from './release/release.ts'
 
-test.for(releasesWithKeys)(
+test.for(pairedReleases(releasesWithKeys))(
   'nodes of release %s with every kind of keyspace are upgraded one by one, and heal if they could not before',
   {
     timeout: 600_000,

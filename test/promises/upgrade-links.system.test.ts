@@ -2,10 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { fill, link, type Region, startRegion, valuesOf } from '../processes/linked-regions.ts'
+import { isLong } from '../suites/size.ts'
 import { eventually } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease } from './release/release.ts'
 
-const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13 }
+const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13 }
 const WRITES_PER_STEP = 20
 const SLOW = { timeoutMs: 30_000 }
 
@@ -35,14 +37,14 @@ async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name: strin
 const tagVersion = async ({ dure }: Region, key: string) =>
   (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
 
-test.for(['d0fd73ef', 'e9567fdc'] as const)(
+test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011']))(
   'two linked clusters of %s are upgraded node by node under load, and lose no write or deletion',
   {
     timeout: 600_000,
   },
   async (commit) => {
     await using eu = await startReleased(commit, 'eu', 3)
-    await using us = await startReleased(commit, 'us', 3)
+    await using us = await startReleased(commit, 'us', isLong ? 3 : 1)
     const created = await link('create', eu, us)
     expect(created.includes('until all members of eu run 0.5.0')).toBe(commit === 'd0fd73ef')
 
@@ -96,24 +98,28 @@ test.for(['d0fd73ef', 'e9567fdc'] as const)(
   },
 )
 
-test('the writes that d0fd73ef had not stamped yet are replicated after the upgrade, and undo no later write', async () => {
-  await using eu = await startReleased('d0fd73ef', 'eu', 1)
-  await using us = await startReleased('d0fd73ef', 'us', 1)
-  await link('create', eu, us)
-  await fill(eu, ['deleted'], 'eu')
-  await eventually(() => valuesOf(us, ['deleted'])).toEqual(['eu'])
-  await link('pause', eu, us)
-  await us.cluster.stop(1)
-  await us.startUpgraded(1)
+test.runIf(isLong)(
+  'the writes that d0fd73ef had not stamped yet are replicated after the upgrade, and undo no later write',
+  async () => {
+    await using eu = await startReleased('d0fd73ef', 'eu', 1)
+    await using us = await startReleased('d0fd73ef', 'us', 1)
+    await link('create', eu, us)
+    await fill(eu, ['deleted'], 'eu')
+    await eventually(() => valuesOf(us, ['deleted'])).toEqual(['eu'])
+    await link('pause', eu, us)
+    await us.cluster.stop(1)
+    await us.startUpgraded(1)
 
-  const keys = Array.from({ length: 2_000 }, (_, i) => `item ${i}`)
-  await fill(eu, keys, 'eu')
-  await eu.items.delete('deleted')
-  await eu.cluster.kill(1)
-  await sleep(50)
-  await fill(us, keys.slice(-100), 'us')
-  await eu.startUpgraded(1)
-  await link('resume', eu, us)
-  const ends = [undefined, ...keys.map((_, i) => (i < keys.length - 100 ? 'eu' : 'us'))]
-  for (const region of [eu, us]) await eventually(() => valuesOf(region, ['deleted', ...keys])).toEqual(ends)
-})
+    const keys = Array.from({ length: 2_000 }, (_, i) => `item ${i}`)
+    await fill(eu, keys, 'eu')
+    await eu.items.delete('deleted')
+    await eu.cluster.kill(1)
+    await sleep(50)
+    await fill(us, keys.slice(-100), 'us')
+    await eu.startUpgraded(1)
+    await link('resume', eu, us)
+    const ends = [undefined, ...keys.map((_, i) => (i < keys.length - 100 ? 'eu' : 'us'))]
+    for (const region of [eu, us])
+      await eventually(() => valuesOf(region, ['deleted', ...keys])).toEqual(ends)
+  },
+)

@@ -3,19 +3,18 @@ import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from './eventually.ts'
+import { pairedReleases } from './release/pairs.ts'
 import { openRelease } from './release/release.ts'
 
 /** Jobs that are completed before the upgrade takes its next step. */
 const JOBS_PER_STEP = 40
 const BACKLOG_MAX = 100
 
-test.for([
-  ['df238f8', 9],
-  ['d0fd73ef', 12],
-  ['e9567fdc', 13],
-] as const)(
+const PROTOCOL_VERSIONS = { df238f8: 9, d0fd73ef: 12, e9567fdc: 13, a41d3011: 13 }
+
+test.for(pairedReleases(['df238f8', 'd0fd73ef', 'e9567fdc', 'a41d3011']))(
   'three nodes of %s are upgraded one by one while workers run jobs, and each job is completed once',
-  async ([commit, protocolVersion]) => {
+  async (commit) => {
     const release = openRelease(commit)
     const upgraded = new Set<number>()
     await using cluster = await ProcessCluster.start({
@@ -25,7 +24,7 @@ test.for([
       (await Promise.all(cluster.nodes.map((node) => cluster.status(node)))).map(
         (status) => status.protocol_version,
       )
-    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => protocolVersion))
+    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSIONS[commit]))
 
     await using first = await open({ connect: cluster.addresses })
     await using second = await open({ connect: cluster.addresses })

@@ -9,6 +9,7 @@ import { openRelease } from './release/release.ts'
 /** Enough that every key is written several times between two steps. */
 const WRITES = 150
 
+// These tests use the oldest release also in CI, because they need one that lacks today's format, protocol version and features.
 test('three nodes of release 8c670ad are updated one by one, and a client of that release notices nothing', async () => {
   const release = openRelease('8c670ad')
   const updated = new Set<number>()

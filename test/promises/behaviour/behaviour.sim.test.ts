@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { testSeeds } from '../../../src/proof/simulation/scenarios/testing/test-seeds.ts'
-import { releases } from '../release/release.ts'
+import { previousRelease } from '../release/release.ts'
 import { ReleasePair } from './compare.ts'
 import { intendedChanges } from './intended.ts'
 
-const range = process.env.DURE_RELEASES || `${releases.at(-1)}..today`
+const range = process.env.DURE_RELEASES || `${previousRelease}..today`
 const pair = await ReleasePair.load(range, intendedChanges)
 const seeds = testSeeds(process.env.DURE_SEED || '1-10').filter((seed) => pair.canRun(seed))
 let hasFailed = false

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Scenario } from '../../model/harness/scenario.ts'
+import { isLong } from '../../suites/size.ts'
 import { ReleasePair } from './compare.ts'
 import type { Difference } from './observe.ts'
 import { without } from './scenarios.ts'
@@ -50,7 +51,8 @@ async function search({
   return undefined
 }
 
-test.for(KNOWN_BREAKS)(
+// One break is enough to show in CI that the comparison can fail.
+test.for(isLong ? KNOWN_BREAKS : KNOWN_BREAKS.slice(0, 1))(
   'the comparison of 0.4.0 with 0.5.0 finds that $title',
   { timeout: 1_800_000 },
   async (known) => {

@@ -6,3 +6,6 @@ export const hasStudio = (commit: string): boolean => hasOffice(commit) && commi
 
 /** Whether the data of a release contains the application of `depot.ts`. */
 export const hasDepot = (commit: string): boolean => hasStudio(commit) && commit !== 'd0fd73ef'
+
+/** Whether the data of a release contains the application of `hotel.ts`, and the stores of `tenants.ts`. */
+export const hasHotel = (commit: string): boolean => hasDepot(commit) && commit !== 'e9567fdc'

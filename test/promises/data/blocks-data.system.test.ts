@@ -5,8 +5,9 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
-import { open } from '../../../src/entries/index.ts'
+import { type Dure, open } from '../../../src/entries/index.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
+import { isLong } from '../../suites/size.ts'
 import { unpackDirectory } from '../packed-directory.ts'
 import { releasesWithBlocks } from '../release/release.ts'
 import { hasStudio } from './applications.ts'
@@ -16,47 +17,67 @@ import { WRITTEN_AT_MS } from './shop.ts'
 
 // Not concurrent: together these tests saturate the event loop, and calls time out on a busy machine.
 describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
+  const cleanup = new AsyncDisposableStack()
   let directory: string
-  beforeAll(() => {
+  const embedded = once(async () => cleanup.use(await openDirectory(directory)))
+  const restored = once(async () => cleanup.use(await openBackup(directory)))
+  const cluster = once(() => startCluster(directory, cleanup))
+  beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
     unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
+    // The killed writer's leases last ten more seconds in an open store. CI opens all stores now, so that these waits overlap.
+    // In the long run, each test's workers start while the leases are still held. A failure is reported by the store's test.
+    if (isLong) return
+    await Promise.allSettled([embedded()])
+    await Promise.allSettled([restored(), cluster()])
   })
-  afterAll(() => rmSync(directory, { recursive: true, force: true }))
+  afterAll(() => cleanup.disposeAsync())
 
   test('in the directory of a single process', async () => {
-    // From `d0fd73ef` on, TTLs pass while a directory is closed. It is opened five minutes after it was written.
-    const clock = vi.spyOn(nodeClock, 'wallMs').mockReturnValue(WRITTEN_AT_MS + 5 * 60_000)
-    await using dure = await open({ directory: join(directory, 'embedded') }).finally(() =>
-      clock.mockRestore(),
-    )
+    await using dure = await embedded()
     await finishWork(commit, dure.store, { isSplit: true })
-  })
-
-  test('on three nodes', async () => {
-    const cluster = await TestCluster.create()
-    try {
-      rmSync(cluster.directory, { recursive: true })
-      renameSync(join(directory, 'cluster'), cluster.directory)
-      await cluster.up()
-      const nodes = addressesOf(layoutOf(3, cluster.basePort))
-      await using dure = await open({ connect: nodes.map(({ peer }) => peer) })
-      await finishWork(commit, dure.store, { isSplit: true, isCluster: true })
-    } finally {
-      await cluster.dispose()
-    }
-  })
-
-  test('in a restored backup', async () => {
-    const into = join(directory, 'restored')
-    const backup = join(directory, 'backup')
-    const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
-    expect(code, stderr).toBe(0)
-    await using dure = await open({ directory: into })
-    await finishWork(commit, dure.store, { isSplit: true, isRestored: true })
   })
 
   if (hasStudio(commit))
     test.for(['directory', 'backup'] as const)('in two linked clusters, one of them from its %s', (source) =>
       finishLinks(join(directory, 'links'), source),
     )
+
+  test('in a restored backup', async () => {
+    await using dure = await restored()
+    await finishWork(commit, dure.store, { isSplit: true, isRestored: true })
+  })
+
+  test('on three nodes', async () => {
+    await using dure = await open({ connect: await cluster() })
+    await finishWork(commit, dure.store, { isSplit: true, isCluster: true })
+  })
 })
+
+function once<Result>(start: () => Promise<Result>): () => Promise<Result> {
+  let started: Promise<Result> | undefined
+  return () => (started ??= start())
+}
+
+/** From `d0fd73ef` on, TTLs pass while a directory is closed. It is opened five minutes after it was written. */
+async function openDirectory(written: string): Promise<Dure> {
+  using _clock = vi.spyOn(nodeClock, 'wallMs').mockReturnValue(WRITTEN_AT_MS + 5 * 60_000)
+  return await open({ directory: join(written, 'embedded') })
+}
+
+async function openBackup(written: string): Promise<Dure> {
+  const [backup, into] = [join(written, 'backup'), join(written, 'restored')]
+  const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
+  expect(code, stderr).toBe(0)
+  return open({ directory: into })
+}
+
+/** Returns the addresses of the nodes. */
+async function startCluster(written: string, cleanup: AsyncDisposableStack): Promise<string[]> {
+  const cluster = cleanup.adopt(await TestCluster.create(), (created) => created.dispose())
+  rmSync(cluster.directory, { recursive: true })
+  renameSync(join(written, 'cluster'), cluster.directory)
+  await cluster.up()
+  return addressesOf(layoutOf(3, cluster.basePort)).map(({ peer }) => peer)
+}

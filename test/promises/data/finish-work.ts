@@ -1,6 +1,7 @@
 import type { KeyValueStore } from '../../../src/entries/index.ts'
-import { hasDepot, hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasHotel, hasOffice, hasStudio } from './applications.ts'
 import { finishDepot } from './finish-depot.ts'
+import { finishHotel } from './finish-hotel.ts'
 import { finishOffice } from './finish-office.ts'
 import { finishShop } from './finish-shop.ts'
 import { finishStudio, type StudioOptions } from './finish-studio.ts'
@@ -11,12 +12,13 @@ export async function finishWork(
   store: KeyValueStore,
   options: { readonly isSplit: boolean } & StudioOptions,
 ): Promise<void> {
-  const [office, studio] = await Promise.all([
+  const [hotel, office, studio] = await Promise.all([
+    hasHotel(commit) ? finishHotel(store) : undefined,
     hasOffice(commit) ? finishOffice(store) : undefined,
     hasStudio(commit) ? finishStudio(store, options) : undefined,
     finishShop(store, options),
   ])
   // Its many runs would delay the calls of the others on a busy machine.
   const depot = hasDepot(commit) ? await finishDepot(store) : undefined
-  await Promise.all([office?.close(), studio?.close(), depot?.close()])
+  await Promise.all([hotel?.close(), office?.close(), studio?.close(), depot?.close()])
 }

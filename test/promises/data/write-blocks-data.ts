@@ -1,6 +1,6 @@
 /**
  * Writes unfinished work of every block with the code of a release: a directory, a cluster, a backup of it, and a PostgreSQL dump.
- * From `d0fd73ef` on, it also writes two linked clusters. Each writer is killed.
+ * From `d0fd73ef` on, it also writes two linked clusters, and from `a41d3011` on a set of stores. Each writer is killed.
  * `node bin/run.js test/promises/data/write-blocks-data.ts d0fd73ef`
  *
  * It needs the commit in the clone's history, Linux, and PostgreSQL with `pg_dump`.
@@ -17,15 +17,18 @@ import { PostgresServer } from '../../engines/postgres-server.ts'
 import { packDirectory } from '../packed-directory.ts'
 import { checkOut } from '../release/check-out.ts'
 import { entryPath, nodeProgramPath } from '../release/release.ts'
-import { hasDepot, hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasHotel, hasOffice, hasStudio } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
+import { databaseUrl, openTenants, SERVERS } from './tenants.ts'
 import { writeDepot } from './write-depot.ts'
+import { writeHotel } from './write-hotel.ts'
 import { writeLinks } from './write-links.ts'
 import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
 import { writeStudio } from './write-studio.ts'
+import { writeTenants } from './write-tenants.ts'
 
-type Target = { directory: string } | { connect: string[] } | { url: string }
+type Target = { directory: string } | { connect: string[] } | { url: string } | { storesUrl: string }
 
 const execute = promisify(execFile)
 const load = (release: string, file: string) => import(pathToFileURL(join(release, 'src', file)).href)
@@ -40,6 +43,7 @@ async function writeAll(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'dure-data-'))
   shiftClockOfChildren()
   try {
+    if (hasHotel(commit!)) await dumpStores(release.directory, join(directory, 'stores'))
     await runWriter(release.directory, { directory: join(directory, 'embedded') })
     await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
     if (hasStudio(commit!)) await writeLinks(release.directory, join(directory, 'links'))
@@ -81,13 +85,28 @@ async function writeCluster(release: string, directory: string, backup: string):
   writeClusterFile(directory, { format: 1, clusterId, ...layout, initialized: [1, 2, 3] })
 }
 
-/** Plain SQL, without the commands and settings that only some versions of psql and PostgreSQL know. */
 async function dumpPostgres(release: string): Promise<string> {
   await using server = new PostgresServer()
   await server.start()
   await execute('psql', [server.url, '--command', 'drop schema dure cascade'])
   await runWriter(release, { url: server.url })
-  const { stdout } = await execute('pg_dump', [server.url, '--schema=dure', '--inserts', '--no-owner'], {
+  return await dump(server.url, '--schema=dure')
+}
+
+async function dumpStores(release: string, directory: string): Promise<void> {
+  await using server = new PostgresServer()
+  await server.start()
+  for (const name of SERVERS) await execute('psql', [server.url, '--command', `create database ${name}`])
+  await runWriter(release, { storesUrl: server.url })
+  mkdirSync(directory)
+  writeFileSync(join(directory, 'written-at'), new Date().toISOString())
+  for (const name of SERVERS)
+    writeFileSync(join(directory, `${name}.sql`), await dump(databaseUrl(server.url, name)))
+}
+
+/** Plain SQL, without the commands and settings that only some versions of psql and PostgreSQL know. */
+async function dump(url: string, ...options: string[]): Promise<string> {
+  const { stdout } = await execute('pg_dump', [url, ...options, '--inserts', '--no-owner'], {
     maxBuffer: 1 << 28,
   })
   return stdout.replace(/^(\\(un)?restrict|SET transaction_timeout) .*\n/gm, '')
@@ -101,16 +120,27 @@ async function runWriter(release: string, target: Target): Promise<void> {
 }
 
 async function writeAndDie(release: string, target: Target): Promise<void> {
+  // Errors are stored with their stacks, which should not name the directory of this clone.
+  const root = new URL('../../../', import.meta.url).href
+  Error.prepareStackTrace = (error, frames) =>
+    [error, ...frames].join('\n    at ').replaceAll(root, 'file:///dure/')
   const loadEntry = (file: string) => import(pathToFileURL(entryPath(join(release, 'src'), file)).href)
   const { participant } = await loadEntry('hono.ts')
   const { Dure, open } = await loadEntry('index.ts')
-  const { postgres } = await loadEntry('postgres.ts')
+  const { openStores, postgres } = await loadEntry('postgres.ts')
   const { nodeTime } = await load(release, 'runtime/node/node-time.ts')
-  const { store } = await open('url' in target ? { engine: postgres(target) } : target)
   const shiftMs = WRITTEN_AT_MS - Date.now()
   const clock = { ...nodeTime.clock, wallMs: () => Date.now() + shiftMs }
   // The default name contains the host name.
   const runtime = { ...nodeTime, name: 'shop', clock }
+  const kill = () => process.kill(process.pid, 'SIGKILL')
+  if ('storesUrl' in target) {
+    // `openStores` has no option for a runtime.
+    Object.assign(nodeTime, runtime)
+    return writeTenants(await openTenants(openStores, target.storesUrl), kill)
+  }
+  const { store } = await open('url' in target ? { engine: postgres(target) } : target)
+  if (hasHotel(commit!)) await writeHotel(new Dure(store, runtime))
   const writeShortWaits = hasDepot(commit!)
     ? await writeDepot(() => new Dure(keptOpen(store), runtime))
     : undefined
@@ -118,7 +148,7 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
   if (hasOffice(commit!)) await writeOffice({ Dure, participant, runtime }, store)
   await writeShop(new Dure(store, runtime), { canSplit: !('url' in target) })
   await writeShortWaits?.()
-  process.kill(process.pid, 'SIGKILL')
+  kill()
 }
 
 /** A view of a store that stays open when its client is closed. */

@@ -63,6 +63,9 @@ describe.concurrent('programs written for later releases do what they did', {
     ['schema-types', new URL('./d0fd73ef/schema-types.ts', import.meta.url)],
     ['jobs-and-data', new URL('./e9567fdc/jobs-and-data.ts', import.meta.url)],
     ['held-and-patched-sagas', new URL('./e9567fdc/held-and-patched-sagas.ts', import.meta.url)],
+    ['conversations', new URL('./a41d3011/conversations.ts', import.meta.url)],
+    ['history-and-tags', new URL('./a41d3011/history-and-tags.ts', import.meta.url)],
+    ['registry', new URL('./a41d3011/registry.ts', import.meta.url)],
   ] as const)('%s', async ([, program]) => {
     expect(await run(program)).toBe(released(program))
   })

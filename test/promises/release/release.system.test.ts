@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
+import { pairedReleases } from './pairs.ts'
 import { openRelease, releases } from './release.ts'
 
-test.for(releases)('release %s runs as a node and as a client', async (commit) => {
+test.for(pairedReleases(releases))('release %s runs as a node and as a client', async (commit) => {
   const release = openRelease(commit)
   await using cluster = await ProcessCluster.start({ nodeCount: 1, program: release.program })
   const { Dure, open } = await release.load()

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { exitCodeOf, exitCodes } from '../../../src/cli/exit-code.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
@@ -9,7 +9,7 @@ import { usage } from '../../../src/server/process/node-arguments.ts'
 import { releases } from '../release/release.ts'
 import { readCommandLine, readNodeOptions, takesTheSame } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
-import { readNames } from './read-names.ts'
+import { NameReader } from './read-names.ts'
 import { readRoutes } from './read-routes.ts'
 
 const root = join(import.meta.dirname, '../../..')
@@ -25,6 +25,15 @@ const isSentence = (name: string): boolean => /\.(about|description) '/.test(nam
 /** Fields of the internal class `Monitor`, which constructors name, but which no program could create or obtain. */
 const INTERNAL = /^(Blobs\(1\)|Cache\(1\)\.context)\.monitor\./
 
+const routesToday = readRoutes(openApiDocument('0.0.0'))
+let names: NameReader
+let commandLine: readonly string[]
+beforeAll(async () => {
+  names = new NameReader(root, join(import.meta.dirname, 'tsconfig.json'))
+  commandLine = [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)]
+})
+afterAll(() => names[Symbol.dispose]())
+
 describe.for(releases)('release %s', (commit) => {
   /** Written by `write-surface.ts` and never edited. Everything that it lists must keep working. */
   const released = (name: string): string[] =>
@@ -38,15 +47,14 @@ describe.for(releases)('release %s', (commit) => {
   }, () => {
     const before = released('names')
     const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
-    const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported, before)
+    const today = names.read(exported, before)
     expect(gone(before, today).filter((name) => !isSentence(name) && !INTERNAL.test(name))).toEqual([])
   })
 
-  test('every command is there, with its options and their choices, and needs no more arguments', async () => {
-    const today = [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)]
-    const lost = gone(released('command-line'), today).filter((line) => {
+  test('every command is there, with its options and their choices, and needs no more arguments', () => {
+    const lost = gone(released('command-line'), commandLine).filter((line) => {
       const command = line.replace(/ [<[].*/, '')
-      const now = today.find(
+      const now = commandLine.find(
         (other) =>
           other === command || (/^ [<[]/.test(other.slice(command.length)) && other.startsWith(command)),
       )
@@ -57,11 +65,12 @@ describe.for(releases)('release %s', (commit) => {
 
   test('every route is there, with its parameters and what it answers, and needs nothing new', () => {
     const before = released('routes')
-    const today = readRoutes(openApiDocument('0.0.0'))
     const isNeed = (line: string) => line.includes(' needs ')
-    expect(gone(before, today).filter((line) => !isNeed(line))).toEqual([])
+    expect(gone(before, routesToday).filter((line) => !isNeed(line))).toEqual([])
     const routes = new Set(before)
-    const needed = gone(today, before).filter((line) => isNeed(line) && routes.has(line.split(' needs ')[0]!))
+    const needed = gone(routesToday, before).filter(
+      (line) => isNeed(line) && routes.has(line.split(' needs ')[0]!),
+    )
     expect(needed).toEqual([])
   })
 

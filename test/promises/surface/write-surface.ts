@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url'
 import { checkOut } from '../release/check-out.ts'
 import { readCommandLine, readNodeOptions } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
-import { entriesOf, readNames } from './read-names.ts'
+import { entriesOf, NameReader } from './read-names.ts'
 import { readRoutes } from './read-routes.ts'
 
 const [commit] = process.argv.slice(2)
@@ -31,7 +31,8 @@ const { runInProcess } = await load('src/cli/testing/run-in-process.ts')
 const { usage } = await load('src/server/process/node-arguments.ts')
 const { exitCodes, exitCodeOf } = await load('src/cli/exit-code.ts')
 const { DureError } = await load('src/foundation/errors.ts')
-const names = readNames(release, settings).filter((name) => !INTERNAL_ARGUMENT.test(name))
+using reader = new NameReader(release, settings)
+const names = reader.read().filter((name) => !INTERNAL_ARGUMENT.test(name))
 write('names', names)
 write('command-line', [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)])
 write('routes', readRoutes(JSON.parse(readFileSync(join(release, 'docs/openapi.json'), 'utf8'))))

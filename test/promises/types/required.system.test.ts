@@ -21,7 +21,7 @@ beforeAll(() => {
   )
 }, 120_000)
 
-// A new required member breaks a program that fakes the type, or that mixes it with another in one array. See `AddedLater`.
+// A new required member breaks a program that fakes the type, or that mixes it with another in one array. See ../README.md.
 test.for(readdirSync(testdata))('no type in %s has gained a required member', (file) => {
   const lines = readFileSync(join(testdata, file), 'utf8').trim().split(/\r?\n/)
   const gained = lines.flatMap((line) => {

@@ -1,0 +1,71 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import pg from 'pg'
+import { expect, vi } from 'vitest'
+import { openStores } from '../../../src/entries/postgres.ts'
+import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
+import { eventually, waitMs } from '../eventually.ts'
+import { WRITTEN_AT_MS } from './shop.ts'
+import { databaseUrl, openTenants, placeOrder, SERVERS, TENANTS } from './tenants.ts'
+
+const AGE_MS = 5 * 60_000
+const TIMESTAMP = /(?<=')\d{4}-\d\d-\d\d \d\d:\d\d:[\d.]+[+-][\d:]+(?=')/g
+
+/** Restores the stores that `writeTenants` left, five minutes later. It finishes their move and their work, and audits every row. */
+export async function finishTenants(written: string, url: string): Promise<void> {
+  await restore(written, url)
+  const shiftMs = WRITTEN_AT_MS + AGE_MS - Date.now()
+  using _clock = vi.spyOn(nodeClock, 'wallMs').mockImplementation(() => Date.now() + shiftMs)
+  await using stores = await openTenants(openStores, url)
+  const openOn = (server: string) => ({ state: 'open', server })
+  expect(TENANTS.map((tenant) => stores.storeOf(tenant).number)).toEqual([0, 1, 2, 3])
+  expect((await stores.status()).stores).toMatchObject([
+    openOn('b'),
+    { state: 'moving' },
+    openOn('a'),
+    openOn('b'),
+  ])
+  await expect(run(databaseUrl(url, 'a'), 'delete from dure_0.entry')).rejects.toThrow(/sealed|moved/)
+  // Finishing the interrupted move balances the servers.
+  expect(await stores.rebalance()).toEqual([])
+  expect((await stores.status()).stores).toMatchObject(['b', 'a', 'a', 'b'].map(openOn))
+  // This replaces the sealed schema that the release left on `a`.
+  expect(await stores.move(0, 'a')).toMatchObject({ from: 'b', to: 'a' })
+
+  await stores.each(async ({ invoices, sendInvoices, tab }, store) => {
+    const tenant = TENANTS[store.number]!
+    expect(await invoices.add(1, { idempotencyKey: 'order 1' })).toMatchObject({ isDuplicate: true })
+    await placeOrder(stores, tenant)
+    await using _jobs = await sendInvoices()
+    await using _runs = await tab.work()
+    expect(await tab.get(tenant).ask('add', undefined, { idempotencyKey: 'pending', waitMs })).toBe(11)
+    await tab.get(tenant).send('close')
+    expect(await tab.get(tenant).result({ waitMs })).toBe(11)
+    await eventually(() => invoices.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
+    await eventually(() =>
+      store.transaction((tx) => tx.query('select * from orders order by id')),
+    ).toMatchObject({
+      rows: [1, 2, 3, 4, 5].map((id) => ({ id, tenant, invoices: 1 })),
+    })
+  })
+}
+
+/** Expiry follows the server's clock. The times are moved in the text of the dumps, because sealed tables refuse updates. */
+async function restore(written: string, url: string): Promise<void> {
+  const read = (name: string) => readFileSync(join(written, name), 'utf8')
+  const shiftMs = Date.now() - AGE_MS - Date.parse(read('written-at'))
+  for (const name of SERVERS) {
+    await run(url, `drop database if exists ${name} with (force)`)
+    await run(url, `create database ${name}`)
+    await run(
+      databaseUrl(url, name),
+      read(`${name}.sql`).replace(TIMESTAMP, (time) => new Date(Date.parse(time) + shiftMs).toISOString()),
+    )
+  }
+}
+
+async function run(url: string, sql: string): Promise<void> {
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query(sql).finally(() => client.end())
+}
