@@ -12,13 +12,13 @@ export async function finishWork(
   store: KeyValueStore,
   options: { readonly isSplit: boolean } & StudioOptions,
 ): Promise<void> {
-  const [hotel, office, studio] = await Promise.all([
-    hasHotel(commit) ? finishHotel(store) : undefined,
+  const [office, studio] = await Promise.all([
     hasOffice(commit) ? finishOffice(store) : undefined,
     hasStudio(commit) ? finishStudio(store, options) : undefined,
     finishShop(store, options),
   ])
-  // Its many runs would delay the calls of the others on a busy machine.
+  // Their many runs would delay the calls of the others on a busy machine.
   const depot = hasDepot(commit) ? await finishDepot(store) : undefined
+  const hotel = hasHotel(commit) ? await finishHotel(store) : undefined
   await Promise.all([hotel?.close(), office?.close(), studio?.close(), depot?.close()])
 }

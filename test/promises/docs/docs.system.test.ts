@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { programOf } from '../../pages/page.ts'
+import { codeBlocks, programOf, readPage } from '../../pages/page.ts'
 import { programPages } from '../../pages/program-pages.ts'
 import { releasesWithDocs } from '../release/release.ts'
 import { type PageModule, readReleasedDocs, runSelfContained } from './released-docs.ts'
@@ -9,6 +9,10 @@ import { moduleOf, newErrors, type TypeProblem, typeErrorsOf } from './type-erro
 
 const TIMEOUT_MS = 300_000
 const released = releasesWithDocs.map((commit) => ({ commit, ...readReleasedDocs(commit) }))
+/** `unit-testing-page.system.test.ts` runs these blocks, which start PGlite. */
+const sqlExamples = codeBlocks(await readPage('docs/testing/unit-testing.md')).filter(
+  ({ language }) => language === 'ts',
+)
 
 describe('the types of the code blocks', () => {
   /** A page of a release that had `queue.push`. Its fragment does not define `send`, which was an error then too. */
@@ -48,6 +52,7 @@ describe.concurrent('the self-contained programs do what they did', { timeout: T
     ),
   )
   for (const { text } of programPages) programs.delete(programOf(text))
+  for (const { code } of sqlExamples) programs.delete(code)
 
   test.for([...programs.values()])('$title of $commit', async ({ code, output }) => {
     await expect(runSelfContained(code)).resolves.toEqual(output ?? expect.any(String))
