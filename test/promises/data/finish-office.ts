@@ -156,7 +156,7 @@ async function checkIndexes({ users }: Office): Promise<void> {
   await expect(users.put('eve', { email: 'ann@example.com', age: 35 })).rejects.toMatchObject({
     code: 'not-unique',
   })
-  await users.put('ann', { email: 'anna@example.com', age: 42 })
-  await users.put('eve', { email: 'ann@example.com', age: 35 })
+  await users.put('ann', { email: 'anna@example.com', age: 42 }, { timeoutMs: waitMs })
+  await users.put('eve', { email: 'ann@example.com', age: 35 }, { timeoutMs: waitMs })
   expect((await users.index('age').list()).entries.map(({ key }) => key)).toEqual(['bob', 'eve', 'ann'])
 }
