@@ -3,13 +3,14 @@ import { withSoloSeeds } from './run-seed.ts'
 
 const DEFAULT_RANGE = testSeeds('1-80')
 
-/** Seeds for the guarantees that do not apply in the default range. */
+/** Seeds for guarantees and situations that the default range does not reach. */
 const RARE_SEEDS = [
   133, // Jobs of different priorities wait together.
   194, // A circuit breaker holds back the last attempt of a job.
   4633, // The jobs of one key wait for units.
   1000067, // A reservation succeeds while another meets a broken service.
   8000036, // A generated saga replies to a question.
+  12000084, // A member loses its lease just after it has handled a replayed dead letter.
 ]
 
 /** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */

@@ -268,8 +268,9 @@ export class GroupMember<Data> implements Closable {
     }
     if (lease.signal.aborted) this.#loseAll()
     if (loaded.some((start) => !('malformed' in start))) this.#reader.restart()
-    if (loaded.some((start) => 'position' in start && start.doneRows.hasUnlistedBefore(start.position)))
-      this.#committer.advanced()
+    const hasObsoleteRows = ({ position, doneRows, failures }: SlotStart): boolean =>
+      doneRows.hasUnlistedBefore(position) || failures.isObsoleteAt(position)
+    if (loaded.some((start) => 'position' in start && hasObsoleteRows(start))) this.#committer.advanced()
   }
 
   #open(owned: OwnedSlot, start: SlotStart): void {

@@ -74,6 +74,7 @@ export async function loadSlots(
       optional(failures.get(slot), FailedEvents.decode) ??
       new FailedEvents(rows.failures(slot), [], failures.has(slot)),
   )
+  await Promise.all(slots.map((slot, i) => forgetEndedReplays(store, rows, slot, failed[i]!)))
   for await (const row of hasRetryRows ? store.range(rows.retries) : []) {
     const own = failed[slots.indexOf(Number(partsOf(row.key)[2]))]
     const retry = own && optional(row, decodeRetry)
@@ -101,4 +102,17 @@ export async function loadSlots(
       marks,
     }
   })
+}
+
+/** An owner that lost the slot just after a replay had ended has left its attempt counts behind. No offset passes them. */
+async function forgetEndedReplays(
+  store: KeyValueStore,
+  rows: GroupRows,
+  slot: number,
+  failures: FailedEvents,
+): Promise<void> {
+  for (const event of failures.replayed) {
+    const { exists } = await store.get(rows.replay(slot, event))
+    if (!exists) failures.delete(event)
+  }
 }

@@ -77,6 +77,11 @@ export class FailedEvents {
     if (this.#byOffset.size > 0) this.#byOffset.delete(offsetId(event))
   }
 
+  /** The events whose counts belong to a replayed dead letter. */
+  get replayed(): EventPlace[] {
+    return [...this.#byOffset.values()].filter(({ replay }) => replay !== undefined)
+  }
+
   /** Whether a stored row is of no use once the slot's position is `done`. */
   isObsoleteAt(done: LogPosition): boolean {
     return (
