@@ -4,23 +4,17 @@ import { join } from 'node:path'
 import { root } from './paths.js'
 
 const modules = join(root, 'node_modules')
+/** The compiler's threads repeat much of each other's work, and the checks already run side by side. */
+const types = (name, project) => ({
+  name,
+  script: join(modules, 'typescript/bin/tsc'),
+  args: ['--noEmit', '--singleThreaded', '-p', join(root, project)],
+})
 const checks = [
-  { name: 'types', script: join(modules, 'typescript/bin/tsc'), args: ['--noEmit', '-p', root] },
-  {
-    name: 'types of package',
-    script: join(modules, 'typescript/bin/tsc'),
-    args: ['--noEmit', '-p', join(root, 'tsconfig.build.json')],
-  },
-  ...['proof/report', 'dashboard/ui'].map((page) => ({
-    name: `types of ${page}`,
-    script: join(modules, 'typescript/bin/tsc'),
-    args: ['--noEmit', '-p', join(root, 'src', page, 'page')],
-  })),
-  {
-    name: 'types of the shop page',
-    script: join(modules, 'typescript/bin/tsc'),
-    args: ['--noEmit', '-p', join(root, 'examples')],
-  },
+  types('types', '.'),
+  types('types of package', 'tsconfig.build.json'),
+  ...['proof/report', 'dashboard/ui'].map((page) => types(`types of ${page}`, `src/${page}/page`)),
+  types('types of the shop page', 'examples'),
   {
     name: 'lint and format',
     script: join(modules, '@biomejs/biome/bin/biome'),
@@ -34,7 +28,7 @@ const results = await Promise.all(checks.map(runCheck))
 for (const { name, code, output, tookMs } of results) {
   if (code !== 0) process.stdout.write(`\n── ${name} ──\n${output.trimEnd()}\n`)
   process.stdout.write(
-    `${code === 0 ? 'ok    ' : 'FAILED'}  ${name.padEnd(16)} ${(tookMs / 1000).toFixed(1)} s\n`,
+    `${code === 0 ? 'ok    ' : 'FAILED'}  ${name.padEnd(22)} ${(tookMs / 1000).toFixed(1)} s\n`,
   )
 }
 process.stdout.write(`${((Date.now() - startedMs) / 1000).toFixed(1)} s in all\n`)

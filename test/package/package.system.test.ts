@@ -349,7 +349,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('formats', { declaration: true })
   })
 
-  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc'])(
+  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc', 'a41d3011'])(
     'compiles and runs the programs written for release %s',
     async (commit) => {
       const programs = join(root, 'test/promises/programs', commit)
@@ -386,7 +386,12 @@ describe('the packed package', { timeout: 300_000 }, () => {
       include: [files],
     }
     await writeFile(join(project, 'tsconfig.json'), JSON.stringify(settings))
-    await execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', project])
+    await execute(process.execPath, [
+      join(root, 'node_modules/typescript/bin/tsc'),
+      '--singleThreaded',
+      '-p',
+      project,
+    ])
   }
 
   /** The source files whose code a program loads: the bundler names each in a comment. */

@@ -85,10 +85,14 @@ export function compilePrograms(
   const settings = { extends: join(root, 'tsconfig.json'), compilerOptions, files, include: [] }
   const project = { 'package.json': '{"type":"module"}', 'tsconfig.json': JSON.stringify(settings) }
   return inProject({ ...programs, ...project }, (cwd) =>
-    execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', '.'], {
-      cwd,
-      maxBuffer: 1 << 26,
-    }).then(
+    execute(
+      process.execPath,
+      [join(root, 'node_modules/typescript/bin/tsc'), '--singleThreaded', '-p', '.'],
+      {
+        cwd,
+        maxBuffer: 1 << 26,
+      },
+    ).then(
       ({ stdout }) => stdout,
       (error) => {
         // A compiler that crashed or was killed has not found the programs to be correct.
