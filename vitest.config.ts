@@ -67,7 +67,7 @@ export default defineConfig({
     // Node loads the sources itself: Vite's module runner makes every use of an import a getter call, which slows
     // simulations. Fuzzing needs that runner for `vi.doMock`.
     experimental: { viteModuleRunner: isFuzzing, nodeLoader: false },
-    // With more files than cores, the calls of system tests time out for lack of processor time.
+    // With many more files than cores, the calls of system tests time out for lack of processor time.
     maxWorkers: availableParallelism(),
     setupFiles: [
       ...(reportDirectory === undefined ? [] : ['test/suites/processor-time.ts']),

@@ -12,6 +12,7 @@ import { reactToEvents, topicOf } from '../../examples/travel/trip-by-events.ts'
 import { crashTest, type TestDure } from '../../src/entries/testing.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { type Routes, startService, stubNetwork } from '../examples/shop/in-process.ts'
+import { isLong } from '../suites/size.ts'
 
 const realWaitMs = 60_000
 
@@ -24,6 +25,7 @@ test('the shop ships one order and refunds another, whichever service crashes at
     // A step may await a request to a crashed service, and the clock must move for that service to restart.
     realWaitMs: 0,
     settleMs: 40_000,
+    ...(!isLong && { faults: ['crash-after'], pairs: 2 }),
     setup: stubNetwork,
     app: Object.fromEntries(
       serviceNames.map((name) => [

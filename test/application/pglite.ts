@@ -1,9 +1,15 @@
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { PGlite } from '@electric-sql/pglite'
+import { inject } from 'vitest'
 
-let files: Promise<Blob> | undefined
-
-/** An empty PGlite. Only the first call runs `initdb`, which takes seconds. */
+/** An empty PGlite. `initdb` takes seconds, so the test files of a run share its result. */
 export async function newPGlite(): Promise<PGlite> {
-  files ??= PGlite.create().then((first) => first.dumpDataDir('none').finally(() => first.close()))
-  return new PGlite({ loadDataDir: await files })
+  const path = join(inject('runDirectory'), 'pglite.tar')
+  if (!existsSync(path)) {
+    await using first = await PGlite.create()
+    writeFileSync(`${path}.${process.pid}`, await (await first.dumpDataDir('none')).bytes())
+    renameSync(`${path}.${process.pid}`, path)
+  }
+  return new PGlite({ loadDataDir: new Blob([readFileSync(path)]) })
 }

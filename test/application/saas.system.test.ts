@@ -5,6 +5,7 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import { rolldown } from 'rolldown'
 import { afterEach, expect, test, vi } from 'vitest'
 import { crashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
+import { isLong } from '../suites/size.ts'
 import { newPGlite } from './pglite.ts'
 
 vi.setConfig({ testTimeout: 300_000 })
@@ -109,7 +110,7 @@ const scenario = async <Result>(
   await crashTest({
     sql: newPGlite,
     realWaitMs: 60_000,
-    pairs: 5,
+    ...(isLong ? { pairs: 5 } : { pairs: 1, faults: ['crash-after'] }),
     setup: async (sql) => {
       await sql.query(readFileSync(join(EXAMPLE, 'schema.sql'), 'utf8') + rows)
       return new World()

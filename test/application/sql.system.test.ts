@@ -6,6 +6,7 @@ import { describe, expect, test, vi } from 'vitest'
 import type { OpenTransaction } from '../../src/blocks/core/orm-adapters/open-transaction.ts'
 import { postgres } from '../../src/entries/databases.ts'
 import { crashTest, type SqlCrashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
+import { isLong } from '../suites/size.ts'
 import { newPGlite } from './pglite.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
@@ -42,6 +43,7 @@ const billing = (
   crashTest({
     sql: newPGlite,
     realWaitMs: 60_000,
+    pairs: isLong ? 20 : 1,
     setup: (sql) => sql.query(SCHEMA),
     run: (dure) => bills(dure).add(1),
     check: async (dure) => expect(await billed(dure)).toEqual([1]),

@@ -10,6 +10,7 @@ import { translations } from '../../src/dashboard/ui/view/messages/translations.
 import { tourMessages } from '../../src/dashboard/ui/view/tour-messages.ts'
 import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { isLong } from '../suites/size.ts'
 
 const root = join(import.meta.dirname, '../..')
 const WITHIN_MS = 60_000
@@ -46,7 +47,7 @@ describe.runIf(requireChromium())('the tour', { timeout: WITHIN_MS }, () => {
     rmSync(directory, { recursive: true, force: true })
   }, WITHIN_MS)
 
-  test.for(['en', 'ko'] as const)(
+  test.for<'en' | 'ko'>(isLong ? ['en', 'ko'] : ['ko'])(
     'in %s: each step ends in the state that it describes',
     async (language) => {
       const context = await browser.newContext({ locale: language })

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { KafkaOptions } from '../../src/engines/kafka/options.ts'
+import { isLong } from '../suites/size.ts'
 import { all, call, kafkaClients, patiently } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
-import { isLong } from '../suites/size.ts'
 
 /** `npm run test:long` sets it. */
 const found = isLong ? requireKafka() : undefined

@@ -11,10 +11,10 @@ import { Orders } from '../../examples/shop/order/orders.ts'
 import { testCluster } from '../../src/entries/testing.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
+import { isLong } from '../suites/size.ts'
 import { all, call, kafkaClients } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
-import { isLong } from '../suites/size.ts'
 
 /** `npm run test:long` sets it. */
 const found = isLong ? requireKafka() : undefined

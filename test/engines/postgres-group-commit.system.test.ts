@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { Dure } from '../../src/entries/index.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { isLong } from '../suites/size.ts'
 import { ask } from './ask.ts'
 import { hasPooler, startPooler } from './pooler.ts'
 import { connect, createDatabase, openOn } from './postgres-databases.ts'
@@ -164,7 +165,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
       const progress = () =>
         expect.poll(() => acknowledged.length, POLL).toBeGreaterThan(acknowledged.length + 20)
       const faults = async () => {
-        for (let crash = 0; crash < 2; crash++) {
+        for (let crash = 0; crash < (isLong ? 2 : 1); crash++) {
           for (let i = 0; i < 6; i++) {
             await progress()
             await ask(

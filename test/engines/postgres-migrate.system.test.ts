@@ -7,6 +7,7 @@ import { postgres } from '../../src/entries/postgres.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { IndexKeys } from '../../src/ports/key-value/change-marks.ts'
 import { type Commit, openRelease, releasesWithBlocks } from '../promises/release/release.ts'
+import { isLong } from '../suites/size.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -109,7 +110,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
   })
 
-  test.for(releasesWithBlocks)(
+  test.for(releasesWithBlocks.slice(isLong ? 0 : -2))(
     'the schema of %s is upgraded under load, without a failed call or a deadlock',
     async (commit) => {
       const schema = `loaded_${commit}`

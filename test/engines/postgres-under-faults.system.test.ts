@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import type { TestResults, TestSetup } from '../../src/proof/workloads/run/test-record.ts'
-import { requirePostgres } from './postgres-server.ts'
 import { isLong } from '../suites/size.ts'
+import { requirePostgres } from './postgres-server.ts'
 
 describe.runIf(requirePostgres())(
   'a PostgreSQL server that dure test starts, under faults',

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { expect, inject, test } from 'vitest'
+import { ServerProcess } from '../../bench/contenders/server-process.ts'
 import { productEvents } from '../../examples/shop/common/contract.ts'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { serviceNames } from '../../examples/shop/common/service.ts'
@@ -9,13 +10,12 @@ import { Orders } from '../../examples/shop/order/orders.ts'
 import { Wallets } from '../../examples/shop/payment/wallets.ts'
 import { open, sendTraces } from '../../src/entries/index.ts'
 import { testCluster } from '../../src/entries/testing.ts'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { WaitAborted, waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import type { ServiceGraphJson } from '../../src/server/traces/traces-json.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
-import { freePorts } from '../../src/proof/clusters/free-ports.ts'
-import { WaitAborted, waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { ServerProcess } from '../../bench/contenders/server-process.ts'
 
 const home = process.env.ZIPKIN_HOME
 const hasZipkin = hasPrerequisite({

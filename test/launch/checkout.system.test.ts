@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { isLong } from '../suites/size.ts'
 import { userEnvironment } from './terminal.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -73,18 +74,21 @@ test('the lock of a process that was killed is taken over', async () => {
   await expectEditToShow('unlocked')
 })
 
-test('npm pack packs none of this, and the checkout follows its sources afterwards', async () => {
-  await edit('packed')
-  await expect(run('npm', ['pack', '--pack-destination', 'absent'])).rejects.toThrow(
-    'cannot pack into absent',
-  )
-  const { stdout: tarball } = await run('npm', ['pack', '--silent'])
-  await run('tar', ['-xzf', tarball.trim()])
-  expect(await readdir(join(checkout, 'package/bin'))).toEqual(['dure.js', 'paths.js'])
-  expect(await readdir(join(checkout, 'package/dist'))).not.toContain('builds')
-  expect(await readFile(join(checkout, 'package/dist/entries/index.cjs'), 'utf8')).toContain('"packed"')
-  await expectEditToShow('after packing')
-})
+test.runIf(isLong)(
+  'npm pack packs none of this, and the checkout follows its sources afterwards',
+  async () => {
+    await edit('packed')
+    await expect(run('npm', ['pack', '--pack-destination', 'absent'])).rejects.toThrow(
+      'cannot pack into absent',
+    )
+    const { stdout: tarball } = await run('npm', ['pack', '--silent'])
+    await run('tar', ['-xzf', tarball.trim()])
+    expect(await readdir(join(checkout, 'package/bin'))).toEqual(['dure.js', 'paths.js'])
+    expect(await readdir(join(checkout, 'package/dist'))).not.toContain('builds')
+    expect(await readFile(join(checkout, 'package/dist/entries/index.cjs'), 'utf8')).toContain('"packed"')
+    await expectEditToShow('after packing')
+  },
+)
 
 test('a command leaves the entries alone while npm packs them, and replaces them if npm never finished', async () => {
   const entry = join(checkout, 'dist/entries/index.cjs')
@@ -96,27 +100,30 @@ test('a command leaves the entries alone while npm packs them, and replaces them
   await expectEditToShow('recovered')
 })
 
-test('a project that links to the checkout has its types, follows its sources, and can bundle it', async () => {
-  const project = join(directory, 'project')
-  const [input, file] = [join(project, 'first.mjs'), join(project, 'bundle.mjs')]
-  await mkdir(project)
-  await writeFile(join(project, 'package.json'), '{ "private": true }')
-  await cp(join(checkout, 'first.mjs'), input)
-  await rm(join(checkout, 'dist/types'), { recursive: true, force: true })
-  await run('npm', ['install', '--no-audit', checkout], project)
-  expect(existsSync(join(checkout, 'dist/types/entries/index.d.mts'))).toBe(true)
-  await edit('linked')
-  expect(await printed(input)).toBe('linked')
-  const external = ['@platformatic/kafka', '@electric-sql/pglite']
-  await build({
-    input,
-    external,
-    platform: 'node',
-    logLevel: 'silent',
-    output: { file, codeSplitting: false },
-  })
-  expect(await printed(file)).toBe('linked')
-})
+test.runIf(isLong)(
+  'a project that links to the checkout has its types, follows its sources, and can bundle it',
+  async () => {
+    const project = join(directory, 'project')
+    const [input, file] = [join(project, 'first.mjs'), join(project, 'bundle.mjs')]
+    await mkdir(project)
+    await writeFile(join(project, 'package.json'), '{ "private": true }')
+    await cp(join(checkout, 'first.mjs'), input)
+    await rm(join(checkout, 'dist/types'), { recursive: true, force: true })
+    await run('npm', ['install', '--no-audit', checkout], project)
+    expect(existsSync(join(checkout, 'dist/types/entries/index.d.mts'))).toBe(true)
+    await edit('linked')
+    expect(await printed(input)).toBe('linked')
+    const external = ['@platformatic/kafka', '@electric-sql/pglite']
+    await build({
+      input,
+      external,
+      platform: 'node',
+      logLevel: 'silent',
+      output: { file, codeSplitting: false },
+    })
+    expect(await printed(file)).toBe('linked')
+  },
+)
 
 /** Makes the sources export `edition`. */
 async function edit(edition: string): Promise<void> {

@@ -3,12 +3,13 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { isLong } from '../suites/size.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-our-node-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 /** Five processes, each with its own disk. `dure-node.test.ts` runs the same on virtual time. */
-test.for(['lin-kv', 'txn-list-append'])(
+test.for(isLong ? ['lin-kv', 'txn-list-append'] : ['txn-list-append'])(
   'our own store passes %s under cuts, kills and pauses, as processes',
   async (workload) => {
     const { code, stdout } = await runInProcess([

@@ -5,6 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../pages/page.ts'
+import { previousRelease } from '../promises/release/release.ts'
+import { isLong } from '../suites/size.ts'
 import { packedPackage } from './packed.ts'
 
 const execute = promisify(execFile)
@@ -356,6 +358,8 @@ describe('the packed package', { timeout: 300_000 }, () => {
       const copies = join(project, 'programs', commit)
       await cp(programs, copies, { recursive: true })
       await typeCheck(`programs/${commit}/*.ts`)
+      // In CI, test/promises/programs runs them all, and this test repeats only the latest on the package.
+      if (!isLong && commit !== previousRelease) return
       // The other one needs a cluster.
       const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
       expect(names.length).toBeGreaterThan(0)

@@ -1,11 +1,13 @@
 // Runs the shell commands of the start pages and of the two-region recipe, as the pages give them. Only ports and the
-// repository's URL are replaced.
+// repository's URL are replaced, and CI starts a smaller cluster.
 import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { freeBasePort, freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { writeSomeCities } from '../launch/npm-start.ts'
 import { Terminal } from '../launch/terminal.ts'
 import { codeBlocks, listPages, readPage, toldOutput } from '../pages/page.ts'
+import { isLong } from '../suites/size.ts'
 import { systemHas } from '../suites/system-features.ts'
 import { packedPackage } from './packed.ts'
 
@@ -13,6 +15,8 @@ const ROOT = join(import.meta.dirname, '../..')
 const REPOSITORY = '<URL of this repository>'
 const LOCAL_CLUSTER = 'docs/start/local-cluster.md'
 const QUICK_START = 'docs/start/getting-started.md'
+/** In a clone, `npx dure` costs seconds of processor time, so polls use the page's quicker form. */
+const DURE = 'node bin/dure.js'
 const POLL = { timeout: 120_000 }
 
 describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () => {
@@ -27,7 +31,9 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
     // The clone has only committed files. It shares the packages, instead of installing them again.
     await terminal.run(clone!)
     await symlink(join(ROOT, 'node_modules'), join(terminal.directory, 'node_modules'))
-    await terminal.start(`${start} -- --base-port ${port} --otlp-port 0`).printed('Ctrl-C stops')
+    writeSomeCities(join(terminal.directory, 'cities.json'), ({ country }) => country === 'KR')
+    const smaller = isLong ? '' : '--import cities.json --nodes 3'
+    await terminal.start(`${start} -- --base-port ${port} --otlp-port 0 ${smaller}`).printed('Ctrl-C stops')
     await savePrograms(page, terminal)
     await writeFile(join(terminal.directory, 'places.jsonl'), '{ "id": "home", "name": "Gongju" }\n')
 
@@ -36,13 +42,13 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
       if (line.startsWith('npx dure watch')) await expectToWatch(line, terminal)
       // It fails while the shop's new partitions are electing their leaders.
       else if (line === 'npx dure status')
-        await expect.poll(() => terminal.run(line), POLL).toContain('leader')
+        await expect.poll(() => terminal.run(`${DURE} status`), POLL).toContain('leader')
       else output += `${await terminal.run(line)}\n`
     }
     expect(output).toContain(toldOutput(page))
     expect(output).toContain('"cluster_size"')
     expect(output.match(/^KR\//gm)).toHaveLength(20)
-    expect(await terminal.run('npx dure get home')).toContain('Gongju')
+    expect(await terminal.run(`${DURE} get home`)).toContain('Gongju')
   })
 
   test('the quick start leave one job waiting', async () => {
@@ -105,7 +111,7 @@ async function savePrograms(page: string, { directory }: Terminal): Promise<void
 /** Repeats the write, because the watch may not have begun. */
 async function expectToWatch(line: string, terminal: Terminal): Promise<void> {
   const watch = terminal.start(line)
-  await expect.poll(() => terminal.run('npx dure put KR/new 1').then(watch.output), POLL).toContain('KR/new')
+  await expect.poll(() => terminal.run(`${DURE} put KR/new 1`).then(watch.output), POLL).toContain('KR/new')
   await watch.interrupt()
   expect(watch.output()).toContain('--from')
 }

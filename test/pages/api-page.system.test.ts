@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { listOptions } from './options-listing.ts'
-import { compilePrograms, programOf, runProgram, toldOutput } from './page.ts'
+import { compilePrograms, programOf, readPage, runProgram, toldOutput } from './page.ts'
 import { programPages, reference } from './program-pages.ts'
 import { type PublicCall, readPublicCalls } from './public-calls.ts'
 
@@ -23,6 +23,7 @@ describe.concurrent('the code of the pages prints what it says', () => {
 
 test('the compiler accepts the code of the pages', async () => {
   const files = programPages.map(({ path, text }) => [`${path.replaceAll('/', '-')}.ts`, programOf(text)])
+  files.push(['scaling.ts', programOf(await readPage('docs/stores/scaling.md'))])
   expect(await compilePrograms(Object.fromEntries(files))).toBe('')
 })
 

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import { createDatabase } from '../engines/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../engines/postgres-server.ts'
-import { compilePrograms, programOf, readPage, runProgram } from './page.ts'
+import { programOf, readPage, runProgram } from './page.ts'
 
+// api-page.system.test.ts compiles it, together with the other pages.
 const program = programOf(await readPage('docs/stores/scaling.md'))
 
 const BEFORE = `import { mkdirSync, writeFileSync } from 'node:fs'
@@ -13,10 +14,6 @@ const BEFORE = `import { mkdirSync, writeFileSync } from 'node:fs'
 const AFTER = `const read = async () => (await stores.transaction('acme', (tx) => tx.query('select is_mailed, carts.id from orders, carts'))).rows[0]
   while (!(await read()).is_mailed) await new Promise((resolve) => setTimeout(resolve, 50))
   console.log(JSON.stringify(await read()))`
-
-test('the code of the scaling guide compiles', { timeout: 240_000 }, async () => {
-  expect(await compilePrograms({ 'scaling.ts': program })).toBe('')
-})
 
 test.runIf(requirePostgres())(
   'the code of the scaling guide runs, and its program ends by itself',

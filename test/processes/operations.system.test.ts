@@ -7,12 +7,21 @@ import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts
 import { readClusterFile } from '../../src/cluster/local/cluster-file.ts'
 import { addressesOf } from '../../src/cluster/local/layout.ts'
 import type { Named, OperatedCluster } from '../../src/proof/operations/operated-cluster.ts'
-import { OperationsRun, operationNames } from '../../src/proof/operations/operations-run.ts'
+import {
+  type OperationName,
+  OperationsRun,
+  operationNames,
+} from '../../src/proof/operations/operations-run.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { isLong } from '../suites/size.ts'
 
-/** New clusters are started until this time is over. The first one always performs every operation. */
+/** New clusters are started until this time is over. The first one always runs to its end. */
 const SECONDS = Number(process.env.DURE_OPERATIONS_SECONDS ?? 0)
-const NODES = 4
+const NODES = isLong ? 4 : 3
+/** In CI, test/proof/operations-page.system.test.ts performs every operation on a simulated cluster. */
+const OPERATIONS: readonly OperationName[] = isLong
+  ? [...operationNames, 'add']
+  : ['add', 'backup and restore']
 const PATIENT = ['--timeout-ms', '60000']
 
 const keyspacesIn = (losses: readonly { readonly keyspace: string }[]): Named =>
@@ -128,12 +137,12 @@ test('no operation loses an acknowledged write without naming its keyspace', {
     const run = new OperationsRun(operator, NODES)
     try {
       await run.prepare()
-      for (const operation of [...operationNames, 'add'] as const) await run.perform(operation)
+      for (const operation of OPERATIONS) await run.perform(operation)
     } catch (error) {
       // A summary of failures shows the message alone.
       throw new Error(`${(error as Error).message}, after: ${run.steps.join('; ')}`, { cause: error })
     }
     console.log(run.steps.join('\n'))
-    expect(new Set(run.verified.map(({ operation }) => operation))).toEqual(new Set(operationNames))
+    expect(new Set(run.verified.map(({ operation }) => operation))).toEqual(new Set(OPERATIONS))
   } while (performance.now() < untilMs)
 })

@@ -3,10 +3,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type TestPostgres, testCluster, testPostgres } from '../../src/entries/testing.ts'
 import { packedPackage } from '../package/packed.ts'
 import { readPage } from '../pages/page.ts'
+import { isLong } from '../suites/size.ts'
 import { integrationChecks } from './integration-checks.ts'
 import { type Environment, Project } from './project.ts'
 import { stacks } from './stacks.ts'
-import { isLong } from '../suites/size.ts'
 
 const selected = stacks
   .filter(({ isQuick }) => isQuick || isLong)

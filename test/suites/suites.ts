@@ -2,6 +2,7 @@
  * The suites of `.ci/run` and `npm run test:long`. `npm run test:long -- --list` prints them. A new test file needs no
  * entry here: its name says its kind (`kinds.ts`), and both commands run every kind.
  */
+import { availableParallelism } from 'node:os'
 import type { ExpectedSkip, Suite, Tier } from './suite.ts'
 
 const pathsOf = (suites: readonly Suite[]): string[] => suites.flatMap(({ paths = [] }) => paths)
@@ -35,7 +36,8 @@ const system: Suite = {
   name: 'system',
   description: 'Every other *.system.test.ts: real processes, servers and a browser',
   kind: 'system',
-  env: REQUIRED,
+  // These files spend much of their time waiting for leases, elections and servers.
+  env: { ...REQUIRED, VITEST_MAX_WORKERS: `${availableParallelism() + 1}` },
   servers: ['etcd', 'postgres', 'pgbouncer', 'mariadb', 'kafka', 'python3', 'chromium'],
   shards: 3,
 }

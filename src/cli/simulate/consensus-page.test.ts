@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { isLong } from '../../../test/suites/size.ts'
 import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
-import { isLong } from '../../../test/suites/size.ts'
 
 const page = join(import.meta.dirname, '../../../docs/learn/consensus.md')
 const example = /```text\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { isLong } from '../../../test/suites/size.ts'
 import { Dure } from '../../app/dure.ts'
 import { sleep } from '../../blocks/core/block-context.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
@@ -11,7 +12,10 @@ import { keyspaceKinds } from './keyspace-kinds.ts'
 import { playToEnd } from './run-operations-seed.ts'
 import { SimulatedOperator } from './simulated-operator.ts'
 
-const SEEDS = Array.from({ length: Number(process.env.DURE_REMOVAL_SEEDS ?? 2) }, (_, i) => i + 1)
+const SEEDS = Array.from(
+  { length: Number(process.env.DURE_REMOVAL_SEEDS ?? (isLong ? 2 : 1)) },
+  (_, i) => i + 1,
+)
 const call = { timeoutMs: 20_000 }
 const OLD = [0, 1, 2, 3, 5]
 const NEW = [42, 43]

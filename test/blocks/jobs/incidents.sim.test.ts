@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { isLong } from '../../suites/size.ts'
 import { HOUR, MINUTE, range, start } from './helpers.ts'
 import { type Incident, incidents } from './incidents.ts'
 
@@ -47,7 +48,12 @@ async function deadLettersAfter(incident: Incident, more: { readonly retryForMs?
   return deadCount()
 }
 
-describe.for(Object.entries(incidents))('%s', ([, incident]) => {
+/** Many workers, or a long outage with many jobs, take seconds each. */
+const isSmall = ({ workers = 1, downMs = 0, jobs }: Incident): boolean =>
+  workers <= 2 && (downMs < 10 * MINUTE || jobs < 10)
+const selected = Object.entries(incidents).filter(([, incident]) => isLong || isSmall(incident))
+
+describe.for(selected)('%s', ([, incident]) => {
   const { jobs, downMs, deadBefore = 0, isAffected = () => true } = incident
   const affected = range(jobs).filter(isAffected).length
 

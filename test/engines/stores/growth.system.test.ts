@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { isLong } from '../../suites/size.ts'
 import { ask } from '../ask.ts'
 import { createDatabase } from '../postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../postgres-server.ts'
@@ -118,8 +119,8 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
       return results.filter(({ status }) => status === 'fulfilled').length
     }
 
-    // The first three movers all die with store 2. The fourth finishes that move, and dies with store 3.
-    for (const stopAt of ['copying', 'verifying', 'opening', 'cleaning']) {
+    // All movers but the last die with store 2. The last finishes that move, and dies with store 3.
+    for (const stopAt of [...(isLong ? ['copying', 'verifying'] : []), 'opening', 'cleaning']) {
       const mover = startMover({ servers, stopAt })
       await mover.hasPrinted()
       await mover.kill()

@@ -10,6 +10,7 @@ import type { NodeOverview } from '../../../src/cli/cluster/overview.ts'
 import { freeBasePort } from '../../../src/proof/clusters/free-ports.ts'
 import { npmStart, SHOP_IS_OPEN, writeSomeCities } from '../../launch/npm-start.ts'
 import { launchChromium, requireChromium } from '../../report/chromium.ts'
+import { isLong } from '../../suites/size.ts'
 import { callNode, callShop } from './real-calls.ts'
 
 /** Longer than the circuit breaker can stay open. */
@@ -27,6 +28,15 @@ const shareNamed: Readonly<Record<string, string>> = {
 }
 
 const eventually = (check: () => Promise<void>) => vi.waitFor(check, { timeout: WITHIN_MS, interval: 500 })
+
+interface Step {
+  readonly buttons: readonly string[]
+  /** The features that must work. The others may, if the page says so. */
+  readonly works: readonly string[]
+  readonly fails?: readonly string[]
+  readonly sides?: number
+  readonly headline?: RegExp
+}
 
 /** A keyspace, a list of nodes, and whether writes, reads and eventual reads work through them. */
 type Row = readonly string[]
@@ -130,8 +140,7 @@ describe.runIf(requireChromium())('what the screens claim during a fault', { tim
   }
 
   const everything = ['Search', 'Carts', 'Reviews', 'Sign-ups', 'New orders', 'Payments']
-  /** `works` names the features that must work. The others may, if the page says so. */
-  test.for<{ buttons: string[]; works: string[]; fails?: string[]; sides?: number; headline?: RegExp }>([
+  const singleFaults: Step[] = [
     {
       buttons: ['Kill the user service'],
       works: ['Search', 'Payments'],
@@ -164,6 +173,10 @@ describe.runIf(requireChromium())('what the screens claim during a fault', { tim
       sides: 2,
       headline: /are cut off/,
     },
+  ]
+  test.for<Step>([
+    { buttons: [], works: everything },
+    ...(isLong ? singleFaults : []),
     {
       buttons: ['Split with no majority'],
       works: ['Search', 'Carts', 'Reviews'],
@@ -172,7 +185,7 @@ describe.runIf(requireChromium())('what the screens claim during a fault', { tim
       headline: /^The cluster has no majority.*shop-carts and shop-reviews are still accepting writes/s,
     },
     { buttons: ['Heal the network'], works: everything, sides: 1, headline: /^All 5 nodes are healthy/ },
-  ])('step %$: $buttons.0', async ({ buttons, works, fails = [], sides, headline }) => {
+  ])('step %$: $buttons', async ({ buttons, works, fails = [], sides, headline }) => {
     for (const name of buttons) await shop.getByRole('button', { name, exact: true }).click()
     if (headline !== undefined) {
       await eventually(async () =>

@@ -18,6 +18,7 @@ import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { createDatabase } from '../../engines/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../engines/postgres-server.ts'
 import { requireKafka } from '../../engines/require-kafka.ts'
+import { isLong } from '../../suites/size.ts'
 
 interface Compose {
   readonly services: Record<string, { readonly command?: string }>
@@ -156,7 +157,7 @@ describe.runIf(kafka && requirePostgres())('services with their own databases', 
     expect(topic.mock.calls.map(([, options]) => options?.keepMs)).toEqual([undefined, undefined])
   })
 
-  test('the tour passes when only the payment service has its own database', async () => {
+  test.runIf(isLong)('the tour passes when only the payment service has its own database', async () => {
     const { stdout } = await run(
       'main.ts',
       ...['--postgres', await createDatabase(others.url), '--kafka', broker, '--signal=SIGTERM'],

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { isLong } from '../../../../test/suites/size.ts'
 import { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -13,7 +14,7 @@ import type { Job, WorkOptions } from '../job-handler.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 
 /** `DURE_QUEUE_SEEDS=100-199` runs other seeds. */
-const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DURE_QUEUE_SEEDS ?? '1-12')
+const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DURE_QUEUE_SEEDS ?? (isLong ? '1-12' : '1-4'))
   .split('-')
   .map(Number)
 const JOBS_PER_PRODUCER = 20
