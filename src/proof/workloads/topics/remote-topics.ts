@@ -94,16 +94,15 @@ class Server {
 
   /** Acknowledges or fails the deliveries that earlier calls have received, and then polls for more. */
   async consume(timeoutMs: number): Promise<void> {
-    const { delivered } = this.#shared
-    // Errors are ignored, because the final check verifies the results. If a call fails, its event is delivered again.
-    await Promise.allSettled(delivered.splice(0).map((each) => this.#end(each, timeoutMs)))
+    await this.#endDelivered(timeoutMs)
     const deadline = new AbortController()
     const timer = this.#context.runtime.timer(timeoutMs, () => deadline.abort())
     const poll = { limit: 8, waitMs: WAIT_MS, leaseMs: LEASE_MS, timeoutMs, signal: deadline.signal }
     const received = await this.#consumers
       .receive(this.topic.name, GROUP, MEMBER, poll)
       .finally(() => timer.cancel())
-    for (const { event, receipt } of received) delivered.push({ value: event.data as number, receipt })
+    for (const { event, receipt } of received)
+      this.#shared.delivered.push({ value: event.data as number, receipt })
   }
 
   /** Returns the final state, once the group has handled all events. */
@@ -112,6 +111,8 @@ class Server {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     for (;;) {
       await this.consume(timeoutMs)
+      // On a slow network, counting takes longer than the lease of a delivery.
+      await this.#endDelivered(timeoutMs)
       const [group] = await this.topic.groups()
       if (group?.events === 0) break
       if (clock.monotonicMs() <= deadlineMs) continue
@@ -140,6 +141,11 @@ class Server {
   async close(): Promise<void> {
     await Promise.all([...this.#monitor.closables].map((member) => member.close({ timeoutMs: 0 })))
     await this.#session.close()
+  }
+
+  async #endDelivered(timeoutMs: number): Promise<void> {
+    // Errors are ignored, because the final check verifies the results. If a call fails, its event is delivered again.
+    await Promise.allSettled(this.#shared.delivered.splice(0).map((each) => this.#end(each, timeoutMs)))
   }
 
   async #end({ value, receipt }: Delivered, timeoutMs: number): Promise<void> {
