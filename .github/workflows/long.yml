@@ -49,4 +49,4 @@ jobs:
           node-version: 24
       - run: npm ci
       - name: Run the suite as root, which namespaces and mounts need
-        run: sudo --preserve-env=CI,DURE_EXTERNAL_DATA env "PATH=$PATH:$CONDA/condabin" npm run test:long -- ${{ matrix.suite }}
+        run: sudo --preserve-env=CI,DURE_EXTERNAL_DATA env "PATH=$JAVA_HOME_17_X64/bin:$PATH:$CONDA/condabin" npm run test:long -- ${{ matrix.suite }}

@@ -8,7 +8,6 @@ import { all, call, kafkaClients, patiently } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
 
-/** `npm run test:long` sets it. */
 const found = isLong ? requireKafka() : undefined
 const upTo = (count: number): number[] => [...Array(count).keys()]
 

@@ -16,7 +16,6 @@ import { all, call, kafkaClients } from './kafka-clients.ts'
 import { requireKafka } from './require-kafka.ts'
 import { PASSWORD, type SecuredKafkaCluster, startSecuredKafkaCluster } from './secured-kafka-cluster.ts'
 
-/** `npm run test:long` sets it. */
 const found = isLong ? requireKafka() : undefined
 /** The system's Python, which sees Debian's packages. */
 const PYTHON = '/usr/bin/python3'

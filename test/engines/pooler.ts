@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,12 +10,13 @@ import { asNobody, chownToNobody } from '../../src/runtime/node/programs/as-nobo
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 import { ask } from './ask.ts'
 
-export const hasPooler = hasPrerequisite({
-  name: 'PgBouncer',
-  isPresent: spawnSync('pgbouncer', ['--version']).status === 0,
-  remedy: 'apt-get install pgbouncer',
-  requiredBy: 'DURE_POOLER',
-})
+export const requirePooler = (): boolean =>
+  hasPrerequisite({
+    name: 'PgBouncer',
+    isPresent: spawnSync('pgbouncer', ['--version']).status === 0,
+    remedy: 'apt-get install pgbouncer',
+    requiredBy: 'DURE_POOLER',
+  })
 
 /** Starts a PgBouncer in front of a server, and returns its URL. The suffix `_dure` selects a second pool. */
 export async function startPooler(
@@ -22,6 +24,7 @@ export async function startPooler(
   cleanup: AsyncDisposableStack,
   mode: 'transaction' | 'session' = 'transaction',
 ): Promise<string> {
+  assert(requirePooler(), 'PgBouncer is installed')
   const directory = mkdtempSync(join(tmpdir(), 'dure-pooler-'))
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
   chownToNobody(directory)

@@ -6,7 +6,7 @@ import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { isLong } from '../suites/size.ts'
 import { ask } from './ask.ts'
-import { hasPooler, startPooler } from './pooler.ts'
+import { requirePooler, startPooler } from './pooler.ts'
 import { connect, createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
@@ -131,7 +131,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     },
   )
 
-  test.for(['directly', ...(hasPooler ? ['through PgBouncer'] : [])])(
+  test.for(['directly', ...(requirePooler() ? ['through PgBouncer'] : [])])(
     'crashes and terminated sessions lose and repeat no write that is sent %s',
     async (way) => {
       await using cleanup = new AsyncDisposableStack()

@@ -11,7 +11,7 @@ import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { openRelease } from '../promises/release/release.ts'
 import { ask } from './ask.ts'
-import { hasPooler, startPooler } from './pooler.ts'
+import { requirePooler, startPooler } from './pooler.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 import { TcpDoor } from './tcp-door.ts'
 
@@ -387,7 +387,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await until(() => expect(seenToday).toEqual(['a2', 'a3']))
   })
 
-  test.runIf(hasPooler)(
+  test.runIf(requirePooler())(
     'behind PgBouncer in transaction mode, watches and expiry work without a LISTEN',
     async () => {
       const url = await startPooler(server.url, cleanup)
@@ -401,7 +401,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     },
   )
 
-  test.runIf(hasPooler)('behind PgBouncer in session mode, watches are notified', async () => {
+  test.runIf(requirePooler())('behind PgBouncer in session mode, watches are notified', async () => {
     const store = await open(await startPooler(server.url, cleanup, 'session'))
     await follow(store, prefixRange(utf8('a')))
     await untilRegistered(1)

@@ -7,7 +7,7 @@ import { type Hint, jobHintsOf } from '../../src/ports/key-value/job-hints.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { ask } from './ask.ts'
-import { hasPooler, startPooler } from './pooler.ts'
+import { requirePooler, startPooler } from './pooler.ts'
 import { createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
@@ -155,7 +155,7 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     await activate(replica)
   })
 
-  test.runIf(hasPooler).for(['transaction', 'session'] as const)(
+  test.runIf(requirePooler()).for(['transaction', 'session'] as const)(
     'jobs start behind PgBouncer in %s mode',
     async (mode) => {
       await using cleanup = new AsyncDisposableStack()

@@ -6,6 +6,7 @@ export type Server =
   | 'chromium'
   | 'etcd'
   | 'etcd-newest'
+  | 'frameworks'
   | 'kafka'
   | 'kafka-oldest'
   | 'librdkafka'

@@ -133,6 +133,12 @@ const larger: readonly Suite[] = [
     servers: ['postgres'],
   },
   {
+    name: 'frameworks',
+    description: 'Replayed responses on further versions of Express, Fastify and Hono, with middleware',
+    paths: ['src/blocks/service/incoming/replay.system'],
+    servers: ['frameworks'],
+  },
+  {
     name: 'routed-clients',
     description: '1,000 random sequences of statements, compared with pg and mysql2',
     paths: ['test/engines/routed-clients'],
@@ -277,7 +283,7 @@ const expectedSkips: ExpectedSkip[] = [
 ]
 if (process.env.DURE_EXTERNAL_DATA === 'none') {
   expectedSkips.push({
-    test: /^src\/(proof\/verify|protocols\/raft\/\w+\/golden)/,
+    test: /^src\/(cli\/check|proof\/verify|protocols\/raft\/\w+\/golden)/,
     reason: "Other projects' histories and golden files are not part of this repository.",
   })
 }

@@ -23,9 +23,8 @@ import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
 import { chunks, FILE, type Handlers, LONG, replayable, unreplayable, web } from './testing/response-kinds.ts'
 
-// DURE_FRAMEWORKS names a directory that adds the other major versions and third-party middleware to the table:
-//   npm install hono5@npm:hono@5 express4@npm:express@4 fastify4@npm:fastify@4 \
-//     compression multer @fastify/compress @fastify/multipart
+// DURE_FRAMEWORKS names a directory that adds the other major versions and third-party middleware to the table.
+// `npm run test:long -- frameworks` installs them.
 const directory = process.env.DURE_FRAMEWORKS
 const load = createRequire(import.meta.url)
 const extra = directory === undefined ? undefined : createRequire(join(directory, 'index.js'))

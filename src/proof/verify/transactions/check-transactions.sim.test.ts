@@ -395,7 +395,7 @@ describe('each anomaly is detected in registers', () => {
   })
 })
 
-describe('externally recorded histories', () => {
+describe.skipIf(externalHistories('elle') === undefined)('externally recorded histories', () => {
   const verdictOf = (name: string, workload: 'list-append' | 'rw-register', consistency: string) => {
     const file = externalHistories('elle')?.find((each) => each.name === `elle/${name}`)
     if (file === undefined) return undefined
