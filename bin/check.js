@@ -1,4 +1,4 @@
-// `npm run check`: types, lint and format, and the tidy test, side by side; under a minute.
+// `npm run check`: types, lint and format, and the tidy test, side by side; about a minute.
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { root } from './paths.js'
