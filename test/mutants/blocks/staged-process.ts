@@ -22,9 +22,9 @@ const PACE = { durationMs: 5_000 }
 
 const { patch, workload, firstSeed = 1, seeds } = JSON.parse(process.argv[2]!) as StagedOrder
 if (patch !== undefined) patchModules(patch)
-const { workloads } = await import('../../../src/proof/workloads/catalogue.ts')
+const { workloadNamed } = await import('../../../src/proof/workloads/catalogue.ts')
 const { stagedRun } = await import('../../../src/proof/workloads/testing/staged-run.ts')
-const found = workloads.find(({ name }) => name === workload)!
+const found = workloadNamed(workload)
 let verdict = 'unknown'
 for (let seed = firstSeed; seed <= seeds && verdict !== 'invalid'; seed++) {
   verdict = (await stagedRun(found, { seed, ...(PACES[workload] ?? PACE) })).result.verdict
