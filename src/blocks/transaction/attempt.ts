@@ -292,6 +292,11 @@ export class Attempt implements Tx, Staging {
     return this.#confirmations === undefined ? [] : this.#confirmed.flatMap(({ comparisons }) => comparisons)
   }
 
+  /** Like `claims`, for a commit that has room for them. */
+  get optionalClaims(): readonly Comparison[] {
+    return this.#confirmed.flatMap(({ optionalConditions = [] }) => optionalConditions)
+  }
+
   committed(): void {
     for (const { confirmed } of this.#confirmed) confirmed?.()
   }

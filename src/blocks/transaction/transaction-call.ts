@@ -140,7 +140,9 @@ export class TransactionCall<Result> {
 
   async #stage(attempt: Attempt, outcome: { readonly result: Result }): Promise<{ readonly result: Result }> {
     const { claims, holding, call } = this.#request
-    const staged = await this.within(attempt.staged([...claims, ...attempt.claims]))
+    const staged = await this.within(
+      attempt.staged([...claims, ...attempt.claims, ...attempt.optionalClaims]),
+    )
     const send = async () => ({
       committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
     })
@@ -172,6 +174,10 @@ export class TransactionCall<Result> {
     }
     checkSize('reads', comparisons.length)
     checkSize('writes', operations.length)
+    for (const claim of attempt.optionalClaims.slice(0, limits.commitOperationsMax - comparisons.length)) {
+      claims.unshift(claim)
+      comparisons.unshift(claim)
+    }
     // Inside an SQL transaction, the outcome is not final until that transaction commits.
     const isFinal = this.#request.call.tx === undefined
     const send: SendCommit = (all, flags) => {

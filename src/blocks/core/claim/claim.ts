@@ -29,6 +29,8 @@ export interface Confirmation {
   readonly operations: readonly Operation[]
   /** Rows that must be unchanged, besides those of the claim. */
   readonly conditions?: readonly Comparison[]
+  /** Further such rows, which are left out if the application's reads fill the commit. */
+  readonly optionalConditions?: readonly Comparison[]
   /** Called when the operations have been committed. */
   readonly confirmed?: () => void
   /**

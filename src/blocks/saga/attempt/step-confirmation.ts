@@ -10,6 +10,7 @@ export class StepConfirmation {
   readonly #name: string
   readonly #recordOf: (result: unknown) => StepRecord
   #isOver = false
+  #hasCommitted = false
   /** Whether the handler has called `tx.confirm`. Only the store knows whether that transaction has committed. */
   isRequested = false
 
@@ -26,17 +27,24 @@ export class StepConfirmation {
         `the step ${this.#name} cannot be confirmed: this attempt has timed out or returned`,
       )
     this.isRequested = true
-    const { row, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
+    const { row, earlier, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
     return {
       conditions: [row],
+      optionalConditions: earlier,
       operations: [put],
+      confirmed: () => (this.#hasCommitted = true),
       withResult: (own) => this.create(run, own),
       joinedSql: () => run.joinedSql(),
     }
   }
 
-  /** Rejects further calls. `Journal.fence` deals with the transactions that are in flight. */
+  /** Rejects further calls. `fence` deals with the transactions that are in flight. */
   close(): void {
     this.#isOver = true
+  }
+
+  /** Returns the confirmed record. If there is none, it stores and returns `unconfirmed`, so that none can commit later. */
+  fence(unconfirmed: StepRecord): Promise<StepRecord> {
+    return this.#journal.fence(this.#name, unconfirmed, { isAcknowledged: this.#hasCommitted })
   }
 }

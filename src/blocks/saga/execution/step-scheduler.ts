@@ -118,6 +118,7 @@ export class StepScheduler {
       onFailed: (error, lock) => this.retriesAfter(error, lock),
       skipsLocks: isDryRun,
       onReturned: (name) => {
+        journal.dependOn(name)
         if (hasFailed(journal.steps.get(name) ?? {}))
           this.calledBeforeFailure.set(name, this.compensations.size)
         this.stopPoint.returned(name)

@@ -39,6 +39,7 @@ import {
 } from './saga-rows.ts'
 import { requestedStop, stoppedRows, stoppedState } from './stop-request.ts'
 import { withKeyTargets } from './used-id.ts'
+import { WriteChain } from './write-chain.ts'
 
 /**
  * The stored progress of a saga that this worker has claimed. Each write is conditional on the claim, which fences off
@@ -64,6 +65,7 @@ export class Journal {
    * lacks, so the journal must not be cached.
    */
   #unconfirmedCommits = 0
+  readonly #chain: WriteChain
   readonly #stop = new AbortController()
 
   private constructor(
@@ -76,6 +78,7 @@ export class Journal {
     this.claimed = claimed
     this.#run = run
     this.#inbox = inbox
+    this.#chain = new WriteChain(context.store, claimed)
   }
 
   /**
@@ -258,29 +261,42 @@ export class Journal {
     const value = encode(record)
     const isFinished = record.end !== undefined && (!hasFailed(record) || record.undo === 'done')
     const operations: Operation[] = [{ kind: 'put', key: own.key, value }, ...more]
-    const version = await this.#commit(own, operations, undefined, isFinished)
+    const version = await this.#commit(own, operations, undefined, isFinished ? 'finished' : 'other')
     this.#setRow(name, { value, version: version! })
     this.steps.set(name, record)
   }
 
-  /** Returns the write of a step's record and its condition, for a transaction of the application. */
-  prepareWrite(name: string, record: StepRecord): { readonly row: Comparison; readonly put: Operation } {
+  /** Called when the run acts on the outcome of a step. Later writes then fail if a failover has lost that outcome. */
+  dependOn(name: string): void {
+    const row = this.#rows.get(name)
+    if (row !== undefined && this.#chain.mayLose(row)) this.#chain.dependOn(this.#stepRow(name))
+  }
+
+  /** Returns the write of a step's record and its conditions, for a transaction of the application. */
+  prepareWrite(name: string, record: StepRecord): { row: Comparison; earlier: Comparison[]; put: Operation } {
     const row = this.#stepRow(name)
-    return { row, put: { kind: 'put', key: row.key, value: encode(record) } }
+    const put: Operation = { kind: 'put', key: row.key, value: encode(record) }
+    return { row, earlier: this.#chain.conditionsOf(row), put }
   }
 
   /**
    * Returns the record that a write from `prepareWrite` has stored. If none has committed, it stores `record`, so that
-   * none can commit later.
+   * none can commit later. `isAcknowledged` says that the store has reported the commit of such a write.
    */
-  fence(name: string, record: StepRecord): Promise<StepRecord> {
+  fence(
+    name: string,
+    record: StepRecord,
+    { isAcknowledged }: { isAcknowledged: boolean },
+  ): Promise<StepRecord> {
     const { store } = this.#context
     const { claim } = this.claimed
     const { row, put } = this.prepareWrite(name, record)
     return this.withRetries(async () => {
       let stored = await store.get(row.key)
-      if (stored.version === row.version) {
-        await store.commit({ comparisons: [claim, row], operations: [put] })
+      if (stored.version <= row.version) {
+        // Unlike a read, a commit ends the lease if the store has lost commits.
+        const { committed } = await this.#chain.commit([claim, row], [put])
+        this.#chain.throwIfLost(committed && isAcknowledged)
         stored = await store.get(row.key)
       }
       if (!stored.exists || stored.version === row.version) throw claimLost(this.claimed)
@@ -345,6 +361,8 @@ export class Journal {
     const own = this.#runRow()
     const version = await this.#commit(own, putRun(this.claimed.saga, this.claimed.id, record, this.run))
     this.#run = { record: asIndexed(record), version: version! }
+    // Compensations act on this phase. In the other, the row may change while a step's transaction is open.
+    if (record.phase === 'undoing') this.#chain.dependOn(this.#runRow())
   }
 
   /**
@@ -373,7 +391,13 @@ export class Journal {
       called.length === 0 ? record.childSagas : [...new Set([...(record.childSagas ?? []), ...called])]
     const next = withKeyTargets({ ...record, childSagas, inMemory: undefined }, keyTargets)
     const operations = [...leave(), ...queueRow, ...putRun(saga, id, next, this.run), ...more]
-    return (await this.#commit(own, operations, this.#inbox)) !== undefined
+    return (await this.#commit(own, operations, this.#inbox, 'release')) !== undefined
+  }
+
+  /** The steps that were written under this claim, the latest first. */
+  #writtenSteps(): Comparison[] {
+    const written = [...this.#rows].filter(([, row]) => this.#chain.mayLose(row))
+    return written.map(([name]) => this.#stepRow(name)).sort((left, right) => right.version - left.version)
   }
 
   #stepRow(name: string): Comparison {
@@ -393,16 +417,18 @@ export class Journal {
     own: Comparison,
     operations: readonly Operation[],
     inbox?: Comparison,
-    isFinished = false,
+    kind: 'finished' | 'release' | 'other' = 'other',
   ): Promise<Version | undefined> {
     const { claim } = this.claimed
     const comparisons = [claim, own, ...(inbox === undefined ? [] : [inbox])].map(({ key, version }) => ({
       key,
       version,
     }))
+    // A suspended run depends on its pending steps too, such as the start of a child.
+    const latest = kind === 'release' ? this.#writtenSteps()[0] : undefined
     this.#unconfirmedCommits++
     const commit = async (isRetry: boolean): Promise<Version | undefined> => {
-      const result = await this.#context.store.commit({ comparisons, operations })
+      const result = await this.#chain.commit(comparisons, operations, latest)
       if (result.committed) return result.version
       const [claimed, found] = result.found
       if (claimed !== claim.version) throw claimLost(this.claimed)
@@ -413,9 +439,11 @@ export class Journal {
       await this.readInbox()
       return undefined
     }
-    const version = await (isFinished
+    const version = await (kind === 'finished'
       ? retryPastLease(this.#context.runtime, this.claimed, commit)
       : this.withRetries(commit))
+    if (kind !== 'release' && this.#chain.isInDoubt)
+      await this.withRetries(() => this.#chain.verify(this.#writtenSteps()))
     this.#unconfirmedCommits--
     if (equalBytes(own.key, this.#runRow().key)) this.#writtenRunVersion = version
     return version
