@@ -100,19 +100,30 @@ class RunRecorder {
     const script = scriptOf(this.#scenario)
     this.#runTo(0)
     this.#frames.push(this.#frame({ said: hasLog(protocol) ? sentences.started : sentences.began }))
-    for (const timed of [...script.actions.slice(0, kept), ...actions]) {
-      this.#runTo(timed.atUs)
-      this.#narrate()
-      if (actions.includes(timed)) recorder.allowRepeats()
-      this.#perform(timed.action)
+    for (const { atUs, action } of script.actions.slice(0, kept)) {
+      this.#narrateUntil(atUs)
+      this.#perform(action)
     }
-    if (actions.length === 0) {
-      // A story can end between two events of the same instant.
+    const [first] = actions
+    const hasWholeScript = this.#performed.length === script.actions.length
+    if (first === undefined || (hasWholeScript && first.atUs > script.endUs)) {
+      // A story can end between two events of the same instant. The later ones must not change its last sentence.
       world.runUntil(() => world.eventCount >= script.events, { withinMs: script.endUs / 1_000 })
-      return
+      this.#narrate()
+    }
+    if (first === undefined) return
+    for (const { atUs, action } of actions) {
+      this.#narrateUntil(atUs)
+      recorder.allowRepeats()
+      this.#perform(action)
     }
     world.run({ untilMs: world.nowMs + ELECTION_MS })
     world.runUntil(() => this.#behind().length === 0, { withinMs: WAIT_MS_MAX })
+  }
+
+  #narrateUntil(atUs: number): void {
+    this.#runTo(atUs)
+    this.#narrate()
   }
 
   #runTo(atUs: number): void {
