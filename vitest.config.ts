@@ -49,7 +49,7 @@ export default defineConfig({
     ],
     reporters: [
       new SummaryReporter({
-        printsProgress: !isSuite,
+        isSuite,
         footer: isSelection || reportDirectory !== undefined ? undefined : LEFT_OUT,
         reportPath: reportDirectory && join(reportDirectory, `${process.env.DURE_SUITE ?? 'quick'}.json`),
       }),

@@ -51,13 +51,14 @@ export async function runSuite(run: SuiteRun): Promise<SuiteResult> {
       DURE_SUITE: suite.name,
       DURE_TEST_REPORTS: reportDirectory,
     },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   })
+  child.on('message', (line) => console.log(`  ${suite.name}: ${line}`))
   // The workers inherit the priority; vitest starts them much later than this.
   if (suite.isBackground) setPriority(child.pid!, constants.priority.PRIORITY_BELOW_NORMAL)
   let output = ''
   for (const stream of [child.stdout, child.stderr])
-    stream.setEncoding('utf8').on('data', (text) => (output += text))
+    stream!.setEncoding('utf8').on('data', (text) => (output += text))
   const [code] = await once(child, 'close')
 
   const path = join(reportDirectory, `${suite.name}.json`)

@@ -85,9 +85,16 @@ async function runSuites(): Promise<void> {
 /** Returns a line about each suite. */
 async function runInOrder(lane: readonly SuiteRun[]): Promise<string[]> {
   const verdicts: string[] = []
+  const laneStartedMs = performance.now()
   for (const run of lane) {
-    const { name, isBackground } = run.suite
+    const { name, isBackground, startsWithinMs = Infinity } = run.suite
     const startedMs = performance.now()
+    if (startedMs - laneStartedMs > startsWithinMs && !names.includes(name)) {
+      const reason = `the suites before it took more than ${formatDuration(startsWithinMs)}`
+      const remedy = `Run it with: npm run test:${tierName} -- ${name}`
+      verdicts.push(`${styleText('yellow', 'LEFT OUT'.padEnd(19))}  ${name}, because ${reason}. ${remedy}`)
+      continue
+    }
     const { hasPassed, output } = await runSuite(run)
     if (!hasPassed) process.exitCode = 1
     console.log(`\n${styleText('bold', `━━ ${name}`)}\n${output.trimEnd()}`)

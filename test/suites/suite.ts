@@ -37,6 +37,8 @@ export interface Suite {
   readonly servers?: readonly Server[]
   /** The suite only computes and does not depend on real time, so it runs beside the others at a low priority. */
   readonly isBackground?: boolean
+  /** If the suites before it take longer, it is reported as left out. A suite that the command names always runs. */
+  readonly startsWithinMs?: number
   /** The number of parallel jobs among which the GitHub workflow divides the files (default 1). */
   readonly shards?: number
 }

@@ -20,6 +20,17 @@ test('CI runs no file twice', () => {
   expect(files.filter((file) => suitesOf(ci, file).length + Number(runsEarlier(file)) > 1)).toEqual([])
 })
 
+test('a machine that leaves out the slow suite still tests every engine, and all old data', () => {
+  const always = files.filter((file) =>
+    suitesOf(ci, file).some((suite) => suite.startsWithinMs === undefined),
+  )
+  const engines = ['postgres-conformance', 'etcd-conformance', 'kafka', 'mariadb-replicas', 'mysql-smoke']
+  const oldData = files.filter((file) => file.startsWith('test/promises/data/') && kindOf(file) !== 'quick')
+  expect(always).toEqual(
+    expect.arrayContaining([...engines.map((name) => `test/engines/${name}.system.test.ts`), ...oldData]),
+  )
+})
+
 test('every path of a suite selects a test file', () => {
   const paths = [...ci.suites, ...long.suites].flatMap(({ paths = [], except = [] }) => [...paths, ...except])
   expect(paths.filter((path) => !files.some((file) => file.startsWith(path)))).toEqual([])

@@ -3,6 +3,7 @@
  * entry here: its name says its kind (`kinds.ts`), and both commands run every kind.
  */
 import { availableParallelism } from 'node:os'
+import { SLOW_SYSTEM_PATHS } from './slow-files.ts'
 import type { ExpectedSkip, Suite, Tier } from './suite.ts'
 
 const pathsOf = (suites: readonly Suite[]): string[] => suites.flatMap(({ paths = [] }) => paths)
@@ -294,11 +295,24 @@ export const variants: readonly Suite[] = [
 /** In `.ci/run`, `npm test` runs the first, and `npm run check` the second. */
 export const RUN_BEFORE_CI_SUITES: readonly string[] = ['test/smoke.', 'test/tidy/']
 
+const notInCiSystem = [...RUN_BEFORE_CI_SUITES, ...pathsOf([installation, ...onlyLong])]
+
 const ci: Tier = {
   suites: [
     installation,
     embeddedPostgres,
-    { ...system, except: [...RUN_BEFORE_CI_SUITES, ...pathsOf([installation, ...onlyLong])] },
+    { ...system, except: [...notInCiSystem, ...SLOW_SYSTEM_PATHS], shards: 2 },
+    {
+      ...system,
+      name: 'slow-system',
+      description: 'The *.system.test.ts that cost the most: the shop, npm start, upgrades and outages',
+      paths: SLOW_SYSTEM_PATHS,
+      except: notInCiSystem,
+      // These files keep the cores busy, and their calls time out if they have to share one.
+      env: REQUIRED,
+      // The whole of `.ci/run` takes about three times as long as the suites before this one, and has 90 minutes.
+      startsWithinMs: 20 * 60_000,
+    },
     { ...sim, description: 'Every *.sim.test.ts: simulated clusters, the model, and the checkers' },
   ],
 }

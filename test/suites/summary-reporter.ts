@@ -15,10 +15,11 @@ import { SKIPPED_PREFIX } from './prerequisite.ts'
 import { describeSlowestFiles } from './slowest-files.ts'
 
 const PROGRESS_INTERVAL_MS = 30_000
+const SUITE_PROGRESS_INTERVAL_MS = 300_000
 
 export interface SummaryOptions {
-  /** Whether to announce the run and print progress lines. On a terminal, vitest's live view replaces the lines. */
-  readonly printsProgress: boolean
+  /** Whether `run-suite.ts` has started this process. It holds the output back, and prints messages at once. */
+  readonly isSuite: boolean
   /** Printed after the counts. */
   readonly footer: string | undefined
   /** Where to write the `Report`. A run that writes one also prints its slowest files. */
@@ -58,7 +59,7 @@ export class SummaryReporter extends DefaultReporter {
     super.onTestRunStart(specifications)
     this.#fileCount = specifications.length
     this.#progressMs = performance.now()
-    if (this.#options.printsProgress && this.#fileCount > 1) this.log(`Running ${this.#fileCount} test files`)
+    if (!this.#options.isSuite && this.#fileCount > 1) this.log(`Running ${this.#fileCount} test files`)
   }
 
   override onUserConsoleLog(...[log, state]: Parameters<DefaultReporter['onUserConsoleLog']>): void {
@@ -71,10 +72,21 @@ export class SummaryReporter extends DefaultReporter {
   protected override printTestModule(module: TestModule): void {
     if (module.state() === 'failed') super.printTestModule(module)
     this.#finishedCount++
+    if (this.#options.isSuite) {
+      // A run that is cut off has then named its failures, and said how far it got.
+      for (const { name } of failuresOf(module)) process.send?.(`✗ ${name}`)
+      this.#reportProgress(SUITE_PROGRESS_INTERVAL_MS, (line) => process.send?.(line))
+    } else if (!this.isTTY) {
+      // A terminal shows vitest's live view instead.
+      this.#reportProgress(PROGRESS_INTERVAL_MS, (line) => this.log(`  ${line}`))
+    }
+  }
+
+  #reportProgress(intervalMs: number, report: (line: string) => void): void {
     const nowMs = performance.now()
-    if (this.isTTY || !this.#options.printsProgress || nowMs - this.#progressMs < PROGRESS_INTERVAL_MS) return
+    if (nowMs - this.#progressMs < intervalMs) return
     this.#progressMs = nowMs
-    this.log(`  ${this.#finishedCount} of ${this.#fileCount} files, ${formatDuration(nowMs - this.start)}`)
+    report(`${this.#finishedCount} of ${this.#fileCount} files, ${formatDuration(nowMs - this.start)}`)
   }
 
   protected override printTestSuite(): void {}
