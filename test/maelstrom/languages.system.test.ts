@@ -27,7 +27,8 @@ const hasPython = hasPrerequisite({
   requiredBy: 'DURE_REQUIRE_ENGINES',
 })
 
-const AT_ONCE = 10
+/** With more, the programs that start take the processor from those that run, whose calls then time out. */
+const AT_ONCE = 4
 /** On a busy machine, a faulty program may receive too few requests to reveal its bug. */
 const TRIES = 3
 
@@ -132,7 +133,9 @@ async function runUntilConverged(plain: MaelstromWorkload, program: Program): Pr
   for (let seed = 1; ; seed++) {
     const { workload, hooks } = withRepeatedFinalReads(plain)
     const ran = await run(workload, program, { hooks, seed })
-    const isEmpty = ran.verdict === 'unknown' && ran.summary.includes('no message was polled')
+    const isEmpty =
+      ran.verdict === 'unknown' &&
+      (ran.availability.found === 0 || ran.summary.includes('no message was polled'))
     if (!isEmpty || ran.problems.length > 0 || seed === TRIES) return ran
   }
 }
@@ -150,7 +153,7 @@ const cases = languages.flatMap(({ language, programOf }) =>
 describe('the runner', () => {
   const ran = new Map<string, Promise<MaelstromRun>>()
 
-  // These tests mostly wait, so many run concurrently.
+  // These tests mostly wait, so several run concurrently.
   beforeAll(() => {
     const left = [...cases]
     const settled = new Map(cases.map(({ told }) => [told, Promise.withResolvers<MaelstromRun>()]))
@@ -170,6 +173,6 @@ describe('the runner', () => {
   test.for(cases)('$told', async ({ told, isWrong }) => {
     const { verdict, summary, problems } = await ran.get(told)!
     expect(problems).toEqual([])
-    expect([verdict, summary]).toEqual([isWrong ? 'invalid' : 'valid', summary])
+    expect(verdict, summary).toBe(isWrong ? 'invalid' : 'valid')
   })
 })
