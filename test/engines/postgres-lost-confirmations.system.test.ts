@@ -111,15 +111,43 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
   'the last step of an ending saga': (script) =>
     runSaga(script, async (steps) => {
       await steps.step('credit', script.credit)
-      delayNextCommit(script)
+      delayNextCommit(script.dure, script.failover)
     }),
+  // The result of `reserve` is sent before the credit, so it cannot compare it, and is stored after the failover.
+  async 'a step in parallel'(script) {
+    const [sent, credited] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const credit = async (step: Claim) => {
+      await sent.promise
+      await script.credit(step)
+      // The worker reads the confirmation back when this handler has returned.
+      afterNextRead(script.dure, credited.resolve)
+    }
+    const reserve = async () => {
+      await script.cutOff()
+      delayNextCommit(script.dure, () => {
+        sent.resolve()
+        return credited.promise.then(script.failover)
+      })
+    }
+    await runSaga(script, (steps) =>
+      Promise.all([steps.step('credit', credit), steps.step('reserve', reserve)]),
+    )
+  },
 }
 
-function delayNextCommit({ dure: { store }, failover }: Script) {
+function afterNextRead({ store }: Dure, onRead: () => void) {
+  const get = store.get.bind(store)
+  store.get = (key, options) => {
+    store.get = get
+    return get(key, options).finally(onRead)
+  }
+}
+
+function delayNextCommit({ store }: Dure, wait: () => Promise<void>) {
   const commit = store.commit.bind(store)
   store.commit = async (transaction, options) => {
     store.commit = commit
-    await failover()
+    await wait()
     return commit(transaction, options)
   }
 }
@@ -187,8 +215,9 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
     const ended = programs[program]!({ dure, name, ifDisconnected, credit, cutOff, failover })
     // The error is the case's result, and fails its test.
     counts.set(name, ended.then(() => effects[effect].count(name)).catch(String))
+    // On a busy machine, calls time out if all the workers connect at once.
+    await Promise.race([until(() => started.has(name)), ended])
   }
-  await until(() => started.size === cases.length)
   const { version } = await web.keyspace('marks').put('kept', 1)
   await until(async () => (await servers.query('2', `select from dure.entry where version = ${version}`))[0])
   await servers.cutOff(['2'])

@@ -24,7 +24,8 @@ const mutants = readdirSync(folder)
 function prepareTest(copy: string, file: string): readonly string[] {
   for (const path of [file, 'test/engines', 'test/suites', 'bench'])
     cpSync(join(root, path), join(copy, path), { recursive: true })
-  writeFileSync(join(copy, 'vitest.config.js'), 'export default { test: { testTimeout: 100_000 } }')
+  const test = { testTimeout: 200_000, hookTimeout: 200_000 }
+  writeFileSync(join(copy, 'vitest.config.js'), `export default ${JSON.stringify({ test })}`)
   return ['node_modules/vitest/vitest.mjs', 'run']
 }
 
@@ -33,7 +34,7 @@ describe('known bugs of protocols, two-phase commit and sagas, kept as patches',
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
 
-  // Two of them need PostgreSQL and MariaDB.
+  // Some of them need PostgreSQL or MariaDB.
   test.runIf(process.env.DURE_MUTANTS !== undefined).for(mutants)(
     'the tests detect: %s',
     ([, { by, words, says, patch }]) => {
