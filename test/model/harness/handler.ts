@@ -27,9 +27,6 @@ export interface Attempt extends Call {
   /** The line of the trace at which it ended. */
   end: number
   endMs: number
-  abortMs: number
-  /** The `code` of the error with which it was aborted. */
-  abortCode?: string
   /** The line at which it called `tx.confirm`. */
   confirmed?: number
   /** The line at which it was aborted while its process was closing. */

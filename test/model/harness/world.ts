@@ -38,6 +38,9 @@ export interface Call {
   readonly start: number
   readonly startMs: number
   outcome?: 'returns' | 'throws' | 'is killed'
+  abortMs: number
+  /** The `code` of the error with which it was aborted. */
+  abortCode?: string
 }
 
 /** How a scenario runs when releases are compared. */

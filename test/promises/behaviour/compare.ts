@@ -79,7 +79,7 @@ export class ReleasePair {
           newer: [...new Set([...each.newer, newer.facts.get(each.fact) ?? 'none'])],
         }))
         .filter((each) => (isReliable(each) || alwaysFails(each)) && isWanted(each))
-        .filter((each) => !this.#intended.some(({ explains }) => explains?.(each)))
+        .filter((each) => !this.#intended.some(({ explains }) => explains?.(each, newer)))
     }
     return found!
   }

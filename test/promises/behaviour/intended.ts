@@ -1,6 +1,6 @@
 import type { Scenario } from '../../model/harness/scenario.ts'
 import type { Commit } from '../release/release.ts'
-import type { Difference } from './observe.ts'
+import type { Difference, Observation } from './observe.ts'
 
 /** A change that applications are meant to notice. Prefer `explains`, which hides less. */
 export interface IntendedChange {
@@ -8,10 +8,29 @@ export interface IntendedChange {
   readonly after: Commit
   /** Why no correct program relies on the old behaviour. */
   readonly reason: string
-  /** Recognizes the facts that the change affects. */
-  explains?(difference: Difference): boolean
+  /** Recognizes the facts that the change affects. `seen` is a run on the newer version. */
+  explains?(difference: Difference, seen: Observation): boolean
   /** For a change that affects all later facts: returns the most similar scenario in which it plays no part. */
   avoid?(scenario: Scenario): Scenario
 }
 
-export const intendedChanges: readonly IntendedChange[] = []
+export const intendedChanges: readonly IntendedChange[] = [
+  {
+    after: 'a41d3011',
+    reason:
+      "A retry repeats a step that returned after the run's failure had aborted it, because its result may be partial.",
+    explains: repeatsAbortedStep,
+  },
+]
+
+/** The step has one further call, and that follows a call which the application's own error had aborted. */
+function repeatsAbortedStep({ fact, older, newer }: Difference, { calls }: Observation): boolean {
+  const ofStep = calls.filter(({ name }) => name.startsWith('run ') && fact === `the calls of ${name}`)
+  const repeated = ofStep.at(-2)
+  return (
+    repeated?.outcome === 'returns' &&
+    repeated.abortMs < Infinity &&
+    repeated.abortCode === undefined &&
+    newer.every((value) => older.includes(value.replace(/, [^,]+$/, '')))
+  )
+}

@@ -20,6 +20,7 @@ const DELAY_LIMITS_MINUTES = [7, 40, 300, 2_000]
 export interface Observation {
   /** For example, `the calls of job 3` is `throws, returns`. */
   readonly facts: ReadonlyMap<string, string>
+  readonly calls: readonly Call[]
   readonly trace: readonly string[]
 }
 
@@ -69,7 +70,7 @@ export async function observe(
       `${new Set(calls.map(({ told }) => `${told.id} ${told.key}`)).size}`,
     )
   }
-  return { facts, trace: [...world.trace] }
+  return { facts, calls: world.calls, trace: [...world.trace] }
 }
 
 /** The name of the fact that is set if a call of the application throws, or if its work does not end. */
