@@ -34,3 +34,75 @@ test('an undo finds the result in its variable if a retry could not repeat the s
   await dure.advance(HOUR)
   expect([calls, undone, await stateOf(run)]).toEqual([1, ['partial booking'], 'undone'])
 })
+
+class SoldOut extends Error {}
+
+/** Returns a run whose step `book` was cut short, and whose retry has called `repeat` in its place. */
+async function retried(repeat: () => never, { hasFallback = false } = {}) {
+  const { dure, deploy } = await releases({ undoOn: [SoldOut] })
+  const undone: string[] = []
+  let isRetried = false
+  const book = async ({ signal }: { readonly signal: AbortSignal }) => {
+    if (isRetried) repeat()
+    await dure.sleep(5_000)
+    return signal.aborted ? 'partial booking' : 'booking'
+  }
+  const notify = async () => {
+    await dure.sleep(1_000)
+    if (!isRetried) throw new Error('down')
+  }
+  const trip: Body = async (steps) => {
+    let booking: string | undefined
+    const undoOf = (step: string) => () => void undone.push(`${step}: ${booking}`)
+    await steps.step('quote', () => {})
+    await Promise.all([
+      steps
+        .step('book', book, { attempts: 2, backoffMs: 10_000, undo: undoOf('book') })
+        .catch((error) => (hasFallback ? 'waiting list' : Promise.reject(error)))
+        .then((result) => (booking = result)),
+      steps.step('notify', notify, { attempts: 1 }),
+    ])
+    await steps.step('pay', () => {}, { undo: undoOf('pay') })
+    throw new SoldOut()
+  }
+  const run = await (await deploy(trip)).start(0, { id: 'a' })
+  await dure.advance(MINUTE)
+  isRetried = true
+  await run.retry()
+  return { dure, run, undone }
+}
+
+const throwing = (error: Error) => (): never => {
+  throw error
+}
+
+test.for([
+  { when: 'during the backoff of its repetition', afterMs: 2_000 },
+  { when: 'after the last attempt of its repetition', afterMs: 14_000 },
+])('an undo finds the earlier result in its variable if the run is cancelled $when', async ({ afterMs }) => {
+  const { dure, run, undone } = await retried(throwing(new Error('down')))
+  await dure.advance(afterMs)
+  await run.cancel()
+  await dure.advance(MINUTE)
+  expect([undone, await stateOf(run)]).toEqual([['book: partial booking'], 'undone'])
+})
+
+test('an undo finds the earlier result in its variable if the repetition has a business error', async () => {
+  const { dure, run, undone } = await retried(throwing(new SoldOut()))
+  await dure.advance(MINUTE)
+  expect([undone, await stateOf(run)]).toEqual([['book: partial booking'], 'undone'])
+})
+
+test('an undo finds the earlier result in its variable if the run is retried from an earlier step', async () => {
+  const { dure, run, undone } = await retried(throwing(new Error('down')))
+  await dure.advance(14_000)
+  await run.retry({ from: 'quote' })
+  await dure.advance(1_000)
+  expect(undone).toEqual(['book: partial booking'])
+})
+
+test('the undo of a later step sees how the function has handled a failed repetition', async () => {
+  const { dure, undone } = await retried(throwing(new SoldOut()), { hasFallback: true })
+  await dure.advance(MINUTE)
+  expect(undone).toEqual(['pay: waiting list', 'book: partial booking'])
+})

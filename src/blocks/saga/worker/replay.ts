@@ -78,6 +78,29 @@ export async function dryRun<Finding>(
 }
 
 /**
+ * Returns the compensations of a run: those of `execution` if they suffice, and otherwise those of a replay. An undo may
+ * read its step's result from a variable, so the function must have received the `earlier` result of each reopened step.
+ */
+export async function findCompensations(
+  replayer: Replayer,
+  journal: Journal,
+  execution: Execution | undefined,
+): Promise<Replayed> {
+  const needed = stepsToCompensate(journal)
+  const reopened = needed.filter(([, { earlier, inside }]) => earlier !== undefined && inside === undefined)
+  const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
+  const actual: Replayed =
+    isEnough && execution !== undefined ? execution : await replayCompensations(replayer, journal)
+  if (reopened.length === 0) return actual
+  // The function may have handled a failed repetition, so the other steps keep the compensations of the actual history.
+  const names = reopened.map(([name]) => name)
+  const unrepeated = journal.withOpenSteps(reopened.map(([, { order }]) => order))
+  const { compensations } = await replayCompensations(replayer, unrepeated, { needed: names })
+  const replaced = [...compensations].filter(([name]) => names.includes(name))
+  return { failed: actual.failed, compensations: new Map([...actual.compensations, ...replaced]) }
+}
+
+/**
  * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
  * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
  * replay skips such steps.
@@ -85,11 +108,8 @@ export async function dryRun<Finding>(
 export async function replayCompensations(
   replayer: Replayer,
   journal: Journal,
-  { skipped, isDryRun }: Pick<CompensationMode, 'isDryRun' | 'skipped'> = {},
+  { needed = replayableSteps(journal), skipped, isDryRun }: Partial<Omit<CompensationMode, 'kind'>> = {},
 ): Promise<Replayed> {
-  const needed = stepsToCompensate(journal)
-    .filter(([, { inside }]) => inside === undefined)
-    .map(([name]) => name)
   const execution = replayer.create(journal, {
     mode: { kind: 'compensation', needed, skipped, isDryRun },
     isRetried: (error) => originOf(error) === 'transient',
@@ -123,11 +143,15 @@ export async function replayCompensations(
   const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
   // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
   const unhandled = blocking.filter((name) => !execution.hasHandledFailure(name))
-  let second = await replayCompensations(replayer, journal, { skipped: unhandled, isDryRun })
+  let second = await replayCompensations(replayer, journal, { needed, skipped: unhandled, isDryRun })
   if (unhandled.length < blocking.length && !isUseful(second))
-    second = await replayCompensations(replayer, journal, { skipped: blocking, isDryRun })
+    second = await replayCompensations(replayer, journal, { needed, skipped: blocking, isDryRun })
   // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
   if (!isUseful(second)) return { compensations, failed: second.failed ?? failed }
   // Only the first replay reaches the steps that handle a skipped failure.
   return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
 }
+
+/** The steps to compensate, without the nested ones, which no replay calls. */
+const replayableSteps = (journal: Journal): string[] =>
+  stepsToCompensate(journal).flatMap(([name, { inside }]) => (inside === undefined ? name : []))

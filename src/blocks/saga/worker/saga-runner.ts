@@ -33,7 +33,7 @@ import { FailedRuns } from './failed-runs.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { repairJournal } from './repair.ts'
-import { REPLAY_MS, type Replayed, type Replayer, replayCompensations, replayerOf } from './replay.ts'
+import { findCompensations, REPLAY_MS, type Replayer, replayerOf } from './replay.ts'
 import { type ResidentRun, ResidentRuns } from './resident-runs.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { failingStep, StuckSagas } from './stuck-sagas.ts'
@@ -307,23 +307,14 @@ export class SagaRunner {
     return startNextGeneration(this.#context, journal, returned.nextInput)
   }
 
-  /**
-   * Compensates the saga. It uses the compensations of `execution` if that run registered all of them, and otherwise
-   * replays.
-   */
+  /** Compensates the saga. `execution` is the one that has just failed, if its compensations may be used. */
   async #compensate(journal: Journal, execution: Execution | undefined): Promise<boolean> {
     const { interrupted } = journal.run
     if (interrupted !== undefined && interrupted.untilMs > this.#context.runtime.clock.wallMs())
       return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
     const needed = stepsToCompensate(journal)
-    const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
-    const replayed: Replayed =
-      isEnough && execution !== undefined
-        ? execution
-        : await replayCompensations(
-            { ...this.#code, execute: (each) => this.#execute(each, journal) },
-            journal,
-          )
+    const replayer: Replayer = { ...this.#code, execute: (each) => this.#execute(each, journal) }
+    const replayed = await findCompensations(replayer, journal, execution)
     // A shutdown cuts a replay short, so what it has not reached says nothing about the code.
     if (this.#isStopped && replayed !== execution && needed.length > 0)
       return this.#suspend(journal, { untilMs: 0, for: [] })
