@@ -15,6 +15,8 @@ interface Script {
   readonly ifDisconnected: 'abort' | 'continue'
   /** Has its effect and confirms the work, in a commit that the failover loses. */
   credit(work: Claim, result?: number): Promise<void>
+  /** Connects to the current primary. */
+  connect(): Promise<pg.Client>
   /** Resolves when the standby is cut off, so that the failover loses all further commits. */
   cutOff(): Promise<void>
   /** Lets the failover happen, and resolves after it. */
@@ -87,6 +89,25 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
       return amount
     })
     expect([amount, (await dure.keyspace('debits').get(name)).value]).toEqual([2, 2])
+  },
+  // The end of `mail` follows the start of `debit`, so the confirmation compares `credit` instead.
+  async 'the step before a snapshot'(script) {
+    let calls = 0
+    const debited: number[] = []
+    await runSaga(script, async (steps) => {
+      const amount = await steps.step('credit', (step) => script.credit(step, ++calls).then(() => calls))
+      await steps.step('debit', async (step) => {
+        await steps.step('mail', () => {})
+        await script.failover()
+        await using cleanup = new AsyncDisposableStack()
+        const tx = cleanup.adopt(await script.connect(), (client) => client.end())
+        await tx.query('begin isolation level repeatable read')
+        await script.dure.transact((own) => own.confirm(step), { tx })
+        await tx.query('commit')
+        debited.push(amount)
+      })
+    })
+    expect(debited).toEqual([2])
   },
   // The failure is lost and does not recur, so a refund that commits would leave a finished run without its debit.
   async 'a step that had failed'(script) {
@@ -172,6 +193,11 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
     const engine = postgres({ url: servers.urls[0]!, replicas: [servers.urls[1]!] })
     return cleanup.use(await open({ engine }))
   }
+  const connect = async () => {
+    const client = new pg.Client(primary)
+    await client.connect()
+    return client
+  }
   const effects = {
     store: {
       apply: (dure: Dure, name: string, work: Claim, result?: number) =>
@@ -184,8 +210,7 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
     },
     sql: {
       async apply(dure: Dure, name: string, work: Claim, result?: number) {
-        const tx = new pg.Client(primary)
-        await tx.connect()
+        const tx = await connect()
         await tx.query('begin')
         await tx.query('insert into credits values ($1)', [name])
         await dure.transact((own) => own.confirm(work, result === undefined ? {} : { result }), { tx })
@@ -212,7 +237,7 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
       waiting.add(name)
       return promoted.promise
     }
-    const ended = programs[program]!({ dure, name, ifDisconnected, credit, cutOff, failover })
+    const ended = programs[program]!({ dure, name, ifDisconnected, credit, connect, cutOff, failover })
     // The error is the case's result, and fails its test.
     counts.set(name, ended.then(() => effects[effect].count(name)).catch(String))
     // On a busy machine, calls time out if all the workers connect at once.

@@ -140,9 +140,7 @@ export class TransactionCall<Result> {
 
   async #stage(attempt: Attempt, outcome: { readonly result: Result }): Promise<{ readonly result: Result }> {
     const { claims, holding, call } = this.#request
-    const staged = await this.within(
-      attempt.staged([...claims, ...attempt.claims, ...attempt.optionalClaims]),
-    )
+    const staged = await this.within(attempt.staged([...claims, ...attempt.claims]))
     const send = async () => ({
       committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
     })

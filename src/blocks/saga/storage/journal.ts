@@ -159,7 +159,7 @@ export class Journal {
     return undefined
   }
 
-  /** Returns a copy for a dry run, in which these steps have not ended. */
+  /** Returns a copy for a replay that writes nothing, in which these steps have not ended. */
   withOpenSteps(orders: readonly number[]): Journal {
     const copy = new Journal(
       this.#context,
@@ -272,11 +272,15 @@ export class Journal {
     if (row !== undefined && this.#chain.mayLose(row)) this.#chain.dependOn(this.#stepRow(name))
   }
 
-  /** Returns the write of a step's record and its conditions, for a transaction of the application. */
-  prepareWrite(name: string, record: StepRecord): { row: Comparison; earlier: Comparison[]; put: Operation } {
+  /** The latest row that the run has acted on, if a write of this step has to compare it. */
+  basisOf(name: string): Comparison[] {
+    return this.#chain.conditionsOf(this.#stepRow(name))
+  }
+
+  /** Returns the write of a step's record and its condition, for a transaction of the application. */
+  prepareWrite(name: string, record: StepRecord): { readonly row: Comparison; readonly put: Operation } {
     const row = this.#stepRow(name)
-    const put: Operation = { kind: 'put', key: row.key, value: encode(record) }
-    return { row, earlier: this.#chain.conditionsOf(row), put }
+    return { row, put: { kind: 'put', key: row.key, value: encode(record) } }
   }
 
   /**
