@@ -38,7 +38,7 @@ test('an undo finds the result in its variable if a retry could not repeat the s
 class SoldOut extends Error {}
 
 /** Returns a run whose step `book` was cut short, and whose retry has called `repeat` in its place. */
-async function retried(repeat: () => never, { hasFallback = false } = {}) {
+async function retried(repeat: () => never, { hasFallback = false, hasUndo = true } = {}) {
   const { dure, deploy } = await releases({ undoOn: [SoldOut] })
   const undone: string[] = []
   let isRetried = false
@@ -54,10 +54,10 @@ async function retried(repeat: () => never, { hasFallback = false } = {}) {
   const trip: Body = async (steps) => {
     let booking: string | undefined
     const undoOf = (step: string) => () => void undone.push(`${step}: ${booking}`)
-    await steps.step('quote', () => {})
+    await steps.step('quote', () => {}, { undo: undoOf('quote') })
     await Promise.all([
       steps
-        .step('book', book, { attempts: 2, backoffMs: 10_000, undo: undoOf('book') })
+        .step('book', book, { attempts: 2, backoffMs: 10_000, ...(hasUndo && { undo: undoOf('book') }) })
         .catch((error) => (hasFallback ? 'waiting list' : Promise.reject(error)))
         .then((result) => (booking = result)),
       steps.step('notify', notify, { attempts: 1 }),
@@ -72,6 +72,8 @@ async function retried(repeat: () => never, { hasFallback = false } = {}) {
   return { dure, run, undone }
 }
 
+const BOTH_PARTIAL = ['book: partial booking', 'quote: partial booking']
+
 const throwing = (error: Error) => (): never => {
   throw error
 }
@@ -84,13 +86,13 @@ test.for([
   await dure.advance(afterMs)
   await run.cancel()
   await dure.advance(MINUTE)
-  expect([undone, await stateOf(run)]).toEqual([['book: partial booking'], 'undone'])
+  expect([undone, await stateOf(run)]).toEqual([BOTH_PARTIAL, 'undone'])
 })
 
 test('an undo finds the earlier result in its variable if the repetition has a business error', async () => {
   const { dure, run, undone } = await retried(throwing(new SoldOut()))
   await dure.advance(MINUTE)
-  expect([undone, await stateOf(run)]).toEqual([['book: partial booking'], 'undone'])
+  expect([undone, await stateOf(run)]).toEqual([BOTH_PARTIAL, 'undone'])
 })
 
 test('an undo finds the earlier result in its variable if the run is retried from an earlier step', async () => {
@@ -98,11 +100,17 @@ test('an undo finds the earlier result in its variable if the run is retried fro
   await dure.advance(14_000)
   await run.retry({ from: 'quote' })
   await dure.advance(1_000)
-  expect(undone).toEqual(['book: partial booking'])
+  expect(undone).toEqual(BOTH_PARTIAL)
 })
 
-test('the undo of a later step sees how the function has handled a failed repetition', async () => {
+test('the undos of other steps see how the function has handled a failed repetition', async () => {
   const { dure, undone } = await retried(throwing(new SoldOut()), { hasFallback: true })
   await dure.advance(MINUTE)
-  expect(undone).toEqual(['pay: waiting list', 'book: partial booking'])
+  expect(undone).toEqual(['pay: waiting list', 'book: partial booking', 'quote: waiting list'])
+})
+
+test('an undo finds the earlier result of a step that has no undo of its own', async () => {
+  const { dure, undone } = await retried(throwing(new SoldOut()), { hasUndo: false })
+  await dure.advance(MINUTE)
+  expect(undone).toEqual(['quote: partial booking'])
 })

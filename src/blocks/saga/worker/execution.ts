@@ -217,9 +217,9 @@ export class Execution implements SagaSteps {
     return this.#scheduler.isBehind
   }
 
-  /** Whether the step threw, and the function then went on to another step. */
-  hasHandledFailure(step: string): boolean {
-    return this.#scheduler.handledFailures.has(step)
+  /** The steps that threw, after which the function went on to another step. */
+  get handledFailures(): ReadonlySet<string> {
+    return this.#scheduler.handledFailures
   }
 
   isAsleep(step: string): boolean {

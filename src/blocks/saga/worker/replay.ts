@@ -27,6 +27,7 @@ export interface Replayer {
 
 export interface Replayed {
   readonly compensations: Execution['compensations']
+  readonly handledFailures: Execution['handledFailures']
   readonly failed?: { readonly error: unknown } | undefined
 }
 
@@ -79,25 +80,31 @@ export async function dryRun<Finding>(
 
 /**
  * Returns the compensations of a run: those of `execution` if they suffice, and otherwise those of a replay. An undo may
- * read its step's result from a variable, so the function must have received the `earlier` result of each reopened step.
+ * read a result from a variable, so the function must have received the `earlier` result of each reopened step.
  */
 export async function findCompensations(
   replayer: Replayer,
   journal: Journal,
   execution: Execution | undefined,
 ): Promise<Replayed> {
-  const needed = stepsToCompensate(journal)
-  const reopened = needed.filter(([, { earlier, inside }]) => earlier !== undefined && inside === undefined)
-  const isEnough = needed.every(([name]) => execution?.compensations.get(name) !== undefined)
+  const isEnough = stepsToCompensate(journal).every(
+    ([name]) => execution?.compensations.get(name) !== undefined,
+  )
   const actual: Replayed =
     isEnough && execution !== undefined ? execution : await replayCompensations(replayer, journal)
+  const reopened = [...journal.steps].filter(([, { earlier, inside }]) => earlier && !inside)
   if (reopened.length === 0) return actual
-  // The function may have handled a failed repetition, so the other steps keep the compensations of the actual history.
-  const names = reopened.map(([name]) => name)
+  // If the function has handled a failed repetition, its other steps have built on that failure, and must see it.
+  const isHandled = reopened.some(([name]) => actual.handledFailures.has(name))
+  const needed = replayableSteps(journal).filter((name) => !isHandled || journal.steps.get(name)!.earlier)
   const unrepeated = journal.withOpenSteps(reopened.map(([, { order }]) => order))
-  const { compensations } = await replayCompensations(replayer, unrepeated, { needed: names })
-  const replaced = [...compensations].filter(([name]) => names.includes(name))
-  return { failed: actual.failed, compensations: new Map([...actual.compensations, ...replaced]) }
+  const second = await replayCompensations(replayer, unrepeated, { needed })
+  const compensations = new Map(actual.compensations)
+  for (const name of needed) {
+    const undo = second.compensations.get(name)
+    if (undo !== undefined) compensations.set(name, undo)
+  }
+  return { compensations, handledFailures: actual.handledFailures, failed: actual.failed }
 }
 
 /**
@@ -114,7 +121,8 @@ export async function replayCompensations(
     mode: { kind: 'compensation', needed, skipped, isDryRun },
     isRetried: (error) => originOf(error) === 'transient',
   })
-  if (needed.length === 0) return { compensations: execution.compensations }
+  const { compensations, handledFailures } = execution
+  if (needed.length === 0) return { compensations, handledFailures }
   const isEnough = new AbortController()
   const outcome = await Promise.race([
     replayer.execute(execution, journal),
@@ -124,14 +132,14 @@ export async function replayCompensations(
   isEnough.abort()
   // Stopping the replay releases the locks that the saga function has taken, which the compensations may need.
   execution.stop()
-  const { compensations } = execution
   const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
   if (failed === undefined && execution.isInLock) {
     const error = new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`)
-    return { compensations, failed: { error } }
+    return { compensations, handledFailures, failed: { error } }
   }
   const missing = needed.filter((name) => !compensations.has(name))
-  if (skipped || missing.length === 0 || execution.replayFailure) return { compensations, failed }
+  if (skipped || missing.length === 0 || execution.replayFailure)
+    return { compensations, handledFailures, failed }
   const called = [...compensations.keys()]
   // A function that has not thrown has handled the failures of its steps, and must do so again.
   const blocking = called.filter((name) => {
@@ -139,15 +147,15 @@ export async function replayCompensations(
     return blocksCompensation(record) && (failed !== undefined || record?.end === undefined)
   })
   const isAtAddedStep = !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
-  if (blocking.length === 0 && !isAtAddedStep) return { compensations, failed }
+  if (blocking.length === 0 && !isAtAddedStep) return { compensations, handledFailures, failed }
   const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
   // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
-  const unhandled = blocking.filter((name) => !execution.hasHandledFailure(name))
+  const unhandled = blocking.filter((name) => !handledFailures.has(name))
   let second = await replayCompensations(replayer, journal, { needed, skipped: unhandled, isDryRun })
   if (unhandled.length < blocking.length && !isUseful(second))
     second = await replayCompensations(replayer, journal, { needed, skipped: blocking, isDryRun })
   // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
-  if (!isUseful(second)) return { compensations, failed: second.failed ?? failed }
+  if (!isUseful(second)) return { compensations, handledFailures, failed: second.failed ?? failed }
   // Only the first replay reaches the steps that handle a skipped failure.
   return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
 }
