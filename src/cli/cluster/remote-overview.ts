@@ -25,6 +25,28 @@ export async function observeRemoteNodes(
   context: CommandContext,
   options: GlobalOptions,
 ): Promise<RemoteNode[]> {
+  const { newest, responses } = await askMembers(context, options)
+  return withLag(
+    newest.members.map(({ node_id: node, peer_address: address }) => {
+      const response = responses.get(node)!
+      const found =
+        response instanceof DureError
+          ? { status: null, error: { code: response.code, message: response.message } }
+          : { status: response, error: null }
+      return { node, address, process: 'unknown', ending: null, reason: null, ...found } as const
+    }),
+  )
+}
+
+/** The status of the member that has applied the most. Any other may not know of the latest change of the members. */
+export async function latestStatus(context: CommandContext, options: GlobalOptions): Promise<NodeStatus> {
+  return (await askMembers(context, options)).newest
+}
+
+async function askMembers(
+  context: CommandContext,
+  options: GlobalOptions,
+): Promise<{ readonly newest: NodeStatus; readonly responses: ReadonlyMap<number, NodeStatus | DureError> }> {
   const request = (timeoutMs: number, address?: string) =>
     withMembers(context, options, 'status', (members) => members.status<NodeStatus>({ timeoutMs }), {
       address,
@@ -57,16 +79,7 @@ export async function observeRemoteNodes(
       }),
     )
   }
-  return withLag(
-    newest.members.map(({ node_id: node, peer_address: address }) => {
-      const response = responses.get(node)!
-      const found =
-        response instanceof DureError
-          ? { status: null, error: { code: response.code, message: response.message } }
-          : { status: response, error: null }
-      return { node, address, process: 'unknown', ending: null, reason: null, ...found } as const
-    }),
-  )
+  return { newest, responses }
 }
 
 /**

@@ -8,6 +8,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
+import { latestStatus } from '../cluster/remote-overview.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withMembers } from '../with-members.ts'
@@ -49,7 +50,7 @@ export function withMovingCluster<Result>(
   const call = { timeoutMs, signal: context.shell.interrupted }
   return withMembers(context, options, command, (members) =>
     withStore(context, options, command, async (store) => {
-      const status = await members.status<NodeStatus>({ timeoutMs })
+      const status = await latestStatus(context, options)
       const voters = status.members
         .filter(({ role }) => role === 'voter')
         .map(({ node_id }) => nodeId(node_id))
