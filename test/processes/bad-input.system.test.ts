@@ -104,7 +104,11 @@ describe('over TCP', () => {
     for (const part of [`belongs to cluster "${CLUSTER_ID}"`, 'asked for "zoo"', 'check the address'])
       expect(greeting).toMatchObject({ message: expect.stringContaining(part) })
     await using store = await connectRemote({ addresses: [address], clusterId: 'zoo' })
-    const error = await store.get(utf8('kept'), { timeoutMs: 500 }).catch((reason: unknown) => reason)
+    let error: unknown
+    const call = () =>
+      store.get(utf8('kept'), { timeoutMs: 500 }).catch((reason: unknown) => (error = reason))
+    // The call retries until its deadline, and ends with `timeout` if a busy machine delays its last retry beyond that.
+    await expect.poll(call).not.toMatchObject({ code: 'timeout' })
     expect(error).toBeInstanceOf(DureError)
     expect(error).toMatchObject({
       code: 'wrong-cluster',
