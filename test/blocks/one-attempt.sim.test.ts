@@ -156,7 +156,7 @@ test.each([
 
 test.each([
   ['recovers', 10 * 60_000, { calls: 2, undone: [] }],
-  ['is cancelled during the repetition', 0, { calls: 2, undone: ['booking 1'] }],
+  ['is cancelled during the repetition', 0, { calls: 2, undone: ['booking 2'] }],
 ])(
   'a step that was cut short is repeated once, and keeps a result, while its run %s',
   (_, downMs, expected) =>

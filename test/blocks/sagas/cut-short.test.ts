@@ -39,7 +39,7 @@ class SoldOut extends Error {}
 
 /** Returns a run whose step `book` was cut short, and whose retry has called `repeat` in its place. */
 async function retried(repeat: () => never, { hasFallback = false, hasUndo = true } = {}) {
-  const { dure, deploy } = await releases({ undoOn: [SoldOut] })
+  const { dure, deploy, logged } = await releases({ undoOn: [SoldOut] })
   const undone: string[] = []
   let isRetried = false
   const book = async ({ signal }: { readonly signal: AbortSignal }) => {
@@ -69,7 +69,7 @@ async function retried(repeat: () => never, { hasFallback = false, hasUndo = tru
   await dure.advance(MINUTE)
   isRetried = true
   await run.retry()
-  return { dure, run, undone }
+  return { dure, run, undone, logged }
 }
 
 const BOTH_PARTIAL = ['book: partial booking', 'quote: partial booking']
@@ -114,3 +114,42 @@ test('an undo finds the earlier result of a step that has no undo of its own', a
   await dure.advance(MINUTE)
   expect(undone).toEqual(['quote: partial booking'])
 })
+
+test('a compensation warns that a failed repetition may have had further effects', async () => {
+  const { dure, logged } = await retried(throwing(new SoldOut()))
+  await dure.advance(MINUTE)
+  expect(logged('returned-after-abort')).toMatchObject([{ step: 'book' }])
+})
+
+test.for([
+  { command: 'cancel', hasUndo: true, expected: { seats: [4, 20], released: [20] } },
+  { command: 'cancel', hasUndo: false, expected: { seats: [4, 2], released: [] } },
+  { command: 'stop', hasUndo: true, expected: { seats: [4, 2], released: [] } },
+] as const)(
+  '$command during a repetition, with hasUndo: $hasUndo',
+  async ({ command, hasUndo, expected }) => {
+    const { dure, deploy } = await releases({ undoOn: [] })
+    const seen = { seats: [] as number[], released: [] as unknown[] }
+    const reserve = async ({ signal }: { readonly signal: AbortSignal }) => {
+      let seats = 0
+      for (; seats < 20 && !signal.aborted; seats++) await dure.sleep(1_000)
+      seen.seats.push(seats)
+      return seats
+    }
+    const undo = ({ result }: { readonly result?: number | undefined }) => void seen.released.push(result)
+    const notify = () => dure.sleep(3_500).then(() => Promise.reject(new Error('down')))
+    const saga = await deploy((steps) =>
+      Promise.all([
+        steps.step('reserve', reserve, hasUndo ? { undo } : {}),
+        steps.step('notify', notify, { attempts: 1 }),
+      ]),
+    )
+    const run = await saga.start(0, { id: 'a' })
+    await dure.advance(MINUTE)
+    await run.retry()
+    await dure.advance(1_500)
+    await run[command]()
+    await dure.advance(MINUTE)
+    expect(seen).toEqual(expected)
+  },
+)
