@@ -90,7 +90,6 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
     })
     expect([amount, (await dure.keyspace('debits').get(name)).value]).toEqual([2, 2])
   },
-  // The end of `mail` follows the start of `debit`, so the confirmation compares `credit` instead.
   async 'the step before a snapshot'(script) {
     let calls = 0
     const debited: number[] = []
@@ -108,6 +107,19 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
       })
     })
     expect(debited).toEqual([2])
+  },
+  async 'a nested step after a snapshot'(script) {
+    await runSaga(script, (steps) =>
+      steps.step('debit', async (step) => {
+        await steps.step('credit', (inner) => script.credit(inner))
+        await script.failover()
+        await using cleanup = new AsyncDisposableStack()
+        const tx = cleanup.adopt(await script.connect(), (client) => client.end())
+        await tx.query('begin isolation level repeatable read')
+        await script.dure.transact((own) => own.confirm(step), { tx })
+        await tx.query('commit')
+      }),
+    )
   },
   // The failure is lost and does not recur, so a refund that commits would leave a finished run without its debit.
   async 'a step that had failed'(script) {

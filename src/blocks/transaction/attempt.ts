@@ -405,10 +405,7 @@ export class Attempt implements Tx, Staging {
     for (const writes of this.#writeSets?.values() ?? []) commits.push(...(await writes.toStaged()))
     if (claims.length === 0) return { commits }
     const operations = this.#confirmed.flatMap((one) => one.operations)
-    const fence = { comparisons: [...claims, ...this.optionalClaims], operations }
-    if (!this.#confirmed.some((one) => one.snapshotConditions)) return { commits, fence }
-    const visible = this.#confirmed.flatMap((one) => one.snapshotConditions ?? one.optionalConditions ?? [])
-    return { commits, fence, snapshotFence: { comparisons: [...claims, ...visible], operations } }
+    return { commits, fence: { comparisons: claims, operations } }
   }
 
   /** Returns whether all reads match a single state of the store. */

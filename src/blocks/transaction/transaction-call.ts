@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CommitResult,
   Comparison,
@@ -8,7 +9,7 @@ import type {
   Operation,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
-import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transaction.ts'
+import { type SqlCallOptions, type StagedCommits, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { CommitBatcher } from '../core/batching/commit-batcher.ts'
@@ -140,14 +141,29 @@ export class TransactionCall<Result> {
 
   async #stage(attempt: Attempt, outcome: { readonly result: Result }): Promise<{ readonly result: Result }> {
     const { claims, holding, call } = this.#request
-    const staged = await this.within(attempt.staged([...claims, ...attempt.claims]))
-    const send = async () => ({
-      committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
-    })
+    const required = [...claims, ...attempt.claims]
+    const optional = attempt.optionalClaims
+    const staged = await this.within(attempt.staged([...required, ...optional]))
+    const stage = (commits: StagedCommits): Promise<boolean> =>
+      stagingOf(this.#context.store).stage!(commits, { ...this.callOptions(), tx: call.tx! })
+    const send = async () => {
+      if (await stage(staged)) return { committed: true }
+      // At `repeatable read`, a row that is newer than the transaction's snapshot looks like a lost one.
+      if (optional.length === 0 || (await this.#hasLost(optional))) return { committed: false }
+      return { committed: await stage({ ...staged, fence: { ...staged.fence!, comparisons: required } }) }
+    }
     const { committed } = await commitHolding([...holding, ...attempt.confirmedClaims], send, false)
     if (!committed) throw claimLostError()
     attempt.joinedSql()
     return outcome
+  }
+
+  /** Whether a failover has lost one of these versions. It reads outside the SQL transaction. */
+  async #hasLost(rows: readonly Comparison[]): Promise<boolean> {
+    const { signal, timeoutMs } = this.callOptions()
+    const keys = rows.map(({ key }) => key)
+    const stored = await getMany(this.#context.store, keys, { signal, timeoutMs })
+    return rows.some(({ version }, i) => stored[i]!.version < version)
   }
 
   async #commit(

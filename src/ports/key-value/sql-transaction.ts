@@ -37,8 +37,6 @@ export interface StagedCommits {
    * time, the COMMIT fails.
    */
   readonly fence?: StagedCommit | undefined
-  /** Replaces `fence` if the SQL transaction reads from one snapshot, as at `repeatable read`. It has the same operations. */
-  readonly snapshotFence?: StagedCommit | undefined
 }
 
 /**

@@ -31,8 +31,6 @@ export interface Confirmation {
   readonly conditions?: readonly Comparison[]
   /** Further such rows, which are left out if the application's reads fill the commit. */
   readonly optionalConditions?: readonly Comparison[]
-  /** Replaces `optionalConditions` in an SQL transaction whose snapshot may be older than those rows. */
-  readonly snapshotConditions?: readonly Comparison[]
   /** Called when the operations have been committed. */
   readonly confirmed?: () => void
   /**

@@ -1,5 +1,4 @@
 import { DureError } from '../../../foundation/errors.ts'
-import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { Confirmation } from '../../core/claim/claim.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
 import type { Journal } from '../storage/journal.ts'
@@ -10,8 +9,6 @@ export class StepConfirmation {
   readonly #journal: Journal
   readonly #name: string
   readonly #recordOf: (result: unknown) => StepRecord
-  /** Every snapshot that the handler takes contains this row, unlike that of a step that ends during the attempt. */
-  readonly #initialBasis: readonly Comparison[]
   #isOver = false
   #hasCommitted = false
   /** Whether the handler has called `tx.confirm`. Only the store knows whether that transaction has committed. */
@@ -21,7 +18,6 @@ export class StepConfirmation {
     this.#journal = journal
     this.#name = name
     this.#recordOf = recordOf
-    this.#initialBasis = journal.basisOf(name)
   }
 
   create(run: HandlerRun, result?: unknown): Confirmation {
@@ -31,13 +27,10 @@ export class StepConfirmation {
         `the step ${this.#name} cannot be confirmed: this attempt has timed out or returned`,
       )
     this.isRequested = true
-    const { row, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
-    const basis = this.#journal.basisOf(this.#name)
-    const hasBasisMoved = basis[0]?.version !== this.#initialBasis[0]?.version
+    const { row, earlier, put } = this.#journal.prepareWrite(this.#name, this.#recordOf(result))
     return {
       conditions: [row],
-      optionalConditions: basis,
-      ...(hasBasisMoved && { snapshotConditions: this.#initialBasis }),
+      optionalConditions: earlier,
       operations: [put],
       confirmed: () => (this.#hasCommitted = true),
       withResult: (own) => this.create(run, own),

@@ -272,15 +272,11 @@ export class Journal {
     if (row !== undefined && this.#chain.mayLose(row)) this.#chain.dependOn(this.#stepRow(name))
   }
 
-  /** The latest row that the run has acted on, if a write of this step has to compare it. */
-  basisOf(name: string): Comparison[] {
-    return this.#chain.conditionsOf(this.#stepRow(name))
-  }
-
-  /** Returns the write of a step's record and its condition, for a transaction of the application. */
-  prepareWrite(name: string, record: StepRecord): { readonly row: Comparison; readonly put: Operation } {
+  /** Returns the write of a step's record and its conditions, for a transaction of the application. */
+  prepareWrite(name: string, record: StepRecord): { row: Comparison; earlier: Comparison[]; put: Operation } {
     const row = this.#stepRow(name)
-    return { row, put: { kind: 'put', key: row.key, value: encode(record) } }
+    const put: Operation = { kind: 'put', key: row.key, value: encode(record) }
+    return { row, earlier: this.#chain.conditionsOf(row), put }
   }
 
   /**
