@@ -11,6 +11,7 @@ const RARE_SEEDS = [
   4633, // The jobs of one key wait for units.
   1000067, // A reservation succeeds while another meets a broken service.
   8000036, // A generated saga replies to a question.
+  10000250, // A worker crashes between the claim and the start of a debounced job that has no delay.
   12000084, // A member loses its lease just after it has handled a replayed dead letter.
   14000089, // An overdue timer holds a loop's messages while a late handler runs.
   14000183, // A run continues as new before messages that it has handled.

@@ -227,13 +227,13 @@ export async function readDebounced<Job extends StoredJob>(
 
 /**
  * Reads the debounce rows of a queue in one scan, without their data. Returns a function that gives the time to
- * which later adds have postponed a job, or 0 if the job has started.
+ * which later adds have postponed a job, or undefined if the job has started.
  */
 export async function readDueTimes(
   store: Pick<KeyValueStore, 'range'>,
   queue: string,
   options: ReadOptions | undefined,
-): Promise<(id: string, debounce: NonNullable<JobContent['debounce']>) => number> {
+): Promise<(id: string, debounce: NonNullable<JobContent['debounce']>) => number | undefined> {
   const lines = new Map<string, string | undefined>()
   for await (const row of store.range(partRange(queue, 'debounce'), {
     ...options,
@@ -242,7 +242,7 @@ export async function readDueTimes(
     if (row.value.includes(0x0a)) lines.set(text(row.key), splitLine(row)?.line)
   return (id, { key, latestAt }) => {
     const lineOf = (row: 'data' | 'run') => lines.get(text(debounceKey(queue, key, row)))
-    return lineOf('run') === id ? 0 : Math.min(Number(lineOf('data') ?? 0), latestAt)
+    return lineOf('run') === id ? undefined : Math.min(Number(lineOf('data') ?? 0), latestAt)
   }
 }
 

@@ -144,19 +144,19 @@ class JobTally {
     // counts as a job until a worker dead-letters it.
     if (position === undefined && kind === 'group') return
     const job = peekJob(row.value)
-    let debouncedTo = 0
+    let debouncedTo: number | undefined
     if (job.debounce !== undefined && position !== undefined) {
       this.#dueTimes ??= readDueTimes(this.#store, this.#queue, this.#options)
       debouncedTo = (await this.#dueTimes)(position.id, job.debounce)
     }
     // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
-    const hasStarted = kind === 'run' && debouncedTo === 0 && !job.isRecovering
+    const hasStarted = kind === 'run' && debouncedTo === undefined && !job.isRecovering
     if (hasStarted && (await this.#isAlive(withoutLabel(row).holder.session))) {
       counts.running++
       return
     }
     if (kind !== 'run' && isExpired(job, this.#nowMs)) return
-    const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo)
+    const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo ?? 0)
     if (isDue({ ...job, dueAt }, this.#nowMs)) this.#addWaiting(1, dueAt)
     else counts.delayed++
   }
