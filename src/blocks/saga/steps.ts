@@ -28,7 +28,8 @@ export interface Step extends Claim {
 export interface UndoStep<Result = unknown> extends Step {
   /**
    * The step's stored result, decoded by its `schema`. Undefined unless the step has completed: it may have failed, or
-   * have been interrupted before or after its effect.
+   * have been interrupted before or after its effect. If a retry has repeated an aborted step without success, it is the
+   * result of the aborted call, which lacks any effects of the repetition.
    */
   readonly result?: Result | undefined
 }
