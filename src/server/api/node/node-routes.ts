@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
+import { notReadyBecause } from '../../../cluster/node/membership/readiness.ts'
 import { blockMetrics } from '../../../metrics/block-metrics.ts'
 import { PROMETHEUS_CONTENT_TYPE, renderPrometheus } from '../../../metrics/prometheus.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
@@ -9,9 +9,6 @@ import { routeWith } from '../definition.ts'
 import { type NodeDependencies, type NodeRoute, nodeRoute } from '../node-route.ts'
 import { count, retryAfterHeader } from '../schemas.ts'
 import { members, membersOf, nodeStatus } from './status-schemas.ts'
-
-/** `/readyz` reports a node as not ready while it has more than this many committed log entries left to apply. */
-const READY_LAG_MAX = 1_000
 
 const monitoring = { method: 'GET', tag: 'cluster', access: 'view', isLocal: true } as const
 
@@ -106,16 +103,3 @@ export const documentRoute = routeWith<Pick<NodeDependencies, 'document'>>()({
   },
   handle: ({ c }, { document }) => c.body(document(), 200, { 'content-type': 'application/json' }),
 })
-
-function notReadyBecause({
-  leader_id,
-  applied_index,
-  commit_index,
-  disk_hung,
-}: NodeStatus): string | undefined {
-  if (disk_hung) return 'the disk hangs: repair it, or replace this node'
-  if (leader_id === null) return 'no leader is known: a majority of the members must reach each other'
-  if (applied_index === 0) return 'nothing was applied yet'
-  const behind = commit_index - applied_index
-  return behind > READY_LAG_MAX ? `${behind} committed entries wait to be applied` : undefined
-}
