@@ -16,6 +16,11 @@ export interface FaultPlan {
 export interface NetworkFaults {
   /** Each link draws its base delay from this range, once. */
   readonly delayMs: Span
+  /**
+   * Each link draws its bandwidth from this range, once for each direction. By default, bytes take no time. A message
+   * waits for those that were sent before it, and `send` returns `full` while 32 MiB are in flight.
+   */
+  readonly bandwidthBytesPerSecond?: Span
   /** The maximum extra delay per message. Most messages get only a small part of it. */
   readonly jitterMs: number
   readonly lossProbability: number

@@ -5,8 +5,10 @@ import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint, type SendOutcome } from '../network.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { ByteSlab } from './byte-slab.ts'
+import type { Span } from './faults.ts'
 import type { ClientLink, Connection, Incarnation, ProcessIdentity } from './incarnation.ts'
 import type { Scheduler } from './scheduler.ts'
+import { SendQueue } from './send-queue.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
 /** After a refused connection, a process waits this long before it reconnects, as in `NodeNetwork`. */
@@ -25,6 +27,9 @@ interface Link {
   cloggedUntilUs: number
   /** The arrival time of the last message. While reordering is off, no later message arrives before it. */
   lastArrivalUs: number
+  /** Undefined if the link's bandwidth was never limited. */
+  queue: SendQueue | undefined
+  sentBytes: number
 }
 
 /** The part of `Simulation` that the network uses. */
@@ -111,6 +116,25 @@ export class SimulatedNetwork {
   }
 
   /**
+   * Sets the bandwidth of one direction of a link, for the messages that are sent from now on. `Infinity` removes the
+   * limit; `heal` does not.
+   */
+  setBandwidth(from: SimulatedProcess, to: SimulatedProcess, bytesPerSecond: number): void {
+    checkBandwidth(bytesPerSecond)
+    const link = this.#link(from, to)
+    link.queue ??= new SendQueue(bytesPerSecond)
+    link.queue.bytesPerSecond = bytesPerSecond
+  }
+
+  /**
+   * The total size of the messages that have been sent in one direction of a link, including those still in flight.
+   * It excludes injected duplicates, and messages that were rejected or lost when they were sent.
+   */
+  sentBytes(from: SimulatedProcess, to: SimulatedProcess): number {
+    return this.#links.get(linkKey(from, to))?.sentBytes ?? 0
+  }
+
+  /**
    * Resets the connection between two running members, as a proxy or a firewall can. Both are notified, and reconnect
    * after 20 ms unless their link is cut. Members without an `onMemberConnection` handler are unaffected.
    */
@@ -122,6 +146,7 @@ export class SimulatedNetwork {
       const [sender, receiver] = [from.incarnation, to.incarnation]
       if (sender === undefined || receiver?.onMemberConnection === undefined) continue
       const link = this.#link(from, to)
+      this.#discardUnsent(from, to)
       link.redialAtUs = this.#world.nowUs + REDIAL_US
       const delayUs = this.#notifyMemberLost(receiver, from)
       this.#world.schedule('disconnect', receiver, delayUs + REDIAL_US, () => {
@@ -228,7 +253,11 @@ export class SimulatedNetwork {
 
   /** Closes the connections of a crashed process, and notifies their other ends. */
   hangUp(dead: Incarnation): void {
-    for (const { incarnation } of this.#world.processes) incarnation?.heardFrom.delete(dead.process.nodeId)
+    for (const other of this.#world.processes) {
+      other.incarnation?.heardFrom.delete(dead.process.nodeId)
+      this.#discardUnsent(dead.process, other)
+      this.#discardUnsent(other, dead.process)
+    }
     for (const connection of dead.connections.values()) this.#close(connection, dead)
     for (const link of dead.clientLinks.values()) {
       if (link.connection !== undefined) this.#close(link.connection, dead)
@@ -264,11 +293,20 @@ export class SimulatedNetwork {
     if (!connection.isOpen) return
     connection.isOpen = false
     const { client, server } = connection
+    this.#discardUnsent(client.process, server.process, connection)
+    this.#discardUnsent(server.process, client.process, connection)
     server.connections.delete(connection.serverEndpoint)
     const link = client.clientLinks.get(connection.clientEndpoint)
     if (link?.connection === connection) link.connection = undefined
     if (by === server) this.#notifyDisconnect(client, connection.clientEndpoint, server.process)
     else this.#notifyDisconnect(server, connection.serverEndpoint, client.process)
+  }
+
+  /** Empties the send queue of a connection that has ended, so that its successor does not wait behind it. */
+  #discardUnsent(from: ProcessIdentity, to: ProcessIdentity, connection?: Connection): void {
+    const link = this.#links.get(linkKey(from, to))
+    const { nowUs } = this.#world
+    if (link?.queue?.discard(nowUs, connection)) link.lastArrivalUs = nowUs + link.delayUs
   }
 
   #notifyDisconnect(to: Incarnation, from: Endpoint, process: ProcessIdentity | undefined): void {
@@ -296,9 +334,22 @@ export class SimulatedNetwork {
     if (link.random.chance(faults.lossProbability)) return 'accepted'
     const check = checksum(message)
     const copies = link.random.chance(faults.duplicateProbability) ? 2 : 1
+    const { nowUs } = this.#world
+    const leavesAtUs = link.queue?.leavesAtUs(nowUs, size) ?? nowUs
+    let isDiscarded = false
+    link.queue?.push(nowUs, {
+      connection,
+      leavesAtUs,
+      discard: () => {
+        isDiscarded = true
+        to.inboundBytes[from.process.number]! -= size * copies
+      },
+    })
+    link.sentBytes += size
     for (let copy = 0; copy < copies; copy++) {
       to.inboundBytes[from.process.number] = (to.inboundBytes[from.process.number] ?? 0) + size
-      this.#world.schedule('message', to, this.#delayUs(link), () => {
+      this.#world.schedule('message', to, this.#delayUs(link, leavesAtUs), () => {
+        if (isDiscarded) return
         to.inboundBytes[from.process.number]! -= size
         if (link.isCut || (from.isDead && from.outputLost)) return
         if (connection !== undefined && !connection.isOpen) return
@@ -319,12 +370,12 @@ export class SimulatedNetwork {
     return 'accepted'
   }
 
-  #delayUs(link: Link): number {
+  #delayUs(link: Link, leavesAtUs: number): number {
     const faults = this.#world.faults.network
     const now = this.#world.nowUs
     // The random number is squared below, so that the jitter is usually small and occasionally large.
     const luck = link.random.next()
-    let arrival = now + link.delayUs + Math.ceil(luck * luck * faults.jitterMs * 1_000)
+    let arrival = leavesAtUs + link.delayUs + Math.ceil(luck * luck * faults.jitterMs * 1_000)
     if (link.random.chance(faults.reorderProbability)) {
       arrival += Math.ceil(link.random.next() * faults.reorderMs * 1_000)
     } else if (faults.reorderProbability === 0) {
@@ -347,17 +398,47 @@ export class SimulatedNetwork {
   }
 
   #link(from: ProcessIdentity, to: ProcessIdentity): Link {
-    const key = from.number * 65_536 + to.number
+    const key = linkKey(from, to)
     let link = this.#links.get(key)
     if (link === undefined) {
       const random = this.#random.fork(`${from.name} to ${to.name}`)
       const { min, max } = this.#world.faults.network.delayMs
       const delayUs = Math.max(1, Math.round(random.between(min, max) * 1_000))
-      link = { delayUs, random, isCut: false, redialAtUs: 0, cloggedUntilUs: 0, lastArrivalUs: 0 }
+      const queue = drawSendQueue(random, this.#world.faults.network.bandwidthBytesPerSecond)
+      link = {
+        delayUs,
+        random,
+        isCut: false,
+        redialAtUs: 0,
+        cloggedUntilUs: 0,
+        lastArrivalUs: 0,
+        queue,
+        sentBytes: 0,
+      }
       this.#links.set(key, link)
     }
     return link
   }
+}
+
+function linkKey(from: ProcessIdentity, to: ProcessIdentity): number {
+  return from.number * 65_536 + to.number
+}
+
+function drawSendQueue(random: SeededRandom, bandwidth: Span | undefined): SendQueue | undefined {
+  // As for every other fault, 0 switches it off.
+  if (bandwidth === undefined || bandwidth.max === 0) return undefined
+  const bytesPerSecond = random.fork('bandwidth').between(bandwidth.min, bandwidth.max)
+  checkBandwidth(bytesPerSecond)
+  return new SendQueue(bytesPerSecond)
+}
+
+function checkBandwidth(bytesPerSecond: number): void {
+  if (bytesPerSecond > 0) return
+  throw new DureError(
+    'invalid',
+    `a link's bandwidth must be above 0 bytes per second; got ${bytesPerSecond}. To stop all messages, cut the link`,
+  )
 }
 
 function reconnect(to: Incarnation, member: number): void {

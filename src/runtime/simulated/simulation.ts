@@ -80,7 +80,7 @@ export class Simulation {
     return this.#faults
   }
 
-  /** Stops injecting faults. Data that was already lost is not restored, and links keep their base delay. */
+  /** Stops injecting faults. Data that was already lost is not restored, and links keep their base delay and bandwidth. */
   calm(): void {
     this.#faults = noFaults()
   }
