@@ -70,35 +70,37 @@ export class KeptOutcomes {
   }
 
   /**
-   * Marks a batch of these slots' events as done. A slot with nothing left to record gets an empty `used` row, so that no member
+   * Marks the events of these slots as done. A slot with nothing left to record gets an empty `used` row, so that no member
    * waits for it. Returns false if there was nothing to write.
    */
   async storeSome(lost: readonly LostSlot[]): Promise<boolean> {
     const pending = [...this.#outcomes].filter(([, { slot }]) => lost.some((each) => each.slot === slot))
-    const batch = pending.slice(0, OUTCOMES_PER_COMMIT)
-    const settled =
-      batch.length < pending.length
-        ? []
-        : lost.filter((each) => !each.hasOwnerRow && !this.#isRunning(each.slot))
-    if (batch.length === 0 && settled.length === 0) return false
-    const isLost = await Promise.all(batch.map(([, outcome]) => this.#isEventLost(outcome)))
-    const intact = batch.filter((_, i) => !isLost[i])
-    const { committed } = await this.#context.store.commit({
-      comparisons: lost.map(({ used }) => used),
-      operations: [
-        // Two replays of one dead letter have the same key.
-        ...withoutRepeats(intact.map(([, { operation }]) => operation)),
-        ...settled.map(({ used: { key } }) => ({ kind: 'put', key, value: EMPTY }) as const),
-      ],
-    })
-    if (committed) for (const [id] of batch) this.#outcomes.delete(id)
+    const settled = lost.filter((each) => !each.hasOwnerRow && !this.#isRunning(each.slot))
+    if (pending.length === 0 && settled.length === 0) return false
+    const lostEvents = await this.#lostEvents(pending.map(([, outcome]) => outcome))
+    do {
+      const batch = pending.splice(0, OUTCOMES_PER_COMMIT)
+      const intact = batch.filter(([, { event }]) => !lostEvents.has(event))
+      const emptied = pending.length === 0 ? settled : []
+      const { committed } = await this.#context.store.commit({
+        comparisons: lost.map(({ used }) => used),
+        operations: [
+          // Two replays of one dead letter have the same key.
+          ...withoutRepeats(intact.map(([, { operation }]) => operation)),
+          ...emptied.map(({ used: { key } }) => ({ kind: 'put', key, value: EMPTY }) as const),
+        ],
+      })
+      if (!committed) break
+      for (const [id] of batch) this.#outcomes.delete(id)
+    } while (pending.length > 0)
     return true
   }
 
-  /** The outage may have been a failover that lost the event, whose offset then belongs to another. */
-  async #isEventLost({ event, replay }: Handled): Promise<boolean> {
+  /** The outage may have been a failover that lost some events, whose offsets then belong to others. */
+  async #lostEvents(outcomes: readonly Handled[]): Promise<ReadonlySet<Handled['event']>> {
     const { log } = this.#context
-    if (replay !== undefined || !(log instanceof StoredEventLog)) return false
-    return log.isLost(this.#rows.topic, event.offset, event.id)
+    if (!(log instanceof StoredEventLog)) return new Set()
+    const events = outcomes.flatMap(({ event, replay }) => (replay === undefined ? [event] : []))
+    return log.lostAmong(this.#rows.topic, events)
   }
 }

@@ -19,6 +19,7 @@ import type {
   Operation,
   RangeOptions,
   ReadOptions,
+  StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
@@ -30,6 +31,8 @@ import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
 
 /** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
 const PAGE_ROWS = 200
+/** Reading the events between two that are at most this far apart is cheaper than another round trip. */
+const NEAR_EVENTS = 64
 /** How long an idempotency key is remembered. */
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
@@ -193,7 +196,7 @@ export class StoredEventLog implements EventLog {
     }
     while (next < end) {
       const cursor = to === undefined ? await this.#store.cursor({ signal }) : undefined
-      if (lastId !== undefined && (await this.isLost(topic, next - 1, lastId, signal)))
+      if (lastId !== undefined && (await this.#isLost(topic, next - 1, lastId, signal)))
         throw new LogRolledBack(topic)
       let rows: number
       let limit: number
@@ -224,9 +227,48 @@ export class StoredEventLog implements EventLog {
   }
 
   /** Whether the log now ends before an event that it once had, or has another event at its offset. */
-  async isLost(topic: string, offset: number, id: string, signal?: AbortSignal): Promise<boolean> {
+  async #isLost(topic: string, offset: number, id: string, signal?: AbortSignal): Promise<boolean> {
     const event = await this.#eventAt(topic, offset, signal)
     return event === 'beyond-end' || (event !== 'trimmed' && event.id !== id)
+  }
+
+  /**
+   * Returns those of the events that are lost (see `#isLost`). It reads each of their rows once, and the rows of events
+   * that are near each other in one range.
+   */
+  async lostAmong<Event extends Pick<LogEvent, 'offset' | 'id'>>(
+    topic: string,
+    events: readonly Event[],
+  ): Promise<ReadonlySet<Event>> {
+    const sorted = events.toSorted((left, right) => left.offset - right.offset)
+    const lost = new Set(sorted)
+    const offsetOf = (index: number): number => sorted[index]?.offset ?? Number.POSITIVE_INFINITY
+    let next = 0
+    while (next < sorted.length) {
+      let last = next
+      while (offsetOf(last + 1) - offsetOf(last) <= NEAR_EVENTS) last++
+      for await (const { key, value } of this.#rowsHolding(topic, offsetOf(next), offsetOf(last))) {
+        const end = numberOfKey(key)
+        const batch = decodeBatch(key, value)
+        for (; offsetOf(next) < end; next++) {
+          const event = sorted[next]!
+          const stored = batch.at(event.offset - end)
+          const isTrimmed = stored === undefined
+          if (isTrimmed || stored.id === event.id) lost.delete(event)
+        }
+      }
+      // The log ends before the remaining events.
+      if (next <= last) break
+    }
+    return lost
+  }
+
+  /** Reads the rows of the events from `first` to `last`, inclusive. The last row's key can be any distance beyond `last`. */
+  async *#rowsHolding(topic: string, first: number, last: number): AsyncIterable<StoredRow> {
+    const rest = rangeFrom(topic, last)
+    if (first < last)
+      yield* readLogRows(this.#store, { ...rangeFrom(topic, first), to: rest.from }, this.#readOptions)
+    yield* this.#store.range(rest, { ...this.#readOptions, limit: 1 })
   }
 
   async #eventAt(

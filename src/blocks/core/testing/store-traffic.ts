@@ -1,0 +1,38 @@
+import type { Stored, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
+
+/** What a client has read from its store, apart from watches. */
+export interface Reads {
+  /** The calls of `get`, `getMany` and `range`. */
+  calls: number
+  /** The size of the keys and values that the caller has consumed. */
+  bytes: number
+}
+
+/** Counts the reads of a client from now on. */
+export function countReads(store: ReferenceStore): Reads {
+  const reads: Reads = { calls: 0, bytes: 0 }
+  const get = store.get.bind(store)
+  const getMany = store.getMany.bind(store)
+  const range = store.range.bind(store)
+  const received = (stored: Stored): Stored => {
+    reads.bytes += stored.value?.length ?? 0
+    return stored
+  }
+  store.get = (key, options) => {
+    reads.calls++
+    return get(key, options).then(received)
+  }
+  store.getMany = async (keys, options) => {
+    reads.calls++
+    return (await getMany(keys, options)).map(received)
+  }
+  store.range = async function* (keys, options): AsyncGenerator<StoredRow, void, undefined> {
+    reads.calls++
+    for await (const row of range(keys, options)) {
+      reads.bytes += row.key.length + row.value.length
+      yield row
+    }
+  }
+  return reads
+}

@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest'
+import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
+import { countReads } from '../../../src/blocks/core/testing/store-traffic.ts'
+import { isLong } from '../../suites/size.ts'
+import { range } from '../jobs/helpers.ts'
+
+const MB = 1_000_000
+const TEXT = 'x'.repeat(200)
+
+test.for(isLong ? [20_000, 200_000] : [16_000, 40_000])(
+  'after an outage, a consumer with a backlog of %i events resumes at the cost of what it has finished',
+  (count) =>
+    inVirtualTime(async ({ start, sleep, retry }) => {
+      const { dure, store } = start({ logger: recordingLogger() })
+      const outage = withOutages(store)
+      const orders = dure.topic<{ id: number; text: string }>('orders', { key: ({ id }) => `k${id % 50}` })
+      for (let from = 0; from < count; from += 2_000)
+        await Promise.all(range(2_000).map((i) => orders.publish({ id: from + i, text: TEXT })))
+      const handled: number[] = []
+      await orders.subscribe('billing', ({ data }) => sleep(20).then(() => handled.push(data.id)), {
+        concurrency: 50,
+      })
+      await sleep(1_500)
+      const recorded = handled.length
+      outage.isDown = true
+      await sleep(13_000)
+      const finished = handled.length
+      expect(finished - recorded).toBeGreaterThan(1_000)
+
+      const reads = countReads(store)
+      outage.isDown = false
+      await retry(() => expect(handled.length).toBeGreaterThan(finished + 500), { withinMs: 10_000 })
+      // Each finished event costs one small read, of its done row.
+      expect(reads.calls).toBeLessThan(2 * (finished - recorded))
+      expect(reads.bytes).toBeLessThan(6 * MB)
+      expect(new Set(handled).size).toBe(handled.length)
+    }),
+)
