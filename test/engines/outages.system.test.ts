@@ -5,15 +5,16 @@ import { etcd } from '../../src/entries/etcd.ts'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { startSecuredNode } from '../access/secured-node.ts'
-import { openRelease } from '../promises/release/release.ts'
+import { pairedReleases } from '../promises/release/pairs.ts'
+import { openRelease, previousRelease } from '../promises/release/release.ts'
 import { isLong } from '../suites/size.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { expectOutageRules, livenessTimeoutMs, resultsOf, workOn } from './outage-suite.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
-const RULES = 'continue rides out a restart, also beside a worker of 0.6, and a quiet return runs again'
+const RULES = 'continue rides out a restart, also beside a worker of %s, and a quiet return runs again'
+const commits = pairedReleases(['a41d3011', previousRelease])
 const timeout = 180_000
-const release = openRelease('a41d3011')
 const options = { livenessTimeoutMs, logger: recordingLogger() }
 
 describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL', { timeout }, () => {
@@ -21,14 +22,15 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
   beforeAll(() => (server = new PostgresServer()).start(), timeout)
   afterAll(() => server[Symbol.asyncDispose]())
 
-  test(RULES, async () => {
-    const { url } = server
+  test.for(commits)(RULES, async (commit) => {
+    const release = openRelease(commit)
+    const target = { url: server.url, schema: `beside_${commit}` }
     const [old, oldEngine] = await Promise.all([release.load(), release.loadPostgres()])
-    const connect = () => open({ engine: postgres({ url }), ...options })
+    const connect = () => open({ engine: postgres(target), ...options })
     await using dure = await connect()
     await expectOutageRules({
       dure,
-      rivals: [connect, () => old.open({ engine: oldEngine.postgres({ url }), ...options })],
+      rivals: [connect, () => old.open({ engine: oldEngine.postgres(target), ...options })],
       async restart(until) {
         await server.kill()
         await until
@@ -80,8 +82,8 @@ describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeou
 })
 
 describe("handlers that lose their lease on a secured cluster, with a worker's roles", { timeout }, () => {
-  test(RULES, async ({ onTestFinished }) => {
-    const old = await release.load()
+  test.for(commits)(RULES, async (commit, { onTestFinished }) => {
+    const old = await openRelease(commit).load()
     const node = await startSecuredNode()
     onTestFinished(node.stop)
     const roles = ['kept', 'quiet'].flatMap((name) => [`worker:${name}`, `writer:+saga/${name}`])

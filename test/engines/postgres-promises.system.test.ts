@@ -68,7 +68,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
 
   test.for(releasesWithBlocks.filter(hasHotel))(
     'the move and the work in a set of stores of %s are completed',
-    (commit) => finishTenants(join(directory, commit, 'stores'), server.url),
+    (commit) => finishTenants(commit, join(directory, commit, 'stores'), server.url),
   )
 
   test.for(pairedReleases(releasesWithBlocks))(

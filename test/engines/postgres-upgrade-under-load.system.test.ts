@@ -118,6 +118,7 @@ const REVISIONS = [
   ['d0fd73ef', 7],
   ['e9567fdc', 8],
   ['a41d3011', 9],
+  ['72005c79', 10],
 ] as const
 /** CI begins at the latest release whose schema needs a migration, which may be older than the previous release. */
 const first = isLong ? 0 : REVISIONS.findLastIndex(([, revision]) => revision < REVISION)

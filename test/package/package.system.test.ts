@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../pages/page.ts'
-import { previousRelease } from '../promises/release/release.ts'
+import { previousRelease, releases } from '../promises/release/release.ts'
 import { isLong } from '../suites/size.ts'
 import { packedPackage } from './packed.ts'
 
@@ -351,24 +351,21 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('formats', { declaration: true })
   })
 
-  test.for(['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc', 'a41d3011'])(
-    'compiles and runs the programs written for release %s',
-    async (commit) => {
-      const programs = join(root, 'test/promises/programs', commit)
-      const copies = join(project, 'programs', commit)
-      await cp(programs, copies, { recursive: true })
-      await typeCheck(`programs/${commit}/*.ts`)
-      // In CI, test/promises/programs runs them all, and this test repeats only the latest on the package.
-      if (!isLong && commit !== previousRelease) return
-      // The other one needs a cluster.
-      const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
-      expect(names.length).toBeGreaterThan(0)
-      for (const name of names) {
-        const { stdout } = await execute(process.execPath, [join(copies, name)], { cwd: project })
-        expect(stdout).toBe(await readFile(join(programs, name.replace('.ts', '.txt')), 'utf8'))
-      }
-    },
-  )
+  test.for(releases)('compiles and runs the programs written for release %s', async (commit) => {
+    const programs = join(root, 'test/promises/programs', commit)
+    const copies = join(project, 'programs', commit)
+    await cp(programs, copies, { recursive: true })
+    await typeCheck(`programs/${commit}/*.ts`)
+    // In CI, test/promises/programs runs them all, and this test repeats only the latest on the package.
+    if (!isLong && commit !== previousRelease) return
+    // The other one needs a cluster.
+    const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
+    expect(names.length).toBeGreaterThan(0)
+    for (const name of names) {
+      const { stdout } = await execute(process.execPath, [join(copies, name)], { cwd: project })
+      expect(stdout).toBe(await readFile(join(programs, name.replace('.ts', '.txt')), 'utf8'))
+    }
+  })
 
   test('compiles functions that pass on options which may be undefined, in the strictest project', async () => {
     await cp(join(root, 'test/promises/cache.ts'), join(project, 'cache.ts'))

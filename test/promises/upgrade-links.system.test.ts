@@ -7,7 +7,7 @@ import { eventually } from './eventually.ts'
 import { pairedReleases } from './release/pairs.ts'
 import { openRelease } from './release/release.ts'
 
-const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13 }
+const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
 const WRITES_PER_STEP = 20
 const SLOW = { timeoutMs: 30_000 }
 
@@ -37,7 +37,7 @@ async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name: strin
 const tagVersion = async ({ dure }: Region, key: string) =>
   (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
 
-test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011']))(
+test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
   'two linked clusters of %s are upgraded node by node under load, and lose no write or deletion',
   {
     timeout: 600_000,

@@ -10,9 +10,9 @@ import { openRelease } from './release/release.ts'
 const JOBS_PER_STEP = 40
 const BACKLOG_MAX = 100
 
-const PROTOCOL_VERSIONS = { df238f8: 9, d0fd73ef: 12, e9567fdc: 13, a41d3011: 13 }
+const PROTOCOL_VERSIONS = { df238f8: 9, d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
 
-test.for(pairedReleases(['df238f8', 'd0fd73ef', 'e9567fdc', 'a41d3011']))(
+test.for(pairedReleases(['df238f8', 'd0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
   'three nodes of %s are upgraded one by one while workers run jobs, and each job is completed once',
   async (commit) => {
     const release = openRelease(commit)

@@ -308,6 +308,7 @@ export const programs: readonly string[] = [
   'test/promises/docs/write-docs.ts',
   'test/promises/release/pack-release.ts',
   'test/promises/surface/write-surface.ts',
+  'test/promises/types/72005c79.ts',
   'test/promises/types/a41d3011.ts',
   'test/promises/types/d0fd73ef.ts',
   'test/promises/types/e9567fdc.ts',

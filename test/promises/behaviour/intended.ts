@@ -14,23 +14,4 @@ export interface IntendedChange {
   avoid?(scenario: Scenario): Scenario
 }
 
-export const intendedChanges: readonly IntendedChange[] = [
-  {
-    after: 'a41d3011',
-    reason:
-      "A retry repeats a step that returned after the run's failure had aborted it, because its result may be partial.",
-    explains: repeatsAbortedStep,
-  },
-]
-
-/** The step has one further call, and that follows a call which the application's own error had aborted. */
-function repeatsAbortedStep({ fact, older, newer }: Difference, { calls }: Observation): boolean {
-  const ofStep = calls.filter(({ name }) => name.startsWith('run ') && fact === `the calls of ${name}`)
-  const repeated = ofStep.at(-2)
-  return (
-    repeated?.outcome === 'returns' &&
-    repeated.abortMs < Infinity &&
-    repeated.abortCode === undefined &&
-    newer.every((value) => older.includes(value.replace(/, [^,]+$/, '')))
-  )
-}
+export const intendedChanges: readonly IntendedChange[] = []

@@ -9,3 +9,6 @@ export const hasDepot = (commit: string): boolean => hasStudio(commit) && commit
 
 /** Whether the data of a release contains the application of `hotel.ts`, and the stores of `tenants.ts`. */
 export const hasHotel = (commit: string): boolean => hasDepot(commit) && commit !== 'e9567fdc'
+
+/** Whether the data of a release contains the application of `theatre.ts`, and kept copies of its stores. */
+export const hasTheatre = (commit: string): boolean => hasHotel(commit) && commit !== 'a41d3011'

@@ -5,32 +5,36 @@ import { expect, vi } from 'vitest'
 import { openStores } from '../../../src/entries/postgres.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { eventually, waitMs } from '../eventually.ts'
+import { hasTheatre } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
-import { databaseUrl, openTenants, placeOrder, SERVERS, TENANTS } from './tenants.ts'
+import { databaseUrl, openTenants, placeOrder, SERVERS, TENANTS, type Tenants } from './tenants.ts'
 
 const AGE_MS = 5 * 60_000
 const TIMESTAMP = /(?<=')\d{4}-\d\d-\d\d \d\d:\d\d:[\d.]+[+-][\d:]+(?=')/g
 
 /** Restores the stores that `writeTenants` left, five minutes later. It finishes their move and their work, and audits every row. */
-export async function finishTenants(written: string, url: string): Promise<void> {
+export async function finishTenants(commit: string, written: string, url: string): Promise<void> {
   await restore(written, url)
   const shiftMs = WRITTEN_AT_MS + AGE_MS - Date.now()
   using _clock = vi.spyOn(nodeClock, 'wallMs').mockImplementation(() => Date.now() + shiftMs)
   await using stores = await openTenants(openStores, url)
   const openOn = (server: string) => ({ state: 'open', server })
+  const hasKeptCopies = hasTheatre(commit)
+  const [homeOf2, homeOf3] = hasKeptCopies ? ['b', 'a'] : ['a', 'b']
   expect(TENANTS.map((tenant) => stores.storeOf(tenant).number)).toEqual([0, 1, 2, 3])
   expect((await stores.status()).stores).toMatchObject([
     openOn('b'),
     { state: 'moving' },
-    openOn('a'),
-    openOn('b'),
+    openOn(homeOf2),
+    openOn(homeOf3),
   ])
   await expect(run(databaseUrl(url, 'a'), 'delete from dure_0.entry')).rejects.toThrow(/sealed|moved/)
   // Finishing the interrupted move balances the servers.
   expect(await stores.rebalance()).toEqual([])
-  expect((await stores.status()).stores).toMatchObject(['b', 'a', 'a', 'b'].map(openOn))
+  expect((await stores.status()).stores).toMatchObject(['b', 'a', homeOf2, homeOf3].map(openOn))
   // This replaces the sealed schema that the release left on `a`.
   expect(await stores.move(0, 'a')).toMatchObject({ from: 'b', to: 'a' })
+  if (hasKeptCopies) await removeKeptCopies(stores, url)
 
   await stores.each(async ({ invoices, sendInvoices, tab }, store) => {
     const tenant = TENANTS[store.number]!
@@ -48,6 +52,18 @@ export async function finishTenants(written: string, url: string): Promise<void>
       rows: [1, 2, 3, 4, 5].map((id) => ({ id, tenant, invoices: 1 })),
     })
   })
+}
+
+/** Store 2 moves back onto its kept copy, and the other copies are pruned. */
+async function removeKeptCopies(stores: Tenants, url: string): Promise<void> {
+  const keptOn = async () =>
+    (await stores.status()).stores.map(({ keptCopies }) => keptCopies?.map(({ server }) => server))
+  // The release has stored `keepSource` with the interrupted move of store 1.
+  expect(await keptOn()).toEqual([undefined, ['b'], ['a'], ['b']])
+  await expect(run(databaseUrl(url, 'a'), 'delete from dure_2_kept.orders')).rejects.toThrow(/sealed|moved/)
+  expect(await stores.move(2, 'a')).toMatchObject({ from: 'b', to: 'a' })
+  expect(await stores.prune()).toEqual([1, 3].map((store) => ({ store, server: 'b' })))
+  expect(await keptOn()).toEqual(TENANTS.map(() => undefined))
 }
 
 /** Expiry follows the server's clock. The times are moved in the text of the dumps, because sealed tables refuse updates. */

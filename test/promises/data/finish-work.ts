@@ -1,10 +1,11 @@
 import type { KeyValueStore } from '../../../src/entries/index.ts'
-import { hasDepot, hasHotel, hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
 import { finishDepot } from './finish-depot.ts'
 import { finishHotel } from './finish-hotel.ts'
 import { finishOffice } from './finish-office.ts'
 import { finishShop } from './finish-shop.ts'
 import { finishStudio, type StudioOptions } from './finish-studio.ts'
+import { finishTheatre } from './finish-theatre.ts'
 
 /** Finishes the work of all applications in the data of a release. They run concurrently, because each waits for a lease to expire. */
 export async function finishWork(
@@ -20,5 +21,6 @@ export async function finishWork(
   // Their many runs would delay the calls of the others on a busy machine.
   const depot = hasDepot(commit) ? await finishDepot(store) : undefined
   const hotel = hasHotel(commit) ? await finishHotel(store) : undefined
-  await Promise.all([hotel?.close(), office?.close(), studio?.close(), depot?.close()])
+  const theatre = hasTheatre(commit) ? await finishTheatre(store) : undefined
+  await Promise.all([theatre?.close(), hotel?.close(), office?.close(), studio?.close(), depot?.close()])
 }

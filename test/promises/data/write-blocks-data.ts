@@ -17,7 +17,7 @@ import { PostgresServer } from '../../engines/postgres-server.ts'
 import { packDirectory } from '../packed-directory.ts'
 import { checkOut } from '../release/check-out.ts'
 import { entryPath, nodeProgramPath } from '../release/release.ts'
-import { hasDepot, hasHotel, hasOffice, hasStudio } from './applications.ts'
+import { hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
 import { databaseUrl, openTenants, SERVERS } from './tenants.ts'
 import { writeDepot } from './write-depot.ts'
@@ -27,6 +27,7 @@ import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
 import { writeStudio } from './write-studio.ts'
 import { writeTenants } from './write-tenants.ts'
+import { writeTheatre } from './write-theatre.ts'
 
 type Target = { directory: string } | { connect: string[] } | { url: string } | { storesUrl: string }
 
@@ -137,9 +138,10 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
   if ('storesUrl' in target) {
     // `openStores` has no option for a runtime.
     Object.assign(nodeTime, runtime)
-    return writeTenants(await openTenants(openStores, target.storesUrl), kill)
+    return writeTenants(await openTenants(openStores, target.storesUrl), kill, hasTheatre(commit!))
   }
   const { store } = await open('url' in target ? { engine: postgres(target) } : target)
+  if (hasTheatre(commit!)) await writeTheatre(() => new Dure(store, runtime))
   if (hasHotel(commit!)) await writeHotel(new Dure(store, runtime))
   const writeShortWaits = hasDepot(commit!)
     ? await writeDepot(() => new Dure(keptOpen(store), runtime))

@@ -28,7 +28,7 @@ type Run = Pick<ReturnType<Hotel['tab']['get']>, 'id' | 'ask'> & {
   state(): Promise<{ readonly state: string; readonly waitsFor: readonly string[] } | undefined>
 }
 
-const waitsFor = (run: Run, step: string) =>
+export const waitsFor = (run: Run, step: string) =>
   until(`${run.id} to wait for ${step}`, async () => {
     const state = await run.state()
     return state?.state === 'waiting' && state.waitsFor.includes(step)

@@ -6,8 +6,9 @@ import { hang, until } from './write-shop.ts'
 /**
  * Leaves a completed job, a running job, waiting jobs and a pending question in each store. Store 0 moves from `a` to `b`
  * with its work. `kill` is called when the move of store 1 to `a` is decided, and neither of its copies is open.
+ * With `keepSource`, stores 2 and 3 swap their servers before that. They keep their sources, and so does store 1.
  */
-export async function writeTenants(stores: Tenants, kill: () => void): Promise<void> {
+export async function writeTenants(stores: Tenants, kill: () => void, keepSource: boolean): Promise<void> {
   await stores.migrate((client) =>
     client.query('create table orders (id serial primary key, tenant text, invoices int default 0)'),
   )
@@ -26,8 +27,15 @@ export async function writeTenants(stores: Tenants, kill: () => void): Promise<v
     for (let i = 0; i < 2; i++) await placeOrder(stores, tenant)
   }
   assert.equal((await stores.move(0, 'b'))?.from, 'a')
+  if (keepSource) {
+    assert.equal((await stores.move(2, 'b', { keepSource }))?.from, 'a')
+    assert.equal((await stores.move(3, 'a', { keepSource }))?.from, 'b')
+  }
   await stores.each(({ invoices }) => hang((handler) => invoices.work(handler, { concurrency: 1 })))
   for (const tenant of TENANTS) await placeOrder(stores, tenant)
-  await stores.move(1, 'a', { onProgress: ({ step }) => step === 'opening' && kill() })
+  await stores.move(1, 'a', {
+    ...(keepSource && { keepSource }),
+    onProgress: ({ step }) => step === 'opening' && kill(),
+  })
   assert.fail('store 1 did not move')
 }

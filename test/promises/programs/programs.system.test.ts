@@ -66,6 +66,7 @@ describe.concurrent('programs written for later releases do what they did', {
     ['conversations', new URL('./a41d3011/conversations.ts', import.meta.url)],
     ['history-and-tags', new URL('./a41d3011/history-and-tags.ts', import.meta.url)],
     ['registry', new URL('./a41d3011/registry.ts', import.meta.url)],
+    ['repairs-and-outages', new URL('./72005c79/repairs-and-outages.ts', import.meta.url)],
   ] as const)('%s', async ([, program]) => {
     expect(await run(program)).toBe(released(program))
   })

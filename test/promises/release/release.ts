@@ -5,7 +5,15 @@ import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from '../packed-directory.ts'
 
 /** The released commits, oldest first. */
-export const releases = ['8c670ad', 'df238f8', '3f3a729', 'd0fd73ef', 'e9567fdc', 'a41d3011'] as const
+export const releases = [
+  '8c670ad',
+  'df238f8',
+  '3f3a729',
+  'd0fd73ef',
+  'e9567fdc',
+  'a41d3011',
+  '72005c79',
+] as const
 /** The latest release, from which users upgrade to today's code. */
 export const previousRelease = releases.at(-1)!
 /** The releases that have queues, topics, sagas and the PostgreSQL engine. */
