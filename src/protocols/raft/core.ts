@@ -1,9 +1,11 @@
 import { assert } from '../../foundation/assert.ts'
 import type { LogIndex, NodeId, Term } from '../../foundation/ids.ts'
+import type { ArchiveEffect } from './archive-protocol.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
 import type { Effect, HardState, RefusalReason, Role } from './effect.ts'
 import type { Entry } from './entry.ts'
+import { LogArchive } from './log-archive.ts'
 import type { Membership } from './membership.ts'
 import type { Message } from './message.ts'
 import { Persistence } from './persistence.ts'
@@ -29,6 +31,7 @@ export class Core {
   readonly config: RaftConfig
   readonly id: NodeId
   readonly log: RaftLog
+  readonly archive: LogArchive
   readonly persistence: Persistence
   nowMs = 0
   term: Term
@@ -44,12 +47,13 @@ export class Core {
    * not campaign.
    */
   installing = false
-  #effects: Effect[] = []
+  #effects: (Effect | ArchiveEffect)[] = []
 
   constructor(config: RaftConfig, restored: RestoredState, log: RaftLog) {
     this.config = config
     this.id = config.id
     this.log = log
+    this.archive = new LogArchive(log)
     this.term = restored.hardState.term
     this.vote = restored.hardState.vote
     this.commitIndex = Math.max(restored.hardState.commitIndex, restored.applied.index)
@@ -58,11 +62,11 @@ export class Core {
     this.persistence = new Persistence(this, restored.hardState)
   }
 
-  emit(effect: Effect): void {
+  emit(effect: Effect | ArchiveEffect): void {
     this.#effects.push(effect)
   }
 
-  takeEffects(): readonly Effect[] {
+  takeEffects(): readonly (Effect | ArchiveEffect)[] {
     const effects = this.#effects
     this.#effects = []
     return effects

@@ -64,6 +64,7 @@ export class Messages {
         return
       case 'heartbeat':
         this.#onLeaderContact(message)
+        this.#dependencies.snapshotReceiving.onHeartbeat()
         core.commitTo(message.commitIndex)
         core.send({
           type: 'heartbeat-response',

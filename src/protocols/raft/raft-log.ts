@@ -133,8 +133,13 @@ export class RaftLog {
 
   /**
    * Drops the oldest entries, up to and including index `limit`. Stops early if the log would shrink below `keepBytes`.
+   * Each entry is passed to `archive` first.
    */
-  compact(limit: number, keepBytes: number): boolean {
+  compact(
+    limit: number,
+    keepBytes: number,
+    archive?: { push(term: Term, sizeBytes: number): void },
+  ): boolean {
     const before = this.#baseIndex
     const last = Math.min(limit, this.lastIndex)
     this.settle(last)
@@ -142,7 +147,9 @@ export class RaftLog {
       const index = this.#baseIndex + 1
       const size = this.#sizeAt(index)
       if (this.#bytes - size < keepBytes) break
-      this.#baseTerm = this.#settled.termAt(index)
+      const term = this.#settled.termAt(index)
+      archive?.push(term, size)
+      this.#baseTerm = term
       this.#baseIndex = index
       this.#bytes -= size
       this.#settled.drop(index)

@@ -3,6 +3,8 @@
 import { assert, unreachable } from '../../foundation/assert.ts'
 import { type LogIndex, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
+import type { ArchiveEffect, ArchiveEvent, ArchiveLimits } from './archive-protocol.ts'
+import { Compaction } from './compaction.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
 import { Core, type RestoredState } from './core.ts'
@@ -55,6 +57,7 @@ export class Raft {
   readonly #snapshotSending: SnapshotSender
   readonly #snapshotReceiving: SnapshotReceiver
   readonly #replication: Replication
+  readonly #compaction: Compaction
   readonly #reads: ReadIndex
   readonly #transfer: LeadershipTransfer
   readonly #changes: MembershipChanges
@@ -89,10 +92,11 @@ export class Raft {
       becomeFollower: (term, leader) => this.#becomeFollower(term, leader),
       becomeLeader: () => this.#becomeLeader(),
     })
-    this.#snapshotSending = new SnapshotSender(core, this.#tracker)
+    this.#reads = new ReadIndex(core, this.#tracker, this.#fastQuorum)
+    this.#snapshotSending = new SnapshotSender(core, this.#tracker, this.#reads)
     this.#snapshotReceiving = new SnapshotReceiver(core)
     this.#replication = new Replication(core, this.#tracker, this.#snapshotSending, this.#fastQuorum)
-    this.#reads = new ReadIndex(core, this.#tracker, this.#fastQuorum)
+    this.#compaction = new Compaction(core, this.#tracker)
     this.#transfer = new LeadershipTransfer(core, this.#tracker, this.#replication)
     this.#changes = new MembershipChanges(core)
     this.#proposer = new Proposer(core, this.#replication, this.#transfer, this.#changes)
@@ -227,6 +231,11 @@ export class Raft {
   }
 
   step(event: RaftEvent): readonly Effect[] {
+    return this.stepWithArchive(event) as readonly Effect[]
+  }
+
+  /** @internal Like `step`, for a host that reads compacted entries from its log files. */
+  stepWithArchive(event: RaftEvent | ArchiveEvent): readonly (Effect | ArchiveEffect)[] {
     const core = this.#core
     core.nowMs = Math.max(core.nowMs, event.nowMs)
     if (!this.#started) {
@@ -282,6 +291,12 @@ export class Raft {
       case 'compact':
         this.#onCompact(event.index, event.keepBytes)
         break
+      case 'archive':
+        this.#onCompact(event.index, event.keepBytes, event.limits)
+        break
+      case 'archive-read':
+        if (core.role === 'leader') this.#replication.onArchiveRead(event)
+        break
       case 'empty':
         if (this.#snapshotReceiving.empty(event.bytes)) this.#becomeFollower(core.term, undefined)
         break
@@ -315,6 +330,7 @@ export class Raft {
     assert(core.commitIndex >= this.#reportedCommitIndex, 'the commit index never goes back')
     this.#reportedCommitIndex = core.commitIndex
     core.persistence.flush()
+    this.#compaction.trimArchive()
     if (
       core.role !== this.#reportedRole ||
       core.term !== this.#reportedTerm ||
@@ -431,7 +447,7 @@ export class Raft {
     if (core.nowMs < this.#nextHeartbeatMs) return
     this.#heartbeatDueMs = nextHeartbeatMs(core)
     this.#announcedIndex = core.commitIndex
-    sendHeartbeats(core, this.#tracker, this.#reads.heartbeatContext())
+    sendHeartbeats(core, this.#tracker, this.#reads.heartbeatContext(this.#snapshotSending.isSending))
   }
 
   get #nextHeartbeatMs(): number {
@@ -494,15 +510,11 @@ export class Raft {
     this.#replication.append([{ index, term: core.term, kind: 'no-op', data: NOTHING }])
   }
 
-  #onCompact(index: LogIndex, keepBytes: number): void {
-    const core = this.#core
-    let limit = Math.min(index, core.appliedIndex, core.persistence.durableIndex)
-    if (core.role === 'leader') limit = Math.min(limit, this.#snapshotSending.keepAfter())
+  #onCompact(index: LogIndex, keepBytes: number, limits?: ArchiveLimits): void {
     // Send the entries that `FastQuorum` has delayed for some followers now. Once the entries are compacted, those
     // followers would need a snapshot.
-    if (core.role === 'leader' && Number.isFinite(this.#fastQuorum.dueMs)) this.#replication.sendToAll()
-    if (!core.log.compact(limit, keepBytes)) return
-    core.emit({ type: 'compacted', index: logIndex(core.log.baseIndex), term: core.log.baseTerm })
+    if (this.#core.role === 'leader' && Number.isFinite(this.#fastQuorum.dueMs)) this.#replication.sendToAll()
+    this.#compaction.compact(index, keepBytes, limits)
   }
 }
 

@@ -48,6 +48,11 @@ export class ReadIndex {
     return this.#waiting.length === 0 && this.#rounds.length === 0
   }
 
+  /** Every heartbeat with a higher context is sent later than now. */
+  get context(): number {
+    return this.#context
+  }
+
   add(token: number): void {
     if (this.#waiting.length > 0) mark('raft/read-round-shared')
     if (!this.#isReady()) mark('raft/read-waited-for-own-term')
@@ -91,12 +96,14 @@ export class ReadIndex {
 
   /**
    * Returns the read round ID (context) to put in a periodic heartbeat. Any waiting reads become a new round with that
-   * ID. Responses to it also confirm earlier rounds whose messages were lost.
+   * ID. Responses to it also confirm earlier rounds whose messages were lost. With `isNumbered`, the heartbeat gets a new
+   * context even if no read waits.
    */
-  heartbeatContext(): number {
+  heartbeatContext(isNumbered: boolean): number {
     if (this.#waiting.length > 0 && this.#isReady()) this.#rounds.push(this.#newRound())
-    else if (this.#rounds.length > 0) this.#context++
-    return this.#rounds.length > 0 ? this.#context : 0
+    else if (this.#rounds.length > 0 || isNumbered) this.#context++
+    else return 0
+    return this.#context
   }
 
   leadershipLost(): void {

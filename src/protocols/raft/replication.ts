@@ -1,5 +1,6 @@
 import { assert } from '../../foundation/assert.ts'
 import { logIndex } from '../../foundation/ids.ts'
+import type { ArchiveEvent } from './archive-protocol.ts'
 import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
 import type { FastQuorum } from './fast-quorum.ts'
@@ -8,6 +9,9 @@ import { countedBytes } from './raft-log.ts'
 import type { SnapshotSender } from './snapshot-sender.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
+
+/** A probe is repeated until it is answered, so it carries no more than this. Otherwise it would flood a slow path. */
+const PROBE_BYTES_MAX = 4 << 10
 
 /**
  * The leader's side of log replication: what to send to each follower, and what is committed (paper, 5.3 and 5.4.2).
@@ -86,25 +90,44 @@ export class Replication {
    * `evenEmpty`, sends an append even without entries, to find where the logs match.
    */
   send(progress: Progress, evenEmpty = false): void {
-    const { log } = this.#core
+    const { log, archive, config, commitIndex } = this.#core
+    if (progress.match >= commitIndex) progress.isRebuilding = false
     while (!progress.isPaused && !this.#isDeferred(progress)) {
-      if (progress.next <= log.baseIndex || this.#needsFoundation(progress)) {
+      if (progress.next <= archive.baseIndex || this.#needsFoundation(progress)) {
         this.#snapshots.start(progress)
         return
       }
+      if (progress.state === 'probe') {
+        if (evenEmpty || progress.next <= log.lastIndex) this.#sendProbe(progress)
+        return
+      }
+      if (progress.next <= log.baseIndex) return this.#readArchive(progress)
       if (progress.next > log.lastIndex) {
         if (evenEmpty) this.#sendAppend(progress, [])
         return
       }
-      const entries = log.cut(progress.next, this.#core.config.appendBytesMax)
-      const sizeBytes = log.cutBytes
-      this.#sendAppend(progress, entries)
+      this.#sendEntries(progress, log.cut(progress.next, config.appendBytesMax), log.cutBytes)
       evenEmpty = false
-      if (progress.state === 'replicate') {
-        progress.next += entries.length
-        progress.inflights.add(progress.next - 1, sizeBytes)
-      } else progress.probeSent = true
     }
+  }
+
+  /** Sends the entries that the host has read from its log files. If it had none, the follower gets a snapshot. */
+  onArchiveRead({ to, fromIndex, entries }: Extract<ArchiveEvent, { type: 'archive-read' }>): void {
+    const { archive } = this.#core
+    const progress = this.#tracker.get(to)
+    if (progress?.readingFrom !== fromIndex) return
+    progress.readingFrom = undefined
+    const isWanted = progress.state === 'replicate' && progress.next === fromIndex && !progress.isPaused
+    if (entries.length === 0) archive.dropThrough(fromIndex)
+    else if (isWanted && fromIndex > archive.baseIndex) {
+      let sizeBytes = 0
+      for (const { index, term, data } of entries) {
+        assert(term === archive.termAt(index), 'the log files hold the entries that were compacted')
+        sizeBytes += countedBytes(data)
+      }
+      this.#sendEntries(progress, entries, sizeBytes)
+    }
+    this.send(progress)
   }
 
   onAppendResponse(progress: Progress, response: AppendResponse): void {
@@ -114,7 +137,7 @@ export class Replication {
     }
     const moved = progress.acknowledge(response.matchIndex)
     if (progress.state === 'probe' && progress.match === response.matchIndex) progress.becomeReplicate()
-    else if (progress.state === 'snapshot' && progress.match >= this.#core.log.baseIndex) {
+    else if (progress.state === 'snapshot' && progress.match >= this.#core.archive.baseIndex) {
       // The follower has caught up without the snapshot, and the entries it needs next are in our log.
       this.#snapshots.end(progress)
       progress.becomeReplicate()
@@ -128,7 +151,7 @@ export class Replication {
    * Normally the commit index travels with the next message, but there will be none.
    */
   lastWord(progress: Progress): void {
-    if (progress.state !== 'snapshot' && progress.next > this.#core.log.baseIndex)
+    if (progress.state !== 'snapshot' && progress.next > this.#core.archive.baseIndex)
       this.#sendAppend(progress, [])
   }
 
@@ -140,7 +163,7 @@ export class Replication {
       progress.probeSent = false
       this.send(progress, true)
     } else if (progress.state === 'replicate' && stuck) {
-      if (progress.next <= this.#core.log.baseIndex) {
+      if (progress.next <= this.#core.archive.baseIndex) {
         // The entry before `next` is compacted, so an empty append cannot refer to it. Probe from the match index
         // instead.
         progress.becomeProbe()
@@ -187,7 +210,7 @@ export class Replication {
     }
     if (refused <= progress.match) return
     if (progress.state === 'probe' && refused !== progress.next - 1) return
-    const meeting = this.#core.log.lastIndexWithTermAtMost(response.hintIndex, response.hintTerm)
+    const meeting = this.#core.archive.lastIndexWithTermAtMost(response.hintIndex, response.hintTerm)
     if (progress.state === 'replicate') progress.becomeProbe()
     progress.next = Math.max(Math.min(refused, meeting + 1), progress.match + 1)
     progress.probeSent = false
@@ -202,10 +225,30 @@ export class Replication {
     return progress.isLearner && progress.next === 1 && this.#core.appliedIndex > 0
   }
 
+  #readArchive(progress: Progress): void {
+    if (progress.readingFrom !== undefined) return
+    progress.readingFrom = progress.next
+    const bytesMax = this.#core.config.appendBytesMax
+    this.#core.emit({ type: 'read-archive', to: progress.id, fromIndex: logIndex(progress.next), bytesMax })
+  }
+
+  #sendProbe(progress: Progress): void {
+    const { log, config } = this.#core
+    const isInMemory = progress.next > log.baseIndex && progress.next <= log.lastIndex
+    const entries = isInMemory ? log.cut(progress.next, config.appendBytesMax) : []
+    this.#sendAppend(progress, log.cutBytes <= PROBE_BYTES_MAX ? entries : [])
+  }
+
+  #sendEntries(progress: Progress, entries: readonly Entry[], sizeBytes: number): void {
+    this.#sendAppend(progress, entries)
+    progress.next += entries.length
+    progress.inflights.add(progress.next - 1, sizeBytes)
+  }
+
   #sendAppend(progress: Progress, entries: readonly Entry[]): void {
-    const { id, term, log, commitIndex } = this.#core
+    const { id, term, archive, commitIndex } = this.#core
     const previous = progress.next - 1
-    const previousTerm = log.termAt(previous)
+    const previousTerm = archive.termAt(previous)
     assert(previousTerm !== undefined, 'what comes before the entries that are sent is known')
     this.#core.send({
       type: 'append-request',

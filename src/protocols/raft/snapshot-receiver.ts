@@ -114,6 +114,13 @@ export class SnapshotReceiver {
     return true
   }
 
+  /** Tells the leader that chunks have arrived and wait for the disk, so that it does not take them for lost. */
+  onHeartbeat(): void {
+    const incoming = this.#incoming
+    if (incoming !== undefined && incoming.received > incoming.written)
+      this.#respond(incoming.meta.index, incoming.from, incoming.written, incoming.term)
+  }
+
   onWritten(index: number, chunk: number): void {
     const incoming = this.#incoming
     this.#writing--

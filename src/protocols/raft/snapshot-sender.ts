@@ -4,6 +4,7 @@ import { mark } from '../../foundation/marks.ts'
 import type { Core } from './core.ts'
 import type { RaftEvent } from './event.ts'
 import type { SnapshotMeta, SnapshotResponse } from './message.ts'
+import type { ReadIndex } from './read-index.ts'
 import type { Progress } from './tracker/progress.ts'
 import { SnapshotTransfer } from './tracker/snapshot-transfer.ts'
 import type { Tracker } from './tracker/tracker.ts'
@@ -17,16 +18,24 @@ const SILENT_TIMEOUTS = { min: 10, max: 75 } as const
 
 /**
  * The leader's side of a snapshot transfer (paper, section 7), for a follower that needs compacted entries. A few
- * chunks are sent ahead, and the follower reports which one it needs next. Lost chunks are retransmitted at the
- * heartbeat interval.
+ * chunks are sent ahead, and the follower reports which one it needs next.
+ *
+ * A timer cannot tell a lost chunk from a slow path, where repeats would crowd out the rest. So a chunk counts as lost
+ * only once the follower has answered a heartbeat that was sent after it, and does not report that it is still writing.
  */
 export class SnapshotSender {
   readonly #core: Core
   readonly #tracker: Tracker
+  readonly #reads: Pick<ReadIndex, 'context'>
 
-  constructor(core: Core, tracker: Tracker) {
+  constructor(core: Core, tracker: Tracker, reads: Pick<ReadIndex, 'context'>) {
     this.#core = core
     this.#tracker = tracker
+    this.#reads = reads
+  }
+
+  get isSending(): boolean {
+    return this.#tracker.peers.some(({ state }) => state === 'snapshot')
   }
 
   start(progress: Progress): void {
@@ -40,25 +49,13 @@ export class SnapshotSender {
     if (progress.state === 'snapshot') this.#core.emit({ type: 'snapshot-done', to: progress.id })
   }
 
-  /**
-   * Returns the lowest index of any snapshot being sent. Log compaction must keep the entries after it, or the receiver
-   * would need another snapshot.
-   */
-  keepAfter(): number {
-    let index = Number.POSITIVE_INFINITY
-    for (const progress of this.#tracker.peers) {
-      if (progress.transfer?.meta !== undefined) index = Math.min(index, progress.transfer.meta.index)
-    }
-    return index
-  }
-
   onRead(event: Extract<RaftEvent, { type: 'snapshot-read' }>): void {
     const progress = this.#tracker.get(event.to)
     const transfer = progress?.transfer
     if (progress === undefined || transfer === undefined) return
     // Accept only the chunk that this transfer is waiting for. Any other chunk was read for an abandoned transfer.
     if (event.chunk !== transfer.reading || (transfer.meta ?? event.meta).index !== event.meta.index) return
-    if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.log.baseIndex)) {
+    if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.archive.baseIndex)) {
       // Abort the transfer, because the snapshot is empty or our log no longer has the entries after it. A later
       // attempt will get a newer snapshot.
       this.#abort(progress)
@@ -66,6 +63,7 @@ export class SnapshotSender {
     }
     transfer.meta ??= event.meta
     transfer.reading = undefined
+    transfer.contextBeforeChunk = this.#reads.context
     if (event.last) transfer.lastChunk = event.chunk
     this.#core.send({
       type: 'snapshot-chunk',
@@ -92,13 +90,13 @@ export class SnapshotSender {
       // Record that the follower has everything up to the snapshot's index. This is true even if the response belongs
       // to an earlier transfer.
       progress.acknowledge(response.index)
-      if (progress.state !== 'snapshot' || progress.match < this.#core.log.baseIndex) return false
+      if (progress.state !== 'snapshot' || progress.match < this.#core.archive.baseIndex) return false
       this.end(progress)
       progress.becomeReplicate()
       return true
     }
     if (transfer?.meta === undefined || transfer.meta.index !== response.index) return false
-    if (response.nextChunk > transfer.acknowledged) transfer.moved = true
+    transfer.hasReported = true
     // The acknowledged count can decrease, because a restarted follower loses the chunks it had received.
     transfer.acknowledged = response.nextChunk
     // Skip the chunks that the follower already has from an abandoned transfer. The newest of them is read again, to
@@ -108,22 +106,19 @@ export class SnapshotSender {
     return false
   }
 
-  /**
-   * Retransmits unacknowledged snapshot chunks. This happens at the heartbeat interval, and only while the follower
-   * responds to heartbeats.
-   */
+  /** Retransmits the chunks that were lost. It is called when the follower responds to a heartbeat. */
   retry(progress: Progress): void {
     const transfer = progress.transfer
     assert(transfer !== undefined, 'a follower in the snapshot state has a transfer')
-    if (!transfer.moved && transfer.reading === undefined) {
+    if (!transfer.hasReported && transfer.reading === undefined) {
       if (transfer.meta !== undefined && transfer.acknowledged > transfer.lastChunk)
         this.#inquire(progress, transfer.meta)
-      else {
+      else if (progress.readContext > transfer.contextBeforeChunk) {
         if (transfer.acknowledged > 0) mark('raft/snapshot-resumed')
         transfer.rewind()
       }
     }
-    transfer.moved = false
+    transfer.hasReported = false
     this.#readNextChunks(progress)
   }
 

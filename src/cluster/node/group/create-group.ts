@@ -84,6 +84,7 @@ export function createGroup(
   return new Group({
     ...dependencies,
     id: found.id,
+    budget: partition && dependencies.budget,
     electionTimeoutMs: config.electionTimeoutMs,
     lingerMs: config.lingerMs,
     storedClocks: options.storedClocks,

@@ -16,7 +16,8 @@ import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 export interface GroupDependencies extends HousekeepingDependencies {
   readonly log: Log
   readonly heartbeats: CoalescedHeartbeats
-  readonly budget: MemoryBudget
+  /** Undefined for the system group, whose share of the memory is reserved. */
+  readonly budget: MemoryBudget | undefined
   readonly diskGuard: DiskGuard
   readonly throttle: RebuildThrottle
   readonly searches: SearchQueue

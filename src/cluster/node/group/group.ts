@@ -1,6 +1,7 @@
 import { assert, unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
+import type { ArchiveEffect, ArchiveEvent } from '../../../protocols/raft/archive-protocol.ts'
 import { decodeMembershipChange } from '../../../protocols/raft/confchange/membership-codec.ts'
 import type { Effect } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
@@ -22,6 +23,7 @@ import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import { Housekeeping } from './housekeeping.ts'
+import { limitRetainedLog } from './log-retention.ts'
 import { MemberRequests } from './members/member-requests.ts'
 import { requestVersions } from './members/request-versions.ts'
 import { RequestServer } from './request-server.ts'
@@ -83,7 +85,7 @@ export class Group {
       findEnd: (found) => this.#server.findEnd(found),
       wake: dependencies.wake,
     })
-    this.#slab = dependencies.stateMachine.ownedRange.isPartition && new Slab()
+    this.#slab = dependencies.budget && new Slab()
     this.#tickTimer = new TickTimer(dependencies, (event) => this.#step(event))
     this.#snapshotReads = new SnapshotReads(dependencies)
     this.#time = new LeaderTime(dependencies.runtime, this.stateMachine, dependencies.wake, (resume) =>
@@ -98,8 +100,11 @@ export class Group {
       stateMachine: dependencies.stateMachine,
       storage: dependencies.storage,
       runtime: dependencies.runtime,
-      budget: dependencies.stateMachine.ownedRange.isPartition && dependencies.budget,
-      compact: (index, keepBytes) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
+      budget: dependencies.budget,
+      compact: (index, keepBytes) => {
+        const limits = limitRetainedLog(dependencies.log, dependencies.diskGuard.space)
+        this.#step({ type: 'archive', nowMs: this.#nowMs(), index, keepBytes, limits })
+      },
     })
     this.#transfers = new SnapshotTransfers({
       table: dependencies.table,
@@ -270,6 +275,7 @@ export class Group {
     this.#housekeeping.close()
     this.#server.close()
     this.#transfers.close()
+    this.#dependencies.log.retain(this.id, undefined)
   }
 
   /**
@@ -282,13 +288,13 @@ export class Group {
     return this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight)
   }
 
-  #step(event: RaftEvent): void {
+  #step(event: RaftEvent | ArchiveEvent): void {
     if (this.#isClosed) return
     assert(!this.#isStepping, 'the core takes one event at a time')
     this.#tickTimer.before(event)
     this.#isStepping = true
     this.#time.passed(event.nowMs)
-    const effects = this.raft.step(event)
+    const effects = this.raft.stepWithArchive(event)
     this.#isStepping = false
     for (const effect of effects) this.#carryOut(effect)
     if (this.raft.wantsTerm) this.#dependencies.wantsTerm?.()
@@ -296,7 +302,7 @@ export class Group {
     this.#dependencies.wake()
   }
 
-  #carryOut(effect: Effect): void {
+  #carryOut(effect: Effect | ArchiveEffect): void {
     const { router, log, observer } = this.#dependencies
     switch (effect.type) {
       case 'send':
@@ -341,6 +347,14 @@ export class Group {
         return this.#tickTimer.tickAt(effect.atMs)
       case 'compacted':
         return log.append({ group: this.id, compacted: { index: effect.index, term: effect.term } }, () => {})
+      case 'retain':
+        return log.retain(this.id, effect.afterIndex)
+      case 'read-archive': {
+        const { to, fromIndex, bytesMax } = effect
+        return log.read(this.id, fromIndex, bytesMax, (entries) =>
+          this.#step({ type: 'archive-read', nowMs: this.#nowMs(), to, fromIndex, entries }),
+        )
+      }
       case 'read-snapshot':
         return this.#transfers.read(effect.to, effect.index, effect.chunk)
       case 'snapshot-done':

@@ -2,20 +2,21 @@ import { assert } from '../../../foundation/assert.ts'
 import { type GroupId, type LogIndex, logIndex, type Term, term } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Extent } from './extent.ts'
 import type { LogRecord, RecoveredGroup } from './log.ts'
 
 /**
- * Consecutive log entries of one group that are still needed and are stored in one segment. `segment` is 0 while they
+ * Consecutive log entries of one group that are still needed and are stored in one extent. It is `GATHERING` while they
  * are in the batch that has not been written yet.
  */
 export interface Run {
-  segment: number
+  extent: Extent
   first: number
   last: number
   bytes: number
 }
 
-const GATHERING = 0
+const GATHERING: Extent = { segment: 0, startBytes: 0, endBytes: 0 }
 /** The approximate overhead of an entry: its header, and its share of record headers and padding. */
 const ENTRY_BYTES = 16
 
@@ -38,7 +39,14 @@ export class LiveRecords {
   readonly groups = new Map<GroupId, GroupRecords>()
   readonly #runsOf = new Map<number, number>()
   #gathering: { readonly records: GroupRecords; readonly run: Run }[] = []
+  #compactedGathering: Run[] = []
   #liveBytes = 0
+  readonly #compacted: (group: GroupId, run: Run) => void
+
+  /** `compacted` receives the entries that a compaction drops. If they are not written yet, their run is placed later. */
+  constructor(compacted: (group: GroupId, run: Run) => void) {
+    this.#compacted = compacted
+  }
 
   /** The approximate size of the live entries. When part of a run is dropped, its proportional share is subtracted. */
   get liveBytes(): number {
@@ -49,21 +57,21 @@ export class LiveRecords {
     return this.#runsOf.has(segment)
   }
 
-  restore(recovered: RecoveredGroup, segmentOf: (index: number) => number): void {
+  restore(recovered: RecoveredGroup, extentOf: (index: number) => Extent): void {
     const records = this.#of(recovered.group)
     records.hardState = recovered.hardState
     records.base = recovered.base
     records.last = recovered.entries.at(-1)?.index ?? recovered.base.index
     for (const entry of recovered.entries) {
-      const segment = segmentOf(entry.index)
+      const extent = extentOf(entry.index)
       const bytes = entry.data.length + ENTRY_BYTES
       const run = records.runs.at(-1)
-      if (run?.segment === segment) {
+      if (run?.extent === extent) {
         run.last = entry.index
         run.bytes += bytes
       } else {
-        records.runs.push({ segment, first: entry.index, last: entry.index, bytes })
-        this.#hold(segment)
+        records.runs.push({ extent, first: entry.index, last: entry.index, bytes })
+        this.#hold(extent)
       }
       this.#liveBytes += bytes
     }
@@ -90,7 +98,7 @@ export class LiveRecords {
     assert(first > records.base.index, 'entries come after the base of the log')
     assert(first <= records.last + 1, 'entries leave no hole in the log')
     if (first <= records.last) this.#cutFrom(records, first)
-    this.#add(records, { segment: GATHERING, first, last, bytes: bytesOf(entries) }, records.runs.length)
+    this.#add(records, { extent: GATHERING, first, last, bytes: bytesOf(entries) }, records.runs.length)
     records.last = last
   }
 
@@ -100,7 +108,7 @@ export class LiveRecords {
     const first = entries[0]!.index
     const last = entries.at(-1)!.index
     const at = records.runs.findIndex(
-      (run) => run.segment === segment && run.first <= first && last <= run.last,
+      (run) => run.extent.segment === segment && run.first <= first && last <= run.last,
     )
     const run = records.runs[at]
     assert(run !== undefined, 'what is rewritten is needed')
@@ -114,22 +122,23 @@ export class LiveRecords {
       this.#add(records, part, place === -1 ? records.runs.length : place)
     }
     const place = records.runs.findIndex((other) => other.first > first)
-    const moved = { segment: GATHERING, first, last, bytes: bytesOf(entries) }
+    const moved = { extent: GATHERING, first, last, bytes: bytesOf(entries) }
     this.#add(records, moved, place === -1 ? records.runs.length : place)
   }
 
   /** The runs of a group's live entries in `segment`. */
   runsIn(group: GroupId, segment: number): readonly Run[] {
-    return this.groups.get(group)?.runs.filter((run) => run.segment === segment) ?? []
+    return this.groups.get(group)?.runs.filter((run) => run.extent.segment === segment) ?? []
   }
 
-  /** Records that the entries of the pending batch are being written to `segment`. */
-  place(segment: number): void {
+  /** Records that the entries of the pending batch are being written to `extent`. */
+  place(extent: Extent): void {
+    for (const run of this.#compactedGathering.splice(0)) run.extent = extent
     for (const { records, run } of this.#gathering) {
-      if (run.segment !== GATHERING || run.last < run.first) continue
+      if (run.extent !== GATHERING || run.last < run.first) continue
       this.#release(GATHERING)
-      run.segment = segment
-      this.#hold(segment)
+      run.extent = extent
+      this.#hold(extent)
       this.#join(records, run)
     }
     this.#gathering = []
@@ -146,29 +155,29 @@ export class LiveRecords {
 
   #add(records: GroupRecords, run: Run, at: number): void {
     const before = records.runs[at - 1]
-    if (run.segment === GATHERING && at === records.runs.length && before?.segment === GATHERING) {
+    if (run.extent === GATHERING && at === records.runs.length && before?.extent === GATHERING) {
       before.last = run.last
       before.bytes += run.bytes
     } else {
       records.runs.splice(at, 0, run)
-      this.#hold(run.segment)
-      if (run.segment === GATHERING) this.#gathering.push({ records, run })
+      this.#hold(run.extent)
+      if (run.extent === GATHERING) this.#gathering.push({ records, run })
     }
     this.#liveBytes += run.bytes
   }
 
   /**
-   * Merges a run of consecutive entries into the previous run if both are in the same segment, so that there are few
+   * Merges a run of consecutive entries into the previous run if both are in the same extent, so that there are few
    * runs to track.
    */
   #join(records: GroupRecords, run: Run): void {
-    const at = records.runs.indexOf(run)
+    const at = records.runs.lastIndexOf(run)
     const before = records.runs[at - 1]
-    if (before === undefined || before.segment !== run.segment || before.last + 1 !== run.first) return
+    if (before === undefined || before.extent !== run.extent || before.last + 1 !== run.first) return
     before.last = run.last
     before.bytes += run.bytes
     records.runs.splice(at, 1)
-    this.#release(run.segment)
+    this.#release(run.extent)
   }
 
   #cutFrom(records: GroupRecords, index: number): void {
@@ -184,6 +193,9 @@ export class LiveRecords {
 
   #cutThrough(records: GroupRecords, index: number): void {
     for (let run = records.runs[0]; run !== undefined && run.first <= index; run = records.runs[0]) {
+      const dropped = share(run, run.first, Math.min(run.last, index))
+      if (dropped.extent === GATHERING) this.#compactedGathering.push(dropped)
+      this.#compacted(records.group, dropped)
       if (run.last > index) {
         this.#resize(run, index + 1, run.last)
         return
@@ -203,15 +215,15 @@ export class LiveRecords {
 
   #drop(run: Run): void {
     this.#liveBytes -= run.bytes
-    this.#release(run.segment)
+    this.#release(run.extent)
     run.last = run.first - 1
   }
 
-  #hold(segment: number): void {
+  #hold({ segment }: Extent): void {
     this.#runsOf.set(segment, (this.#runsOf.get(segment) ?? 0) + 1)
   }
 
-  #release(segment: number): void {
+  #release({ segment }: Extent): void {
     const runs = this.#runsOf.get(segment)
     assert(runs !== undefined, 'only what is held is released')
     if (runs === 1) this.#runsOf.delete(segment)
@@ -221,7 +233,7 @@ export class LiveRecords {
 
 function share(run: Run, first: number, last: number): Run {
   const bytes = Math.round((run.bytes * (last - first + 1)) / (run.last - run.first + 1))
-  return { segment: run.segment, first, last, bytes }
+  return { extent: run.extent, first, last, bytes }
 }
 
 function bytesOf(entries: readonly Entry[]): number {

@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import { logIndex } from '../../../foundation/ids.ts'
+import type { Entry } from '../../../protocols/raft/entry.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { entries, group, hardState, openTestLog, place, type TestLog } from '../testing/log-harness.ts'
 import { MemoryDisk } from '../testing/memory-disk.ts'
@@ -111,4 +113,38 @@ test('after any crash, recovery finds everything that was acknowledged, and only
       disk.losePower()
     }
   }
+})
+
+test('retained entries read back as they were when they were compacted, also after rewrites and restarts', async () => {
+  let readCount = 0
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const random = new SeededRandom(seed)
+    const disk = new MemoryDisk()
+    let state: State = new Map()
+    for (let life = 0; life < 3; life++) {
+      const opened = await openTestLog(disk, { segmentBytes: 4096 })
+      expect(show(plain(opened)), `seed ${seed}, life ${life}`).toBe(show(state))
+      const retained: Entry[] = []
+      opened.log.retain(group(1), logIndex(0))
+      for (let step = 0; step < 120; step++) {
+        const record = drawRecord(random, state)
+        const compactedIndex = record.group === 1 ? (record.compacted?.index ?? 0) : 0
+        retained.push(...(state.get(1) ?? empty).entries.filter(({ index }) => index <= compactedIndex))
+        state = apply(state, record)
+        const appended = opened.append(record)
+        if (random.next() < 0.5) await appended
+        if (retained.length === 0 || random.next() < 0.5) continue
+        const at = random.next() < 0.5 ? retained.length - 1 : random.integer(0, retained.length - 1)
+        const read = await new Promise<readonly Entry[]>((done) =>
+          opened.log.read(group(1), retained[at]!.index, 1_000, done),
+        )
+        expect(read, `seed ${seed}`).toEqual(retained.slice(at, at + Math.max(1, read.length)))
+        readCount++
+      }
+      await opened.append({ group: group(1) })
+      expect(opened.aborted).toEqual([])
+      disk.killProcess()
+    }
+  }
+  expect(readCount).toBeGreaterThan(SEEDS * 20)
 })

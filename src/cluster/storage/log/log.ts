@@ -34,7 +34,21 @@ export interface RecoveredGroup {
  */
 export interface Log {
   append(record: LogRecord, done: () => void): void
-  /** The total size of the retained segments. */
+  /**
+   * Keeps a group's entries after `afterIndex` readable once they are compacted, until the next call or a restart. With
+   * undefined, keeps none.
+   */
+  retain(group: GroupId, afterIndex: LogIndex | undefined): void
+  /** Gives up the oldest retained entries, until the segments that are kept only for such entries fit in this size. */
+  limitRetained(bytesMax: number): void
+  /**
+   * Reads retained entries from `fromIndex` on: one, and further ones that fit in `bytesMax`. Calls back without entries
+   * if that index is not retained, and not at all once the log is closing.
+   */
+  read(group: GroupId, fromIndex: LogIndex, bytesMax: number, done: (entries: readonly Entry[]) => void): void
+  /** The size of the segments that are kept only for retained entries. */
+  readonly retainedBytes: number
+  /** The total size of the segments. */
   readonly sizeBytes: number
   /** When the write in flight began, or else when the oldest unsynced record was appended; undefined if there is none. */
   readonly waitingSinceMs: number | undefined

@@ -34,6 +34,20 @@ export interface RecordVisitor {
   released(segment: number): void
 }
 
+/** A visitor that passes on appended and rewritten entries, and ignores all other records. */
+export function entryVisitor(entries: RecordVisitor['entries']): RecordVisitor {
+  const ignore = (): void => {}
+  return {
+    entries,
+    rewritten: entries,
+    hardState: ignore,
+    reset: ignore,
+    compacted: ignore,
+    restated: ignore,
+    released: ignore,
+  }
+}
+
 const kinds: readonly EntryKind[] = ['command', 'membership', 'no-op']
 
 /** The body passed its checksum but cannot be parsed, so a faulty or newer program wrote it. */

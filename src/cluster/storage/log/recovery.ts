@@ -217,7 +217,7 @@ class Recovery {
         throw corrupt(path, at, `batch ${this.#nextBatch}`, `batch ${batch.sequence}`) // @F, @G
       }
       try {
-        this.#replay.play(header.sequence, batch.body)
+        this.#replay.play(batch)
       } catch (error) {
         if (error instanceof MalformedBatchError)
           throw corrupt(path, at, `batch ${batch.sequence}`, error.message)

@@ -1,6 +1,8 @@
 import { type GroupId, type LogIndex, logIndex, type Term, term } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Batch } from './batch.ts'
+import { type Extent, extentAt } from './extent.ts'
 import type { RecoveredGroup } from './log.ts'
 import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
 
@@ -10,14 +12,15 @@ import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
  */
 export class Replay implements RecordVisitor {
   readonly #groups = new Map<GroupId, ReplayedGroup>()
-  #segment = 0
+  #extent: Extent | undefined
   /**
    * The oldest segment that the log still needs, according to the replayed records. Earlier ones may have been deleted.
    */
   oldestNeeded = 1
 
-  play(segment: number, body: Uint8Array): void {
-    this.#segment = segment
+  play({ segment, offsetBytes, endBytes, body }: Batch): void {
+    this.#extent = extentAt(this.#extent, segment, offsetBytes)
+    this.#extent.endBytes = endBytes
     decodeBatch(body, this)
   }
 
@@ -34,12 +37,12 @@ export class Replay implements RecordVisitor {
 
   compacted(group: GroupId, index: LogIndex, inTerm: Term): void {
     const replayed = this.#of(group)
-    if (index > replayed.base.index) replayed.base = { index, term: inTerm }
+    if (index > replayed.base.index) replayed.compact({ index, term: inTerm })
   }
 
   restated(group: GroupId, base: { readonly index: LogIndex; readonly term: Term }, last: LogIndex): void {
     const replayed = this.#of(group)
-    replayed.base = base
+    replayed.compact(base)
     replayed.last = last
     replayed.truncate(last + 1)
   }
@@ -47,13 +50,13 @@ export class Replay implements RecordVisitor {
   entries(group: GroupId, entries: readonly Entry[]): void {
     const replayed = this.#of(group)
     replayed.truncate(entries[0]!.index)
-    for (const entry of entries) replayed.put(entry, this.#segment)
+    for (const entry of entries) replayed.put(entry, this.#extent!)
     replayed.last = entries.at(-1)!.index
   }
 
   rewritten(group: GroupId, entries: readonly Entry[]): void {
     const replayed = this.#of(group)
-    for (const entry of entries) replayed.put(entry, this.#segment)
+    for (const entry of entries) replayed.put(entry, this.#extent!)
   }
 
   released(segment: number): void {
@@ -88,7 +91,7 @@ export class Replay implements RecordVisitor {
 
 interface Slot {
   readonly entry: Entry
-  readonly segment: number
+  readonly extent: Extent
 }
 
 export class ReplayedGroup implements RecoveredGroup {
@@ -105,11 +108,17 @@ export class ReplayedGroup implements RecoveredGroup {
     this.group = group
   }
 
+  /** Forgets compacted entries at once, because segments that were retained for a follower may exceed the memory. */
+  compact(base: ReplayedGroup['base']): void {
+    this.base = base
+    this.#first += this.slots.splice(0, base.index + 1 - this.#first).length
+  }
+
   truncate(from: number): void {
     if (from - this.#first < this.slots.length) this.slots.length = Math.max(0, from - this.#first)
   }
 
-  put(entry: Entry, segment: number): void {
+  put(entry: Entry, extent: Extent): void {
     if (this.slots.length === 0) this.#first = entry.index
     if (entry.index < this.#first) {
       this.slots = [...new Array<undefined>(this.#first - entry.index).fill(undefined), ...this.slots]
@@ -117,15 +126,15 @@ export class ReplayedGroup implements RecoveredGroup {
     }
     const at = entry.index - this.#first
     while (this.slots.length < at) this.slots.push(undefined)
-    this.slots[at] = { entry, segment }
+    this.slots[at] = { entry, extent }
   }
 
   at(index: number): Entry | undefined {
     return this.slots[index - this.#first]?.entry
   }
 
-  segmentOf(index: number): number {
-    return this.slots[index - this.#first]!.segment
+  extentOf(index: number): Extent {
+    return this.slots[index - this.#first]!.extent
   }
 
   /**

@@ -2,8 +2,8 @@ import type { GroupId } from '../../../foundation/ids.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import { BATCH_HEADER_BYTES, batchLength, readBatch } from './batch.ts'
-import type { LiveRecords } from './live-records.ts'
-import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
+import type { LiveRecords, Run } from './live-records.ts'
+import { decodeBatch, entryVisitor } from './record-decoder.ts'
 import { alignToSector, SECTOR_BYTES, segmentName } from './segment.ts'
 
 /** Bytes of a segment read at a time. Parsing a larger piece would block the event loop for too long. */
@@ -23,8 +23,11 @@ export function readNeededEntries(
   done: (error: Error | undefined, needed: NeededEntries) => void,
 ): void {
   const path = `${directory}/${segmentName(segment)}`
-  const collector = new Collector(live, segment)
-  const failed = (error: Error): void => done(error, collector.needed)
+  const needed: NeededEntries = new Map()
+  const collector = entryVisitor((group, entries) =>
+    collect(needed, group, entries, live.runsIn(group, segment)),
+  )
+  const failed = (error: Error): void => done(error, needed)
   disk.open(path, { create: false }, (openError, file) => {
     if (openError !== undefined) return failed(openError)
     readPiece(file, SECTOR_BYTES, PIECE_BYTES)
@@ -51,45 +54,28 @@ export function readNeededEntries(
       if (isCut || isLonger)
         return readPiece(file, at + offset, Math.max(PIECE_BYTES, alignToSector(claimed ?? 0)))
       file.close((closeError) => closeError !== undefined && failed(closeError))
-      done(undefined, collector.needed)
+      done(undefined, needed)
     })
   }
 }
 
-class Collector implements RecordVisitor {
-  readonly needed: NeededEntries = new Map()
-  readonly #live: LiveRecords
-  readonly #segment: number
-
-  constructor(live: LiveRecords, segment: number) {
-    this.#live = live
-    this.#segment = segment
-  }
-
-  entries(group: GroupId, entries: readonly Entry[]): void {
-    const runs = this.#live.runsIn(group, this.#segment)
-    for (const { first, last } of runs) {
-      for (const entry of entries) {
-        if (entry.index < first || entry.index > last) continue
-        let kept = this.needed.get(group)
-        if (kept === undefined) {
-          kept = new Map()
-          this.needed.set(group, kept)
-        }
-        // Overwrite any earlier entry with this index, because the later one in a segment wins. Copy the data, so that
-        // the read buffer can be garbage-collected.
-        kept.set(entry.index, { ...entry, data: entry.data.slice() })
+function collect(
+  needed: NeededEntries,
+  group: GroupId,
+  entries: readonly Entry[],
+  runs: readonly Run[],
+): void {
+  for (const { first, last } of runs) {
+    for (const entry of entries) {
+      if (entry.index < first || entry.index > last) continue
+      let kept = needed.get(group)
+      if (kept === undefined) {
+        kept = new Map()
+        needed.set(group, kept)
       }
+      // Overwrite any earlier entry with this index, because the later one in a segment wins. Copy the data, so that
+      // the read buffer can be garbage-collected.
+      kept.set(entry.index, { ...entry, data: entry.data.slice() })
     }
   }
-
-  rewritten(group: GroupId, entries: readonly Entry[]): void {
-    this.entries(group, entries)
-  }
-
-  hardState(): void {}
-  reset(): void {}
-  compacted(): void {}
-  restated(): void {}
-  released(): void {}
 }

@@ -1,6 +1,6 @@
 import { assert } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import type { GroupId } from '../../../foundation/ids.ts'
+import type { GroupId, LogIndex } from '../../../foundation/ids.ts'
 import { mark } from '../../../foundation/marks.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Clock } from '../../../runtime/clock.ts'
@@ -8,10 +8,13 @@ import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import type { Random } from '../../../runtime/random.ts'
 import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch.ts'
 import { BatchBuffer, BODY_AT } from './batch-buffer.ts'
+import { type Extent, extentAt } from './extent.ts'
+import { ExtentReader } from './extent-reader.ts'
 import { LiveRecords } from './live-records.ts'
 import type { Log, LogRecord } from './log.ts'
 import { encodeRecord, encodeReleased, encodeRestated, encodeRewritten } from './record-encoder.ts'
 import type { RecoveredLog } from './recovery.ts'
+import { RetainedEntries } from './retained-entries.ts'
 import { type NeededEntries, readNeededEntries } from './rewrite.ts'
 import { type LogOwner, SECTOR_BYTES, segmentName, writeSegmentHeader } from './segment.ts'
 import { prepareSegment, type SpareSegment } from './spare-segment.ts'
@@ -48,10 +51,13 @@ const SLACK_SEGMENTS = 4
  */
 export class SegmentedLog implements Log {
   readonly #options: SegmentedLogOptions
-  readonly #live = new LiveRecords()
+  readonly #retained = new RetainedEntries()
+  readonly #live = new LiveRecords((group, run) => this.#retained.compacted(group, run))
+  readonly #reader: ExtentReader
   /** Sizes of used segments, oldest first. */
   readonly #segments = new Map<number, number>()
   #active: ActiveSegment | undefined
+  #extent: Extent | undefined
   #nextSegment: number
   #nextBatch: number
   /** The oldest needed segment, as recorded in the latest batch. That batch may not be durable yet. */
@@ -62,6 +68,7 @@ export class SegmentedLog implements Log {
   #gathering = new BatchBuffer()
   #writing = new BatchBuffer()
   #gatheringDone: (() => void)[] = []
+  #writingDone: (() => void)[] = []
   #gatheringSinceMs: number | undefined
   #writingSinceMs: number | undefined
   #lastSyncMs = 0
@@ -77,8 +84,17 @@ export class SegmentedLog implements Log {
 
   constructor(options: SegmentedLogOptions, recovered: RecoveredLog, spare: SpareSegment | undefined) {
     this.#options = options
+    this.#reader = new ExtentReader({
+      disk: options.disk,
+      directory: options.directory,
+      failed: (error) => this.#abort('cannot read a segment of the log', error),
+      onIdle: () => {
+        this.#removeReleased()
+        this.#finishClose()
+      },
+    })
     for (const { sequence, sizeBytes } of recovered.segments) this.#segments.set(sequence, sizeBytes)
-    for (const group of recovered.groups) this.#live.restore(group, (index) => group.segmentOf(index))
+    for (const group of recovered.groups) this.#live.restore(group, (index) => group.extentOf(index))
     const { active } = recovered
     if (active !== undefined) {
       const { sequence, salt } = active.header
@@ -99,6 +115,10 @@ export class SegmentedLog implements Log {
     return size
   }
 
+  get retainedBytes(): number {
+    return this.#retainedSegments().reduce((sum, sequence) => sum + this.#segments.get(sequence)!, 0)
+  }
+
   get waitingSinceMs(): number | undefined {
     return this.#writingSinceMs ?? this.#gatheringSinceMs
   }
@@ -114,6 +134,26 @@ export class SegmentedLog implements Log {
     this.#pending(done)
   }
 
+  retain(group: GroupId, afterIndex: LogIndex | undefined): void {
+    this.#retained.retain(group, afterIndex)
+    this.#removeReleased()
+  }
+
+  limitRetained(bytesMax: number): void {
+    while (this.retainedBytes > bytesMax) this.#retained.giveUp(Math.min(...this.#retainedSegments()))
+    this.#removeReleased()
+  }
+
+  read(group: GroupId, first: LogIndex, bytesMax: number, done: (entries: readonly Entry[]) => void): void {
+    // The entries may have been rewritten into a batch that is not durable yet.
+    this.#afterPendingWrites(() => {
+      if (this.#closed !== undefined) return
+      const run = this.#retained.runOf(group, first)
+      if (run === undefined) done([])
+      else this.#reader.read({ extent: run.extent, group, first, last: run.last, bytesMax, done })
+    })
+  }
+
   /** Writes the first segment of a new log, which marks the log as existing. */
   begin(done: () => void): void {
     this.#pending(done)
@@ -122,6 +162,7 @@ export class SegmentedLog implements Log {
   close(done: () => void): void {
     assert(this.#closed === undefined, 'a log is closed once')
     this.#closed = done
+    this.#reader.stop()
     this.#finishClose()
   }
 
@@ -136,6 +177,12 @@ export class SegmentedLog implements Log {
     })
   }
 
+  #afterPendingWrites(run: () => void): void {
+    if (this.#gatheringDone.length > 0) this.#gatheringDone.push(run)
+    else if (this.#isWriting) this.#writingDone.push(run)
+    else this.#options.soon(run)
+  }
+
   #write(): void {
     if (this.#isWriting || this.#failed || this.#gatheringDone.length === 0) return
     const batch = this.#gathering
@@ -143,7 +190,9 @@ export class SegmentedLog implements Log {
     if (isRoll && this.#spare === undefined) return this.#prepare()
     if (isRoll) this.#roll(batch)
     const active = this.#active!
-    this.#live.place(active.sequence)
+    const extent = extentAt(this.#extent, active.sequence, active.endBytes)
+    this.#extent = extent
+    this.#live.place(extent)
     this.#stateReleased(batch)
 
     const { salt, sequence, endBytes } = active
@@ -164,6 +213,7 @@ export class SegmentedLog implements Log {
     active.endBytes = offset + (end - from)
     this.#gathering = this.#writing
     this.#writing = batch
+    this.#writingDone = done
     this.#gatheringDone = []
     this.#gatheringSinceMs = undefined
     const beganMs = this.#options.clock.monotonicMs()
@@ -172,6 +222,7 @@ export class SegmentedLog implements Log {
     active.file.writeSynced(offset, batch.bytes.subarray(from, end), (error) => {
       if (error !== undefined) return this.#abort(`cannot write to the log, ${active.file.path}`, error)
       batch.clear(BUFFER_BYTES_MAX)
+      extent.endBytes = active.endBytes
       this.#segments.set(active.sequence, active.file.sizeBytes)
       this.#releasedBefore = releasedBefore
       this.#isWriting = false
@@ -224,6 +275,7 @@ export class SegmentedLog implements Log {
     const oldest = this.#oldestNeeded()
     if (oldest === this.#statedOldest) return
     this.#statedOldest = oldest
+    this.#retained.refresh()
     encodeReleased(batch, oldest)
   }
 
@@ -234,10 +286,25 @@ export class SegmentedLog implements Log {
     return this.#active!.sequence
   }
 
+  /** The released segments that retained entries keep on the disk. */
+  #retainedSegments(): number[] {
+    return [...this.#retained.segments].filter(
+      (sequence) => sequence < this.#releasedBefore && this.#segments.has(sequence),
+    )
+  }
+
+  #oldestRemovable(): number | undefined {
+    for (const sequence of this.#segments.keys()) {
+      if (sequence >= this.#releasedBefore) break
+      if (!this.#retained.segments.has(sequence) && !this.#reader.needs(sequence)) return sequence
+    }
+    return undefined
+  }
+
   #removeReleased(): void {
     if (this.#isRemoving || this.#failed) return
-    const oldest = this.#segments.keys().next().value
-    if (oldest === undefined || oldest >= this.#releasedBefore) return
+    const oldest = this.#oldestRemovable()
+    if (oldest === undefined) return
     this.#isRemoving = true
     const { disk, directory } = this.#options
     disk.remove(`${directory}/${segmentName(oldest)}`, (error) => {
@@ -270,7 +337,7 @@ export class SegmentedLog implements Log {
     if (this.#isRewriting || this.#failed || this.#closed !== undefined) return
     const bound = 2 * this.#live.liveBytes + SLACK_SEGMENTS * this.#options.segmentBytes
     const oldest = this.#oldestNeeded()
-    if (this.sizeBytes <= bound || oldest === this.#active!.sequence) return
+    if (this.sizeBytes - this.retainedBytes <= bound || oldest === this.#active!.sequence) return
     if (!this.#live.isNeeded(oldest)) return
     this.#isRewriting = true
     mark('storage/segment-rewritten')
@@ -314,7 +381,8 @@ export class SegmentedLog implements Log {
   }
 
   #finishClose(): void {
-    const busy = this.#isWriting || this.#isPreparing || this.#isRemoving || this.#isRewriting
+    const busy =
+      this.#isWriting || this.#isPreparing || this.#isRemoving || this.#isRewriting || this.#reader.isBusy
     if (this.#closed === undefined || busy || this.#gatheringDone.length > 0 || this.#failed) return
     const done = this.#closed
     const files = [this.#active?.file, this.#spare?.file].filter((file) => file !== undefined)

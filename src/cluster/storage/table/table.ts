@@ -114,4 +114,6 @@ export interface DiskSpace {
   /** The rest of the space of deleted rows, which new rows can use, but the log cannot. */
   readonly reusableBytes?: number
   readonly sizeBytes: number
+  /** The size of the rows of all tables on this disk. */
+  readonly tablesBytes?: number
 }

@@ -1,5 +1,6 @@
 import { assert, unreachable } from '../../../foundation/assert.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
+import type { ArchiveEvent, ArchiveLimits } from '../archive-protocol.ts'
 import type { RaftConfig } from '../config.ts'
 import type { Effect, Role } from '../effect.ts'
 import type { RaftEvent } from '../event.ts'
@@ -15,8 +16,10 @@ export type Answer = Extract<Effect, { type: 'proposed' | 'refused' | 'read' }>
 export interface ClusterOptions {
   readonly voters?: number
   readonly config?: Partial<RaftConfig>
+  /** If set, the nodes keep compacted entries in their log files for lagging followers. */
+  readonly archiveLimits?: ArchiveLimits | undefined
   /** Called with the effects of each step. */
-  readonly observe?: (node: TestNode, event: RaftEvent, effects: readonly Effect[]) => void
+  readonly observe?: (node: TestNode, event: RaftEvent | ArchiveEvent, effects: readonly Effect[]) => void
 }
 
 /**
@@ -72,11 +75,15 @@ export class Cluster {
     return [...this.nodes.values()].map((node) => node.raft.role)
   }
 
-  step(id: number, event: RaftEvent): readonly Effect[] {
+  step(id: number, event: RaftEvent | ArchiveEvent): readonly Effect[] {
     const node = this.node(id)
     if (!node.isUp) return []
     const before = this.safety.before(node)
-    const effects = node.raft.step(event)
+    const effects: Effect[] = []
+    for (const effect of node.raft.stepWithArchive(event)) {
+      if (effect.type === 'retain' || effect.type === 'read-archive') node.archive.carryOut(effect)
+      else effects.push(effect)
+    }
     for (const effect of effects) this.#carryOut(node, effect)
     this.safety.after(node, before, effects)
     this.#options.observe?.(node, event, effects)
@@ -121,7 +128,14 @@ export class Cluster {
   compact(id: number, keepBytes = 0): void {
     const node = this.node(id)
     node.flushTable()
-    this.step(id, { type: 'compact', nowMs: this.nowMs, index: node.disk.table.index, keepBytes })
+    const limits = this.#options.archiveLimits
+    const event = { nowMs: this.nowMs, index: node.disk.table.index, keepBytes }
+    const before = node.raft.entriesAfter(node.raft.base)
+    this.step(
+      id,
+      limits === undefined ? { ...event, type: 'compact' } : { ...event, type: 'archive', limits },
+    )
+    node.archive.compacted(before.filter(({ index }) => index <= node.raft.base.index))
   }
 
   persist(id: number, count?: number): void {
@@ -131,7 +145,7 @@ export class Cluster {
 
   workOnTable(id: number): boolean {
     const node = this.node(id)
-    const answer = node.workOnTable(this.nowMs)
+    const answer = node.archive.read(this.nowMs) ?? node.workOnTable(this.nowMs)
     if (answer === undefined) return false
     if (answer.type === 'snapshot-installed') this.safety.applied(node)
     this.step(id, answer)

@@ -18,6 +18,7 @@ export interface ScheduleReport {
   readonly elections: number
   readonly committed: number
   readonly snapshots: number
+  readonly archiveReads: number
   readonly memberships: number
   readonly reads: number
   readonly crashes: number
@@ -33,7 +34,7 @@ const NODES_MAX = 6
 export function runSchedule(seed: number, steps: number): ScheduleReport {
   const random = seeded(seed)
   const pick = (count: number) => Math.floor(random() * count)
-  const count = { elections: 0, snapshots: 0, memberships: 0, reads: 0, crashes: 0 }
+  const count = { elections: 0, snapshots: 0, archiveReads: 0, memberships: 0, reads: 0, crashes: 0 }
   const cluster = new Cluster({
     voters: [1, 3, 3, 3, 4, 5][pick(6)]!,
     config: {
@@ -44,7 +45,13 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
       uncommittedBytesMax: [200, 10_000][pick(2)]!,
       durableProgressTimeoutMs: [400, 5_000][pick(2)]!,
     },
-    observe: (_, __, effects) => {
+    archiveLimits: [
+      undefined,
+      { snapshotBytes: 0, silentMsMax: 500 },
+      { snapshotBytes: 2_000, silentMsMax: 5_000 },
+    ][pick(3)],
+    observe: (_, event, effects) => {
+      if (event.type === 'archive-read') count.archiveReads++
       for (const effect of effects) {
         if (effect.type === 'role' && effect.role === 'leader') count.elections++
         if (effect.type === 'install-snapshot') count.snapshots++
@@ -134,6 +141,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
       },
     ],
     [compactWeight, () => cluster.compact(anyNode(), pick(3) * 60)],
+    [compactWeight / 6, () => cluster.node(someLeader()).archive.giveUp(pick(5))],
     [
       changeWeight,
       () => {

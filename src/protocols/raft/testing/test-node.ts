@@ -7,6 +7,7 @@ import type { RaftEvent } from '../event.ts'
 import type { SnapshotMeta } from '../message.ts'
 import { Raft } from '../raft.ts'
 import { SNAPSHOT_CHUNKS, snapshotChunk, type TestTable, tableFromChunks } from './state-machine.ts'
+import { TestArchive } from './test-archive.ts'
 
 type EffectOf<Type extends Effect['type']> = Extract<Effect, { type: Type }>
 type LogWrite = EffectOf<'persist'> | EffectOf<'compacted'>
@@ -72,6 +73,7 @@ export class TestNode {
   readonly config: RaftConfig
   readonly disk: TestDisk
   raft: Raft
+  archive = new TestArchive()
   isUp = true
   /** The in-memory state machine. It includes applied entries that may not have been flushed to disk. */
   table: TestTable
@@ -98,6 +100,7 @@ export class TestNode {
     this.isUp = false
     this.logWrites.length = 0
     this.tableWork.length = 0
+    this.archive = new TestArchive()
     this.#opened.clear()
     this.#receiving = undefined
   }

@@ -26,6 +26,10 @@ export class Progress {
   probeSent = false
   /** The snapshot transfer in progress. Set only in the `snapshot` state. */
   transfer: SnapshotTransfer | undefined
+  /** Whether the member was sent a snapshot, and has not yet caught up with the entries that follow it. */
+  isRebuilding = false
+  /** The first index of the archived entries that the host is reading for this member. */
+  readingFrom: number | undefined
   /** When the last message of this term arrived from the member. */
   lastHeardMs: number
   /** The ID of the newest round of reads for which this member has confirmed our leadership in this term. */
@@ -75,6 +79,7 @@ export class Progress {
     this.#leave()
     this.state = 'snapshot'
     this.transfer = transfer
+    this.isRebuilding = true
   }
 
   /** Records that the member has all entries up to `index`. Returns whether `match` advanced. */

@@ -20,8 +20,10 @@ export class SnapshotTransfer {
   reading: number | undefined
   /** The last chunk's position, once it was read. */
   lastChunk = Number.POSITIVE_INFINITY
-  /** Whether the transfer has made progress since the last retry check. */
-  moved = true
+  /** Whether the follower has reported on this snapshot since the last retry check. */
+  hasReported = true
+  /** The context of the last heartbeat that was sent before the latest chunk. */
+  contextBeforeChunk = 0
 
   /**
    * The next chunk to request from the host. Undefined while a read is pending, the window is full, or no chunk is

@@ -48,10 +48,7 @@ export class Admission {
    */
   #check(bytes: Uint8Array): Command | undefined {
     const { stateMachine, table, storage, budget } = this.#dependencies
-    if (
-      table.unflushedBytes >= storage.unflushedBytesMax ||
-      (stateMachine.ownedRange.isPartition && budget.isFull)
-    ) {
+    if (table.unflushedBytes >= storage.unflushedBytesMax || budget?.isFull === true) {
       const message = 'the table has fallen behind the log: slow down'
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }

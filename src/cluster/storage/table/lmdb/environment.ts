@@ -87,6 +87,7 @@ export function diskSpaceOf(database: Database, directory: string): DiskSpace | 
     freeBytes: diskBytes + Math.min(diskBytes, deletedBytes),
     reusableBytes: Math.max(0, deletedBytes - diskBytes),
     sizeBytes: disk.blocks * disk.bsize,
+    tablesBytes: used * pages.pageSize,
   }
 }
 

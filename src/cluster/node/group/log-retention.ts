@@ -1,0 +1,18 @@
+import type { ArchiveLimits } from '../../../protocols/raft/archive-protocol.ts'
+import type { Log } from '../../storage/log/log.ts'
+import type { DiskSpace } from '../../storage/table/table.ts'
+
+/** Long enough for a restart or an upgrade of a machine. */
+const SILENT_MS_MAX = 5 * 60_000
+/** The log that may be retained in addition to the size of the tables, for the writes during a snapshot of a small store. */
+const RETAINED_EXTRA_BYTES = 1 << 30
+
+/**
+ * Bounds the log files that this node keeps for lagging followers, over all its groups, and returns the limits for each
+ * follower. The files never take more than a third of the space that would be free without them.
+ */
+export function limitRetainedLog(log: Log, space: DiskSpace | undefined): ArchiveLimits {
+  const { tablesBytes = 0, freeBytes = Number.POSITIVE_INFINITY } = space ?? {}
+  log.limitRetained(Math.min(tablesBytes + RETAINED_EXTRA_BYTES, (freeBytes + log.retainedBytes) / 3))
+  return { snapshotBytes: tablesBytes, silentMsMax: SILENT_MS_MAX }
+}

@@ -1,0 +1,46 @@
+import type { LogIndex, NodeId } from '../../foundation/ids.ts'
+import type { Entry } from './entry.ts'
+
+/**
+ * The events of a host that can read compacted entries back from its log files. They are not part of `dure/raft`,
+ * because hosts switch over its events and effects exhaustively.
+ */
+export type ArchiveEvent =
+  /** Like `compact`, but entries that a follower still needs leave the memory too, and stay in the log files. */
+  | {
+      readonly type: 'archive'
+      readonly nowMs: number
+      readonly index: LogIndex
+      readonly keepBytes: number
+      readonly limits: ArchiveLimits
+    }
+  /** Answers `read-archive`. Without entries, the host no longer has the one at `fromIndex`. */
+  | {
+      readonly type: 'archive-read'
+      readonly nowMs: number
+      readonly to: NodeId
+      readonly fromIndex: LogIndex
+      readonly entries: readonly Entry[]
+    }
+
+/** Only a host that has sent an `archive` event gets these effects. */
+export type ArchiveEffect =
+  /** Keep the entries after this index readable when they are compacted. If it is undefined, keep none. */
+  | { readonly type: 'retain'; readonly afterIndex: LogIndex | undefined }
+  /** Read consecutive entries from `fromIndex` on: at least one, and further ones that fit in `bytesMax`. */
+  | {
+      readonly type: 'read-archive'
+      readonly to: NodeId
+      readonly fromIndex: LogIndex
+      readonly bytesMax: number
+    }
+
+/** When a leader stops keeping compacted entries for a follower, which then needs a snapshot. */
+export interface ArchiveLimits {
+  /**
+   * The size of a snapshot, beyond which a backlog costs more than it saves. It does not apply to a follower that is
+   * catching up from a snapshot, which would only get another one.
+   */
+  readonly snapshotBytes: number
+  readonly silentMsMax: number
+}
