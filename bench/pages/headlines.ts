@@ -25,7 +25,7 @@ export const HEADLINES: Titles = {
 /** Also has the likely worst losses. Any other load keeps its title from the benchmarks page. */
 export const TITLES: Titles = {
   ...HEADLINES,
-  'Locks, 64 in flight': { en: 'Locks, three nodes, 64 in flight', ko: '락, 3노드, 동시 요청 64개' },
+  'Locks, 64 in flight': { en: 'Locks, three nodes, 64 in flight', ko: '잠금, 3노드, 동시 요청 64개' },
   'PostgreSQL: locks, 1 in flight': {
     en: 'Locks on PostgreSQL, one at a time',
     ko: 'PostgreSQL에서 락, 한 번에 하나씩',

@@ -7,7 +7,14 @@ import { originOf, pageOf } from './source-pages.ts'
 /** Any other tag is text, such as the placeholder `<name>`. Vue would take it for a component. */
 const HTML = /^\s*<(!--|\/?(a|br|details|div|img|kbd|p|sub|summary|sup)\b)/
 
+/** A line for readers on GitHub, such as one that tells them to open the site. */
+const NOT_ON_THE_SITE = /^.*<!-- not on the site -->\n/gm
+
 export function githubMarkdown(md: MarkdownRenderer): void {
+  md.core.ruler.after('normalize', 'not-on-the-site', (state) => {
+    state.src = state.src.replace(NOT_ON_THE_SITE, '')
+  })
+
   md.core.ruler.push('github-markdown', ({ tokens, env }) => {
     const page: string | undefined = env.relativePath
     if (page === undefined) return
