@@ -1,6 +1,12 @@
 import { listPages, programOf, readPage } from './page.ts'
 
-const readProgram = async (path: string) => ({ path, text: await readPage(path) })
+const ON_POSTGRES = 'open({ engine: postgres({ url: process.env.DATABASE_URL! }) })'
+
+/** A chapter of the handbook opens PostgreSQL, where `handbook.system.test.ts` runs its first example. Here it needs no server. */
+export const onDirectory = (page: string): string =>
+  page.replace(ON_POSTGRES, "open({ directory: './data' })")
+
+const readProgram = async (path: string) => ({ path, text: onDirectory(await readPage(path)) })
 
 /** Guides that end with the reference of their API. */
 const guidesWithApi = [

@@ -3,6 +3,7 @@ import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { testPostgres } from '../../src/entries/testing.ts'
 import { codeBlocks, programOf, readPage, runProgram, toldOutput } from './page.ts'
+import { onDirectory } from './program-pages.ts'
 
 test('the CI script of the saga guide passes a patched change, and exits with 1 for an unguarded one', async () => {
   const { code } = codeBlocks(await readPage('docs/guides/sagas.md')).find((block) =>
@@ -34,7 +35,7 @@ test('the CI script of the saga guide passes a patched change, and exits with 1 
 })
 
 test('the examples of the saga guide can run again on the same store, as after a reload', async () => {
-  const program = programOf(await readPage('docs/guides/sagas.md'))
+  const program = programOf(onDirectory(await readPage('docs/guides/sagas.md')))
   const twice = `${program}\nif (!import.meta.url.endsWith('?again')) await import('./program.ts?again')`
   expect(await runProgram('program.ts', twice)).toBe(toldOutput(program).repeat(2))
 })

@@ -1,0 +1,12 @@
+import { posix } from 'node:path'
+import { readPage } from './page.ts'
+
+const contents = await readPage('docs/README.md')
+
+/** The chapters of the handbook, which are the numbered items of the contents. */
+export const chapters = await Promise.all(
+  Array.from(contents.matchAll(/^\d+\. \[.+?\]\((.+?)\)/gm), async ([, link]) => {
+    const path = posix.join('docs', link!)
+    return { path, text: await readPage(path) }
+  }),
+)
