@@ -301,6 +301,8 @@ export const programs: readonly string[] = [
   'bench/storage/spike.ts',
   'test/conformance/write-engines-page.ts',
   'test/pages/print-listing.ts',
+  'test/catch-up/run.ts',
+  'test/mutants/catch-up/search-process.ts',
   'test/mutants/model/search-process.ts',
   'test/mutants/run.ts',
   'test/promises/data/write-blocks-data.ts',

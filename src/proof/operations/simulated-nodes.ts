@@ -1,4 +1,5 @@
 import { type BlockRuntime, sleep } from '../../blocks/core/block-context.ts'
+import type { NodeObserver } from '../../cluster/node/dispatcher/node-observer.ts'
 import { type EmbeddedNode, openNode } from '../../cluster/node/host/node.ts'
 import type { NodeOptions } from '../../cluster/node/options/node-options.ts'
 import { userRowKey, userSpaceEnd } from '../../cluster/node/state-machine/row.ts'
@@ -47,12 +48,14 @@ export class SimulatedNodes {
   readonly #world: Simulation
   readonly #time: BlockRuntime
   readonly #optionsOf: OptionsOfNode
+  readonly #observer: NodeObserver
   readonly #machines = new Map<number, Machine>()
 
-  constructor(world: Simulation, time: BlockRuntime, optionsOf: OptionsOfNode) {
+  constructor(world: Simulation, time: BlockRuntime, optionsOf: OptionsOfNode, observer: NodeObserver = {}) {
     this.#world = world
     this.#time = time
     this.#optionsOf = optionsOf
+    this.#observer = observer
     world.onAbort((process, reason) => {
       throw new BrokenInvariant('no node stops by itself', `${process.name} stopped: ${reason.message}`)
     })
@@ -81,11 +84,16 @@ export class SimulatedNodes {
     }
     return new Promise((resolve, reject) => {
       machine.process.start((runtime) =>
-        openNode(runtime, { ...options, openTables: tablesOf(machine, runtime) }, (error, node) => {
-          machine.node = node
-          if (error === undefined) resolve()
-          else reject(new BrokenInvariant('every node starts', `node ${id} refused: ${error.message}`))
-        }),
+        openNode(
+          runtime,
+          { ...options, openTables: tablesOf(machine, runtime) },
+          (error, node) => {
+            machine.node = node
+            if (error === undefined) resolve()
+            else reject(new BrokenInvariant('every node starts', `node ${id} refused: ${error.message}`))
+          },
+          this.#observer,
+        ),
       )
     })
   }
