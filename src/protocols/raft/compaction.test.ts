@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
-import type { ArchiveLimits } from './archive-protocol.ts'
+import type { ArchiveLimits } from './catch-up-protocol.ts'
 import type { Message } from './message.ts'
 import { Cluster } from './testing/cluster.ts'
 

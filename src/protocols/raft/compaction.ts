@@ -1,5 +1,5 @@
 import { logIndex } from '../../foundation/ids.ts'
-import type { ArchiveLimits } from './archive-protocol.ts'
+import type { ArchiveLimits } from './catch-up-protocol.ts'
 import type { Core } from './core.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'

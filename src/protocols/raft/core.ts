@@ -1,6 +1,6 @@
 import { assert } from '../../foundation/assert.ts'
 import type { LogIndex, NodeId, Term } from '../../foundation/ids.ts'
-import type { ArchiveEffect } from './archive-protocol.ts'
+import type { CatchUpEffect } from './catch-up-protocol.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
 import type { Effect, HardState, RefusalReason, Role } from './effect.ts'
@@ -47,7 +47,7 @@ export class Core {
    * not campaign.
    */
   installing = false
-  #effects: (Effect | ArchiveEffect)[] = []
+  #effects: (Effect | CatchUpEffect)[] = []
 
   constructor(config: RaftConfig, restored: RestoredState, log: RaftLog) {
     this.config = config
@@ -62,11 +62,11 @@ export class Core {
     this.persistence = new Persistence(this, restored.hardState)
   }
 
-  emit(effect: Effect | ArchiveEffect): void {
+  emit(effect: Effect | CatchUpEffect): void {
     this.#effects.push(effect)
   }
 
-  takeEffects(): readonly (Effect | ArchiveEffect)[] {
+  takeEffects(): readonly (Effect | CatchUpEffect)[] {
     const effects = this.#effects
     this.#effects = []
     return effects

@@ -3,7 +3,7 @@
 import { assert, unreachable } from '../../foundation/assert.ts'
 import { type LogIndex, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
-import type { ArchiveEffect, ArchiveEvent, ArchiveLimits } from './archive-protocol.ts'
+import type { ArchiveLimits, CatchUpEffect, CatchUpEvent } from './catch-up-protocol.ts'
 import { Compaction } from './compaction.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
@@ -219,6 +219,14 @@ export class Raft {
     return logIndex(this.#core.role === 'leader' ? (this.#tracker.get(member)?.match ?? 0) : 0)
   }
 
+  /** @internal What this leader has sent to a follower without an acknowledgement, and when it last heard from it. */
+  pathTo(follower: NodeId): { readonly inflightBytes: number; readonly lastHeardMs: number } | undefined {
+    const progress = this.#core.role === 'leader' ? this.#tracker.get(follower) : undefined
+    if (progress === undefined) return undefined
+    const { transfer, inflights, lastHeardMs } = progress
+    return { inflightBytes: transfer?.inflightBytes ?? inflights.sizeBytes, lastHeardMs }
+  }
+
   /** Returns the term of an entry that is in memory, or of the last compacted entry; undefined for any other index. */
   termAt(index: LogIndex): Term | undefined {
     return this.#core.log.termAt(index)
@@ -231,11 +239,11 @@ export class Raft {
   }
 
   step(event: RaftEvent): readonly Effect[] {
-    return this.stepWithArchive(event) as readonly Effect[]
+    return this.stepWithCatchUp(event) as readonly Effect[]
   }
 
-  /** @internal Like `step`, for a host that reads compacted entries from its log files. */
-  stepWithArchive(event: RaftEvent | ArchiveEvent): readonly (Effect | ArchiveEffect)[] {
+  /** @internal Like `step`, for a host that takes part in the catch-up of followers. */
+  stepWithCatchUp(event: RaftEvent | CatchUpEvent): readonly (Effect | CatchUpEffect)[] {
     const core = this.#core
     core.nowMs = Math.max(core.nowMs, event.nowMs)
     if (!this.#started) {
@@ -296,6 +304,9 @@ export class Raft {
         break
       case 'archive-read':
         if (core.role === 'leader') this.#replication.onArchiveRead(event)
+        break
+      case 'window-open':
+        if (core.role === 'leader') this.#replication.onWindowOpen(event.to)
         break
       case 'empty':
         if (this.#snapshotReceiving.empty(event.bytes)) this.#becomeFollower(core.term, undefined)

@@ -1,6 +1,6 @@
 import { assert } from '../../foundation/assert.ts'
-import { logIndex } from '../../foundation/ids.ts'
-import type { ArchiveEvent } from './archive-protocol.ts'
+import { logIndex, type NodeId } from '../../foundation/ids.ts'
+import type { CatchUpEvent } from './catch-up-protocol.ts'
 import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
 import type { FastQuorum } from './fast-quorum.ts'
@@ -12,6 +12,8 @@ import type { Tracker } from './tracker/tracker.ts'
 
 /** A probe is repeated until it is answered, so it carries no more than this. Otherwise it would flood a slow path. */
 const PROBE_BYTES_MAX = 4 << 10
+/** A smaller message of committed entries is the usual traffic to a healthy follower, and never waits for the host. */
+const PACED_BYTES_MIN = 16 << 10
 
 /**
  * The leader's side of log replication: what to send to each follower, and what is committed (paper, 5.3 and 5.4.2).
@@ -106,13 +108,17 @@ export class Replication {
         if (evenEmpty) this.#sendAppend(progress, [])
         return
       }
-      this.#sendEntries(progress, log.cut(progress.next, config.appendBytesMax), log.cutBytes)
+      const isMissed = config.sharesPaths === true && progress.next <= commitIndex
+      if (isMissed && progress.window === 'awaited') return
+      const entries = log.cut(progress.next, config.appendBytesMax)
+      if (isMissed && log.cutBytes >= PACED_BYTES_MIN && !this.#takeWindow(progress)) return
+      this.#sendEntries(progress, entries, log.cutBytes)
       evenEmpty = false
     }
   }
 
   /** Sends the entries that the host has read from its log files. If it had none, the follower gets a snapshot. */
-  onArchiveRead({ to, fromIndex, entries }: Extract<ArchiveEvent, { type: 'archive-read' }>): void {
+  onArchiveRead({ to, fromIndex, entries }: Extract<CatchUpEvent, { type: 'archive-read' }>): void {
     const { archive } = this.#core
     const progress = this.#tracker.get(to)
     if (progress?.readingFrom !== fromIndex) return
@@ -128,6 +134,14 @@ export class Replication {
       this.#sendEntries(progress, entries, sizeBytes)
     }
     this.send(progress)
+  }
+
+  onWindowOpen(to: NodeId): void {
+    const progress = this.#tracker.get(to)
+    if (progress?.window !== 'awaited') return
+    progress.window = 'open'
+    this.send(progress)
+    if (progress.window === 'open') progress.window = 'unasked'
   }
 
   onAppendResponse(progress: Progress, response: AppendResponse): void {
@@ -223,6 +237,14 @@ export class Replication {
    */
   #needsFoundation(progress: Progress): boolean {
     return progress.isLearner && progress.next === 1 && this.#core.appliedIndex > 0
+  }
+
+  /** Uses the room that the host has granted for one message, or else asks for it. */
+  #takeWindow(progress: Progress): boolean {
+    const isOpen = progress.window === 'open'
+    progress.window = isOpen ? 'unasked' : 'awaited'
+    if (!isOpen) this.#core.emit({ type: 'await-window', to: progress.id })
+    return isOpen
   }
 
   #readArchive(progress: Progress): void {

@@ -63,6 +63,8 @@ export class SnapshotSender {
     }
     transfer.meta ??= event.meta
     transfer.reading = undefined
+    transfer.sent = event.chunk + 1
+    transfer.chunkBytes = event.bytes.length
     transfer.contextBeforeChunk = this.#reads.context
     if (event.last) transfer.lastChunk = event.chunk
     this.#core.send({
@@ -110,7 +112,7 @@ export class SnapshotSender {
   retry(progress: Progress): void {
     const transfer = progress.transfer
     assert(transfer !== undefined, 'a follower in the snapshot state has a transfer')
-    if (!transfer.hasReported && transfer.reading === undefined) {
+    if (!transfer.hasReported && (transfer.reading === undefined || transfer.sent > transfer.acknowledged)) {
       if (transfer.meta !== undefined && transfer.acknowledged > transfer.lastChunk)
         this.#inquire(progress, transfer.meta)
       else if (progress.readContext > transfer.contextBeforeChunk) {

@@ -12,6 +12,7 @@ import {
 import { RebuildThrottle } from '../options/rebuild-throttle.ts'
 import type { OwnedKeyRange } from '../state-machine/catalog/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
+import { CatchUpWindows } from './catch-up-windows.ts'
 import { Group } from './group.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import { SearchQueue } from './requests/search-queue.ts'
@@ -32,7 +33,7 @@ export type CreateGroupDependencies = Omit<
 
 export type SharedGroupDependencies = Pick<
   GroupDependencies,
-  'heartbeats' | 'budget' | 'throttle' | 'searches'
+  'heartbeats' | 'budget' | 'throttle' | 'windows' | 'searches'
 >
 
 /** Creates the components that the partitions of a node share. */
@@ -42,6 +43,7 @@ export const createSharedDependencies = (
 ): SharedGroupDependencies => ({
   heartbeats: new CoalescedHeartbeats({ ...raftDefaults, ...options.raft, ...dependencies }),
   budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
+  windows: new CatchUpWindows(dependencies.runtime.clock, dependencies.wake),
   searches: new SearchQueue(dependencies.runtime),
   throttle: new RebuildThrottle(
     dependencies.runtime,
@@ -66,6 +68,7 @@ export function createGroup(
     id: options.nodeId,
     random: () => random.next(),
     alignsHeartbeats,
+    sharesPaths: true,
     // In a primary-replica keyspace (the only kind with an appointed leader), a write may require more acknowledgements
     // than a quorum. So send entries to all followers at once, instead of to a quorum first.
     ...(appointed && { appointed, hedgeIntervalMs: 0 }),

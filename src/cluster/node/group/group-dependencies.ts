@@ -6,6 +6,7 @@ import type { MemoryBudget } from '../options/memory-budget.ts'
 import type { StoredClocks } from '../options/node-options.ts'
 import type { RebuildThrottle } from '../options/rebuild-throttle.ts'
 import type { OpenRequest } from '../routing/open-requests.ts'
+import type { CatchUpWindows } from './catch-up-windows.ts'
 import type { GroupObserver } from './group-observer.ts'
 import type { HousekeepingDependencies } from './housekeeping.ts'
 import type { MemberRequestDependencies } from './members/member-requests.ts'
@@ -20,6 +21,7 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly budget: MemoryBudget | undefined
   readonly diskGuard: DiskGuard
   readonly throttle: RebuildThrottle
+  readonly windows: CatchUpWindows
   readonly searches: SearchQueue
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean

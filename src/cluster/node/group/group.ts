@@ -1,7 +1,7 @@
 import { assert, unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
-import type { ArchiveEffect, ArchiveEvent } from '../../../protocols/raft/archive-protocol.ts'
+import type { CatchUpEffect, CatchUpEvent } from '../../../protocols/raft/catch-up-protocol.ts'
 import { decodeMembershipChange } from '../../../protocols/raft/confchange/membership-codec.ts'
 import type { Effect } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
@@ -113,8 +113,10 @@ export class Group {
       // A voter may be needed for a quorum, and a node cannot serve without the system group, so neither is slowed down.
       throttleFor: (to) =>
         this.id !== 0 && this.raft.membership.learners.includes(to) ? dependencies.throttle : undefined,
+      windows: dependencies.windows,
       step: (event) => this.#step({ ...event, nowMs: this.#nowMs() }),
     })
+    dependencies.windows.add(this.raft)
     this.#housekeeping = new Housekeeping(dependencies, (request, timeoutMs, reply) =>
       this.serve(request, 0, timeoutMs, dependencies.open.add(reply, timeoutMs)),
     )
@@ -161,6 +163,7 @@ export class Group {
       if (entries !== message.entries) message = { ...message, entries }
     }
     this.#step({ type: 'message', nowMs: this.#nowMs(), message })
+    this.#dependencies.windows.heardFrom(message.from)
   }
 
   connectionChanged(from: NodeId, isConnected: boolean): void {
@@ -275,6 +278,7 @@ export class Group {
     this.#housekeeping.close()
     this.#server.close()
     this.#transfers.close()
+    this.#dependencies.windows.remove(this.raft)
     this.#dependencies.log.retain(this.id, undefined)
   }
 
@@ -288,13 +292,13 @@ export class Group {
     return this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight)
   }
 
-  #step(event: RaftEvent | ArchiveEvent): void {
+  #step(event: RaftEvent | CatchUpEvent): void {
     if (this.#isClosed) return
     assert(!this.#isStepping, 'the core takes one event at a time')
     this.#tickTimer.before(event)
     this.#isStepping = true
     this.#time.passed(event.nowMs)
-    const effects = this.raft.stepWithArchive(event)
+    const effects = this.raft.stepWithCatchUp(event)
     this.#isStepping = false
     for (const effect of effects) this.#carryOut(effect)
     if (this.raft.wantsTerm) this.#dependencies.wantsTerm?.()
@@ -302,8 +306,8 @@ export class Group {
     this.#dependencies.wake()
   }
 
-  #carryOut(effect: Effect | ArchiveEffect): void {
-    const { router, log, observer } = this.#dependencies
+  #carryOut(effect: Effect | CatchUpEffect): void {
+    const { router, log, observer, windows } = this.#dependencies
     switch (effect.type) {
       case 'send':
         observer.sent?.(this.id, effect.message)
@@ -352,9 +356,15 @@ export class Group {
       case 'read-archive': {
         const { to, fromIndex, bytesMax } = effect
         return log.read(this.id, fromIndex, bytesMax, (entries) =>
-          this.#step({ type: 'archive-read', nowMs: this.#nowMs(), to, fromIndex, entries }),
+          windows.whenOpen(to, () =>
+            this.#step({ type: 'archive-read', nowMs: this.#nowMs(), to, fromIndex, entries }),
+          ),
         )
       }
+      case 'await-window':
+        return windows.whenOpen(effect.to, () =>
+          this.#step({ type: 'window-open', nowMs: this.#nowMs(), to: effect.to }),
+        )
       case 'read-snapshot':
         return this.#transfers.read(effect.to, effect.index, effect.chunk)
       case 'snapshot-done':

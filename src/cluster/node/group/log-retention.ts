@@ -1,4 +1,4 @@
-import type { ArchiveLimits } from '../../../protocols/raft/archive-protocol.ts'
+import type { ArchiveLimits } from '../../../protocols/raft/catch-up-protocol.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { DiskSpace } from '../../storage/table/table.ts'
 

@@ -5,6 +5,7 @@ import type { RaftEvent } from '../../../protocols/raft/event.ts'
 import type { SnapshotMeta } from '../../../protocols/raft/message.ts'
 import type { SnapshotReceiver, Table, TableSnapshot } from '../../storage/table/table.ts'
 import type { RebuildThrottle } from '../options/rebuild-throttle.ts'
+import type { CatchUpWindows } from './catch-up-windows.ts'
 
 /** A Raft event without its `nowMs` field, which the group adds when it passes the event to the Raft core. */
 type Timeless<Event> = Event extends { nowMs: number } ? Omit<Event, 'nowMs'> : never
@@ -23,6 +24,7 @@ export interface SnapshotTransferDependencies {
   readonly flush: (done: () => void) => void
   readonly step: (event: TransferEvent) => void
   readonly throttleFor: (to: NodeId) => RebuildThrottle | undefined
+  readonly windows: CatchUpWindows
 }
 
 /**
@@ -37,6 +39,7 @@ export class SnapshotTransfers {
   /** Called when a snapshot cannot be stored because the disk has failed. */
   readonly #failed: (error: Error) => never
   readonly #throttleFor: SnapshotTransferDependencies['throttleFor']
+  readonly #windows: CatchUpWindows
   readonly #outgoing = new Map<NodeId, TableSnapshot>()
   /**
    * The followers that are waiting for a flush before their snapshot can be opened. The value identifies the follower's
@@ -51,6 +54,7 @@ export class SnapshotTransfers {
     this.#flush = dependencies.flush
     this.#step = dependencies.step
     this.#throttleFor = dependencies.throttleFor
+    this.#windows = dependencies.windows
   }
 
   read(to: NodeId, index: LogIndex | undefined, chunk: number): void {
@@ -89,7 +93,10 @@ export class SnapshotTransfers {
     source.read(chunk, (bytes, last) => {
       if (this.#outgoing.get(to) !== source) return
       this.#throttleFor(to)?.spend(bytes.length)
-      this.#step({ type: 'snapshot-read', to, meta: source.position, chunk, last, bytes })
+      this.#windows.whenOpen(to, () => {
+        if (this.#outgoing.get(to) === source)
+          this.#step({ type: 'snapshot-read', to, meta: source.position, chunk, last, bytes })
+      })
     })
   }
 

@@ -489,6 +489,7 @@ export class EmbeddedNode {
   }
 
   #runIteration(): void {
+    this.#shared.windows.runIteration()
     this.#groups.runIteration()
     this.primaries.runIteration()
     this.#partitions.runIteration()

@@ -1,6 +1,6 @@
 import { assert, unreachable } from '../../../foundation/assert.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
-import type { ArchiveEvent, ArchiveLimits } from '../archive-protocol.ts'
+import type { ArchiveLimits, CatchUpEvent } from '../catch-up-protocol.ts'
 import type { RaftConfig } from '../config.ts'
 import type { Effect, Role } from '../effect.ts'
 import type { RaftEvent } from '../event.ts'
@@ -19,7 +19,7 @@ export interface ClusterOptions {
   /** If set, the nodes keep compacted entries in their log files for lagging followers. */
   readonly archiveLimits?: ArchiveLimits | undefined
   /** Called with the effects of each step. */
-  readonly observe?: (node: TestNode, event: RaftEvent | ArchiveEvent, effects: readonly Effect[]) => void
+  readonly observe?: (node: TestNode, event: RaftEvent | CatchUpEvent, effects: readonly Effect[]) => void
 }
 
 /**
@@ -75,14 +75,14 @@ export class Cluster {
     return [...this.nodes.values()].map((node) => node.raft.role)
   }
 
-  step(id: number, event: RaftEvent | ArchiveEvent): readonly Effect[] {
+  step(id: number, event: RaftEvent | CatchUpEvent): readonly Effect[] {
     const node = this.node(id)
     if (!node.isUp) return []
     const before = this.safety.before(node)
     const effects: Effect[] = []
-    for (const effect of node.raft.stepWithArchive(event)) {
+    for (const effect of node.raft.stepWithCatchUp(event)) {
       if (effect.type === 'retain' || effect.type === 'read-archive') node.archive.carryOut(effect)
-      else effects.push(effect)
+      else if (effect.type !== 'await-window') effects.push(effect)
     }
     for (const effect of effects) this.#carryOut(node, effect)
     this.safety.after(node, before, effects)

@@ -1,9 +1,9 @@
-import type { ArchiveEffect, ArchiveEvent } from '../archive-protocol.ts'
+import type { CatchUpEffect, CatchUpEvent } from '../catch-up-protocol.ts'
 import type { Entry } from '../entry.ts'
 
 /** The log files of a test node, from which it reads compacted entries. They do not survive a restart. */
 export class TestArchive {
-  readonly #reads: Extract<ArchiveEffect, { type: 'read-archive' }>[] = []
+  readonly #reads: Extract<CatchUpEffect, { type: 'read-archive' }>[] = []
   #entries: readonly Entry[] = []
   #afterIndex = Number.POSITIVE_INFINITY
 
@@ -11,7 +11,7 @@ export class TestArchive {
     return this.#entries.length
   }
 
-  carryOut(effect: ArchiveEffect): void {
+  carryOut(effect: Exclude<CatchUpEffect, { type: 'await-window' }>): void {
     if (effect.type === 'read-archive') this.#reads.push(effect)
     else this.#afterIndex = effect.afterIndex ?? Number.POSITIVE_INFINITY
     this.#entries = this.#entries.filter(({ index }) => index > this.#afterIndex)
@@ -27,7 +27,7 @@ export class TestArchive {
   }
 
   /** Performs the oldest pending read, and returns the event for the core. */
-  read(nowMs: number): ArchiveEvent | undefined {
+  read(nowMs: number): CatchUpEvent | undefined {
     const read = this.#reads.shift()
     if (read === undefined) return undefined
     const { to, fromIndex } = read

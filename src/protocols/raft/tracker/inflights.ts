@@ -31,6 +31,10 @@ export class Inflights {
     return this.#count === this.#limits.inflightMessagesMax || this.#bytes >= this.#limits.inflightBytesMax
   }
 
+  get sizeBytes(): number {
+    return this.#bytes
+  }
+
   add(lastIndex: number, sizeBytes: number): void {
     assert(!this.isFull, 'a message is sent only into a window with room')
     const at = (this.#start + this.#count) % this.#lastIndexes.length

@@ -30,6 +30,8 @@ export class Progress {
   isRebuilding = false
   /** The first index of the archived entries that the host is reading for this member. */
   readingFrom: number | undefined
+  /** The state of the request for room on the path to this member; see `RaftConfig.sharesPaths`. */
+  window: 'unasked' | 'awaited' | 'open' = 'unasked'
   /** When the last message of this term arrived from the member. */
   lastHeardMs: number
   /** The ID of the newest round of reads for which this member has confirmed our leadership in this term. */

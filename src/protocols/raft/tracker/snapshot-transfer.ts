@@ -16,6 +16,9 @@ export class SnapshotTransfer {
   meta: SnapshotMeta | undefined
   acknowledged = 0
   requested = 0
+  /** The number of the chunk after the latest one that was sent, and the size of that one. */
+  sent = 0
+  chunkBytes = 0
   /** The chunk that the host is currently reading. */
   reading: number | undefined
   /** The last chunk's position, once it was read. */
@@ -24,6 +27,10 @@ export class SnapshotTransfer {
   hasReported = true
   /** The context of the last heartbeat that was sent before the latest chunk. */
   contextBeforeChunk = 0
+
+  get inflightBytes(): number {
+    return Math.max(0, this.sent - this.acknowledged) * this.chunkBytes
+  }
 
   /**
    * The next chunk to request from the host. Undefined while a read is pending, the window is full, or no chunk is
@@ -39,5 +46,7 @@ export class SnapshotTransfer {
   /** Restarts from the chunk that the follower needs, after a loss. */
   rewind(): void {
     this.requested = this.acknowledged
+    this.sent = this.acknowledged
+    this.reading = undefined
   }
 }

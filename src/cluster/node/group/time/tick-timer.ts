@@ -1,4 +1,4 @@
-import type { ArchiveEvent } from '../../../../protocols/raft/archive-protocol.ts'
+import type { CatchUpEvent } from '../../../../protocols/raft/catch-up-protocol.ts'
 import type { RaftEvent } from '../../../../protocols/raft/event.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { SHARED_LEASES_VERSION } from '../../../wire/protocol-version.ts'
@@ -53,7 +53,7 @@ export class TickTimer {
    * alive, the core is first given the leader's latest coalesced heartbeat. The event also wakes a quiescent (idle)
    * partition, unless it is routine: a tick, heartbeat bookkeeping or log compaction.
    */
-  before(event: RaftEvent | ArchiveEvent): void {
+  before(event: RaftEvent | CatchUpEvent): void {
     if (!this.#isPartition) return
     const type = event.type === 'message' ? event.message.type : event.type
     if (type === 'tick' || type === 'vote-request' || type === 'campaign' || type === 'disconnected')

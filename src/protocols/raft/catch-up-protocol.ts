@@ -2,10 +2,10 @@ import type { LogIndex, NodeId } from '../../foundation/ids.ts'
 import type { Entry } from './entry.ts'
 
 /**
- * The events of a host that can read compacted entries back from its log files. They are not part of `dure/raft`,
- * because hosts switch over its events and effects exhaustively.
+ * The events of a host that reads compacted entries back from its log files, and paces the catch-up of all its groups.
+ * They are not part of `dure/raft`, because hosts switch over its events and effects exhaustively.
  */
-export type ArchiveEvent =
+export type CatchUpEvent =
   /** Like `compact`, but entries that a follower still needs leave the memory too, and stay in the log files. */
   | {
       readonly type: 'archive'
@@ -22,9 +22,11 @@ export type ArchiveEvent =
       readonly fromIndex: LogIndex
       readonly entries: readonly Entry[]
     }
+  /** Answers `await-window`. */
+  | { readonly type: 'window-open'; readonly nowMs: number; readonly to: NodeId }
 
-/** Only a host that has sent an `archive` event gets these effects. */
-export type ArchiveEffect =
+/** Only a host that sends `archive` events, or sets `RaftConfig.sharesPaths`, gets these effects. */
+export type CatchUpEffect =
   /** Keep the entries after this index readable when they are compacted. If it is undefined, keep none. */
   | { readonly type: 'retain'; readonly afterIndex: LogIndex | undefined }
   /** Read consecutive entries from `fromIndex` on: at least one, and further ones that fit in `bytesMax`. */
@@ -34,6 +36,8 @@ export type ArchiveEffect =
       readonly fromIndex: LogIndex
       readonly bytesMax: number
     }
+  /** Answer once the path to this follower has room for one message of entries that it has missed. */
+  | { readonly type: 'await-window'; readonly to: NodeId }
 
 /** When a leader stops keeping compacted entries for a follower, which then needs a snapshot. */
 export interface ArchiveLimits {
