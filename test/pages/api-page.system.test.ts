@@ -87,7 +87,7 @@ test('the reference has code for every function and method of the package', () =
 test('the listing of options has the types and doc comments of each entry', () => {
   const listing = listOptions(root)
   expect(listing).toContain('\n## `dure/engines/postgres`\n')
-  expect(listing).toMatch(/^\| `concurrency` \| `number` \| Maximum number of jobs/m)
+  expect(listing).toMatch(/^\| `concurrency` \| `number` \| 1 \| Maximum number of jobs/m)
   expect(listing).toMatch(/^### `OpenOptions`\n\n(\|.*\n)*\| `connect` \|/m)
   expect(listing).toMatch(/^\| `ttlMs` \(required\) \|/m)
   expect(listing.match(/^.*\| {2}\|$/gm), 'give these options a doc comment').toBeNull()

@@ -1,4 +1,5 @@
 // Writes the tables between `<!-- options: … -->` or `<!-- members: … -->` and `<!-- end -->`. CONTRIBUTING.md has the syntax.
+import { splitDefault } from './defaults.ts'
 import { type Member, markdownTable, membersOf } from './members.ts'
 import { readExports } from './public-calls.ts'
 
@@ -27,16 +28,55 @@ export const withTables = (page: string, types: Types): string =>
     const links = new Map(
       Array.from(oldRows.matchAll(/^\| \[`(\w+)[^`]*`\]\(([^)]+)\)/gm), ([, name, href]) => [name, href]),
     )
-    const rows = select(terms, types).map(({ name, parameters, isRequired, meaning }) => {
-      if (meaning === '') throw new Error(`${marker} lists ${name}, which has no doc comment: write one`)
+    const members = select(terms, types)
+    const bare = members.find(({ meaning }) => meaning === '')
+    if (bare !== undefined)
+      throw new Error(`${marker} lists ${bare.name}, which has no doc comment: write one`)
+    const labelOf = ({ name, parameters }: Member): string => {
       const code = parameters === undefined ? `\`${name}\`` : `\`${name}(${parameters})\``
-      const label = links.has(name) ? `[${code}](${links.get(name)})` : code
-      return [kind === 'options' && isRequired ? `${label} (required)` : label, meaning]
-    })
-    return [marker, markdownTable([kind === 'options' ? 'Option' : 'Member', 'Meaning'], rows), end].join(
-      '\n\n',
-    )
+      return links.has(name) ? `[${code}](${links.get(name)})` : code
+    }
+    const table = kind === 'options' ? optionTable(members, labelOf) : memberTable(members, labelOf)
+    return [marker, table, end].join('\n\n')
   })
+
+type LabelOf = (member: Member) => string
+
+const optionTable = (options: readonly Member[], labelOf: LabelOf): string =>
+  markdownTable(
+    ['Option', 'Type', 'Default', 'Meaning'],
+    options.map((option) => {
+      const { defaultValue, meaning } = splitDefault(option.meaning)
+      const label = option.isRequired ? `${labelOf(option)} (required)` : labelOf(option)
+      return [label, shortType(option), defaultValue, meaning]
+    }),
+  )
+
+function memberTable(members: readonly Member[], labelOf: LabelOf): string {
+  if (members.every(isMethod))
+    return markdownTable(
+      ['Method', 'Meaning'],
+      members.map((method) => [labelOf(method), method.meaning]),
+    )
+  return markdownTable(
+    ['Member', 'Type', 'Meaning'],
+    members.map((member) => [
+      labelOf(member),
+      isMethod(member) ? 'method' : shortType(member),
+      member.meaning,
+    ]),
+  )
+}
+
+const isMethod = ({ parameters }: Member): boolean => parameters !== undefined
+
+/** A signature or an object literal would crowd out the meaning. The listing of all options has the complete types. */
+function shortType({ type }: Member): string {
+  if (!/{|=>/.test(type)) return `\`${type.replaceAll('readonly ', '').replaceAll('"', "'")}\``
+  if (/^[(<]/.test(type)) return 'function'
+  const others = /^([\w |]+) \| \(/.exec(type)?.[1]
+  return others === undefined ? 'object' : `\`${others}\` or function`
+}
 
 /** `Type` and `Type.member` add rows. A leading `-` removes the rows of those names, and a trailing `?` makes them optional. */
 function select(terms: string, types: Types): Member[] {

@@ -1,3 +1,4 @@
+import { splitDefault } from './defaults.ts'
 import { markdownTable, membersOf } from './members.ts'
 import { readExports } from './public-calls.ts'
 
@@ -5,13 +6,13 @@ import { readExports } from './public-calls.ts'
 export function listOptions(root: string): string {
   const tables = readExports(root, ({ entry, name, symbol, checker }) => {
     if (!name.endsWith('Options')) return []
-    const rows = membersOf(symbol, checker).map((option) => [
-      `\`${option.name}\`${option.isRequired ? ' (required)' : ''}`,
-      `\`${option.type}\``,
-      option.meaning,
-    ])
+    const rows = membersOf(symbol, checker).map((option) => {
+      const { defaultValue, meaning } = splitDefault(option.meaning)
+      const label = `\`${option.name}\`${option.isRequired ? ' (required)' : ''}`
+      return [label, `\`${option.type}\``, defaultValue, meaning]
+    })
     if (rows.length === 0) return []
-    const table = markdownTable(['Option', 'Type', 'Meaning'], rows)
+    const table = markdownTable(['Option', 'Type', 'Default', 'Meaning'], rows)
     return [{ entry, name, text: `### \`${name}\`\n\n${table}` }]
   })
   return [...Map.groupBy(tables, ({ entry }) => entry)]
