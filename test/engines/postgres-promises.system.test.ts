@@ -5,8 +5,8 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { hasHotel } from '../promises/data/applications.ts'
-import { finishTenants } from '../promises/data/finish-tenants.ts'
+import { hasHotel, hasTheatre } from '../promises/data/applications.ts'
+import { finishTenants, reopenKeptCopy } from '../promises/data/finish-tenants.ts'
 import { finishWork } from '../promises/data/finish-work.ts'
 import { mixedWorkers } from '../promises/mixed-workers.ts'
 import { unpackDirectory } from '../promises/packed-directory.ts'
@@ -69,6 +69,10 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   test.for(releasesWithBlocks.filter(hasHotel))(
     'the move and the work in a set of stores of %s are completed',
     (commit) => finishTenants(commit, join(directory, commit, 'stores'), server.url),
+  )
+
+  test.for(releasesWithBlocks.filter(hasTheatre))('a kept copy of %s can be reopened', (commit) =>
+    reopenKeptCopy(join(directory, commit, 'stores'), server.url),
   )
 
   test.for(pairedReleases(releasesWithBlocks))(

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, vi } from 'vitest'
+import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { openStores } from '../../../src/entries/postgres.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { eventually, waitMs } from '../eventually.ts'
@@ -54,6 +55,19 @@ export async function finishTenants(commit: string, written: string, url: string
   })
 }
 
+/** Restores the stores that `writeTenants` left, and opens the kept copy of store 2 as if server `b` were lost. */
+export async function reopenKeptCopy(written: string, url: string): Promise<void> {
+  await restore(written, url)
+  const a = databaseUrl(url, 'a')
+  const { code, stderr } = await runInProcess(['stores', 'reopen', '2', 'a', '--server', `a=${a}`])
+  expect(code, stderr).toBe(0)
+  // The fourth order was placed after the move.
+  expect(await run(a, 'update dure_2_app.orders set invoices = 1 returning id')).toHaveLength(3)
+  expect(
+    await run(a, `select data from dure_2.jobs where queue = 'invoices' and state = 'waiting' order by 1`),
+  ).toEqual([{ data: 2 }, { data: 3 }])
+}
+
 /** Store 2 moves back onto its kept copy, and the other copies are pruned. */
 async function removeKeptCopies(stores: Tenants, url: string): Promise<void> {
   const keptOn = async () =>
@@ -80,8 +94,8 @@ async function restore(written: string, url: string): Promise<void> {
   }
 }
 
-async function run(url: string, sql: string): Promise<void> {
+async function run(url: string, sql: string): Promise<unknown[]> {
   const client = new pg.Client(url)
   await client.connect()
-  await client.query(sql).finally(() => client.end())
+  return (await client.query(sql).finally(() => client.end())).rows
 }
