@@ -1,46 +1,34 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
-import { fill, link, type Region, startRegion, valuesOf } from '../processes/linked-regions.ts'
+import { fill, link, type Region, valuesOf } from '../processes/linked-regions.ts'
 import { isLong } from '../suites/size.ts'
 import { eventually } from './eventually.ts'
 import { pairedReleases } from './release/pairs.ts'
-import { openRelease } from './release/release.ts'
+import { catchUpBySnapshot, createKeyspaces, startReleased, type UpgradedRegion } from './upgraded-region.ts'
 
-const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
 const WRITES_PER_STEP = 20
 const SLOW = { timeoutMs: 30_000 }
-
-async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name: string, nodeCount: number) {
-  const { program } = openRelease(commit)
-  const upgraded = new Set<number>()
-  const region = await startRegion(name, {
-    nodeCount,
-    programOf: (node) => (upgraded.has(node) ? undefined : program),
-  })
-  const { cluster } = region
-  const uses = (version: number) =>
-    eventually(() =>
-      Promise.all(cluster.nodes.map(async (node) => (await cluster.status(node)).protocol_version)),
-    ).toEqual(cluster.nodes.map(() => version))
-  await uses(PROTOCOL_VERSIONS[commit])
-  return {
-    ...region,
-    async startUpgraded(node: number) {
-      upgraded.add(node)
-      await cluster.start(node)
-      if (upgraded.size === nodeCount) await uses(PROTOCOL_VERSION_MAX)
-    },
-  }
-}
 
 const tagVersion = async ({ dure }: Region, key: string) =>
   (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
 
+/** In `eu`, the first node gets its snapshots from old leaders, and the last one from new leaders. */
+async function upgrade(region: UpgradedRegion, node: number): Promise<void> {
+  const { name, cluster } = region
+  await cluster.stop(node)
+  if (name === 'eu' && node === cluster.nodes[0])
+    return catchUpBySnapshot(region, node, () => region.startUpgraded(node))
+  if (name === 'eu' && node === cluster.nodes.at(-1)) {
+    await catchUpBySnapshot(region, node, () => region.start(node))
+    await cluster.stop(node)
+  }
+  await region.startUpgraded(node)
+}
+
 test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
-  'two linked clusters of %s are upgraded node by node under load, and lose no write or deletion',
+  'two linked clusters of %s are upgraded node by node under load, catch up by snapshots, and lose no write or deletion',
   {
-    timeout: 600_000,
+    timeout: isLong ? 1_800_000 : 600_000,
   },
   async (commit) => {
     await using eu = await startReleased(commit, 'eu', 3)
@@ -48,6 +36,7 @@ test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
     const created = await link('create', eu, us)
     expect(created.includes('until all members of eu run 0.5.0')).toBe(commit === 'd0fd73ef')
 
+    const keyspaces = await createKeyspaces(eu)
     const expected = new Map<string, string | undefined>()
     const writing = new AbortController()
     const writers = Promise.all(
@@ -82,8 +71,7 @@ test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
     try {
       for (const region of [eu, us]) {
         for (const node of region.cluster.nodes) {
-          await region.cluster.stop(node)
-          await region.startUpgraded(node)
+          await keyspaces.writeDuring(() => upgrade(region, node))
           const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
           await conflict(`after node ${node} of ${region.name}`, earlier, later)
         }
