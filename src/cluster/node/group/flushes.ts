@@ -12,7 +12,7 @@ interface FlushesDependencies {
   readonly runtime: Runtime
   /** Allows the log up to `index` to be discarded, as long as the newest `keepBytes` of the log remain. */
   readonly compact: (index: LogIndex, keepBytes: number) => void
-  /** The memory budget that all partitions of a node share. */
+  /** The memory budget that the partitions and primary keyspaces of a node share. */
   readonly budget?: MemoryBudget | undefined
 }
 
@@ -133,7 +133,7 @@ export class Flushes implements BudgetConsumer {
   }
 
   /**
-   * The maximum bytes of Raft log to retain for the change feed. A partition may retain the feed's own size in addition
+   * The maximum bytes of Raft log to retain for the change feed. A group in the budget may retain the feed's own size in addition
    * to its log allowance, because the node's memory budget already counts the feed.
    */
   get #feedLogBytesMax(): number {

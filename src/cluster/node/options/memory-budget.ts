@@ -1,22 +1,22 @@
 import type { StorageOptions } from './node-options.ts'
 
-/** The combined memory and log limits of all partitions on a node, as a multiple of the system group's limits. */
+/** The combined memory and log limits of all groups in the budget, as a multiple of the system group's limits. */
 const SHARES = 2
 /** Maximum concurrent flushes. Others wait, because flushes share the disk with the log's syncs. */
 const FLUSHES_MAX = 2
 /**
- * The partitions' memory use is recounted each time they have applied commands totaling this fraction of
+ * The groups' memory use is recounted each time they have applied commands totaling this fraction of
  * `flushBytesMax`.
  */
 const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
 /**
- * Used to stagger the partitions' flushes: the fractional parts of the golden ratio's multiples are spread evenly
+ * Used to stagger the groups' flushes: the fractional parts of the golden ratio's multiples are spread evenly
  * between 0 and 1.
  */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
-/** The interface through which the node's memory budget measures a partition's memory use and makes it free memory. */
+/** The interface through which the node's memory budget measures a group's memory use and makes it free memory. */
 export interface BudgetConsumer {
   readonly isFlushing: boolean
   readonly unflushedBytes: number
@@ -25,21 +25,21 @@ export interface BudgetConsumer {
   readonly feedBytes: number
   flush(done: () => void): void
   /**
-   * Marks the current end of the partition's change feed. Returns a function that drops all changes up to that mark.
+   * Marks the current end of the group's change feed. Returns a function that drops all changes up to that mark.
    */
   markFeed(): () => void
 }
 
-/** Bounds the memory and the concurrent flushes of a node's partitions, however many there are. */
+/** Bounds the memory and the concurrent flushes of a node's partitions and primary keyspaces, however many there are. */
 export class MemoryBudget {
   readonly #storage: StorageOptions
   readonly #consumers = new Set<BudgetConsumer>()
   readonly #due = new Set<BudgetConsumer>()
   readonly #flushing = new Set<BudgetConsumer>()
   /**
-   * Checkpoints of the partitions' change feeds, oldest first, taken when memory use is recounted. Each maps a
-   * partition to a function that drops its changes up to the checkpoint. This lets the node drop its oldest changes
-   * first, whichever partition has them.
+   * Checkpoints of the groups' change feeds, oldest first, taken when memory use is recounted. Each maps a
+   * group to a function that drops its changes up to the checkpoint. This lets the node drop its oldest changes
+   * first, whichever group has them.
    */
   readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0
@@ -51,14 +51,14 @@ export class MemoryBudget {
   }
 
   /**
-   * Whether the partitions hold so much data that is not yet flushed to their tables that new writes must be rejected.
+   * Whether the groups hold so much data that is not yet flushed to their tables that new writes must be rejected.
    */
   get isFull(): boolean {
     this.#isFull &&= sumOf([...this.#consumers], 'unflushedBytes') >= this.#storage.unflushedBytesMax
     return this.#isFull
   }
 
-  /** The bytes of already flushed log that each partition retains, so that a lagging follower needs no snapshot. */
+  /** The bytes of already flushed log that each group retains, so that a lagging follower needs no snapshot. */
   get logKeepBytes(): number {
     return Math.floor(this.#storage.logKeepBytes * Math.min(1, SHARES / this.#consumers.size))
   }
@@ -76,7 +76,7 @@ export class MemoryBudget {
   }
 
   /**
-   * Returns the delay for a partition's next periodic flush: between half of `flushIntervalMs` and all of it. With equal
+   * Returns the delay for a group's next periodic flush: between half of `flushIntervalMs` and all of it. With equal
    * delays, all partitions of a busy keyspace would flush together, and slow down writes for several seconds.
    */
   nextFlushDelayMs(): number {
@@ -84,14 +84,14 @@ export class MemoryBudget {
     return Math.ceil(this.#storage.flushIntervalMs * (1 - fraction / 2))
   }
 
-  /** Queues a flush of the partition. */
+  /** Queues a flush of the group. */
   flushSoon(consumer: BudgetConsumer): void {
     this.#due.add(consumer)
     this.#flushNext()
   }
 
   /**
-   * Recounts the partitions' memory use and enforces the limits, if enough bytes were applied since the last count. It
+   * Recounts the groups' memory use and enforces the limits, if enough bytes were applied since the last count. It
    * must not be called while a log entry is being applied.
    */
   countWhenDue(): void {

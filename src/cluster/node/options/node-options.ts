@@ -98,13 +98,13 @@ export interface StorageOptions {
    */
   readonly flushIntervalMs: number
   /**
-   * The bytes of already flushed log that are retained, so that a briefly absent follower can catch up without a
-   * snapshot.
+   * The bytes of already flushed log that stay in memory, so that a briefly absent follower needs neither the log files
+   * nor a snapshot.
    */
   readonly logKeepBytes: number
   /** Unflushed bytes at which writes are refused until the table has caught up. */
   readonly unflushedBytesMax: number
-  /** The total size of the recent changes that all partitions of the node keep for watches. */
+  /** The total size of the recent changes that all partitions and primary keyspaces of the node keep. */
   readonly feedsBytesMax: number
   readonly segmentBytes: number
   /** The interval at which members compare checksums of their rows, to detect a diverged replica. */

@@ -9,7 +9,7 @@ import { type EntryChanges, entrySizeBytes } from './feed-entry.ts'
 
 /**
  * Retention limits of the change feed, which keeps the newest entries that fit both the size and the count limit. A
- * node may keep less for a partition (`memory-budget.ts`).
+ * node may keep less for a partition or a primary keyspace (`memory-budget.ts`).
  */
 export interface FeedBounds {
   readonly bytesMax: number
