@@ -84,7 +84,7 @@ export function createGroup(
   // A group with an appointed leader (a primary-replica keyspace) must accept sessions that are not in its own log,
   // because its clients open their sessions in the system group.
   const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }
-  return new Group({
+  const group = new Group({
     ...dependencies,
     id: found.id,
     budget: partition && dependencies.budget,
@@ -97,4 +97,6 @@ export function createGroup(
     stateMachine: new StateMachine(found.table, bounds, found.state.log, protocolVersion, partition),
     storage,
   })
+  found.release?.()
+  return group
 }

@@ -8,10 +8,16 @@ import type { Log, RecoveredGroup } from '../../../storage/log/log.ts'
 import { openLog } from '../../../storage/log/open-log.ts'
 import type { Table, TableStore } from '../../../storage/table/table.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from '../../options/node-options.ts'
+import { detachEntries } from '../detach-bytes.ts'
 import { restoreGroup } from './restore.ts'
 
 /** The group ID under which a node's log and tables store its leaderless replicas. No Raft group uses it. */
 export const QUORUM_REPLICAS_GROUP = groupId(0xffff_ffff)
+
+interface Releasable {
+  /** Empties the list of recovered entries once they are loaded, because the node keeps that list for as long as it runs. */
+  readonly release?: () => void
+}
 
 export interface Recovered {
   readonly log: Log
@@ -31,12 +37,12 @@ export interface Recovered {
 }
 
 /** The recovered data of leaderless keyspaces: their table, and the log entries not yet flushed to that table. */
-export interface RecoveredQuorumReplicas {
+export interface RecoveredQuorumReplicas extends Releasable {
   readonly table: Table
   readonly log: RecoveredGroup
 }
 
-export interface RecoveredState {
+export interface RecoveredState extends Releasable {
   readonly id: GroupId
   readonly table: Table
   readonly state: RestoredState
@@ -97,6 +103,14 @@ function restoreGroups(
   done: OpenCallback<Recovered>,
 ): void {
   const founders = options.join === true ? [] : options.members.map(({ node }) => node)
+  // The entries are views of whole segments, which even a group that is never hosted would keep in memory.
+  const logs = new Map(
+    groups.map(({ group, hardState, base, entries }) => [
+      group,
+      { group, hardState, base, entries: [...detachEntries(entries)] },
+    ]),
+  )
+  const release = (group: GroupId): void => void logs.get(group)?.entries.splice(0)
   const opened = new Map<GroupId, Table>()
   const tableOf = (group: GroupId, voters: readonly NodeId[] = []): Table => {
     const table = opened.get(group) ?? tables.open(group, membershipOf(voters))
@@ -105,12 +119,11 @@ function restoreGroups(
   }
   // The order of these two checks matters. `tableOf` opens the table as a side effect, but for a group in the log,
   // `restore` must be the first to open it, so that an empty table gets the group's initial voters.
-  const isKnown = (group: GroupId): boolean =>
-    groups.some((found) => found.group === group) || tableOf(group).position.index > 0
+  const isKnown = (group: GroupId): boolean => logs.has(group) || tableOf(group).position.index > 0
   const restore = (group: GroupId, voters: readonly NodeId[]): RecoveredState => {
     const table = tableOf(group, voters)
-    const found = groups.find((candidate) => candidate.group === group) ?? emptyGroup(group)
-    return { id: group, table, state: restoreGroup(found, table.position) }
+    const found = logs.get(group) ?? emptyGroup(group)
+    return { id: group, table, state: restoreGroup(found, table.position), release: () => release(group) }
   }
   try {
     const recovered = Array.from({ length: options.groupCount ?? 1 }, (_, id) =>
@@ -118,7 +131,8 @@ function restoreGroups(
     )
     const copies = {
       table: tables.open(QUORUM_REPLICAS_GROUP, membershipOf(founders)),
-      log: groups.find(({ group }) => group === QUORUM_REPLICAS_GROUP) ?? emptyGroup(QUORUM_REPLICAS_GROUP),
+      log: logs.get(QUORUM_REPLICAS_GROUP) ?? emptyGroup(QUORUM_REPLICAS_GROUP),
+      release: () => release(QUORUM_REPLICAS_GROUP),
     }
     done(undefined, { log, tables, groups: recovered, copies, restore, tableOf, isKnown })
   } catch (error) {

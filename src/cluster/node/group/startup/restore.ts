@@ -4,7 +4,6 @@ import type { RestoredState } from '../../../../protocols/raft/core.ts'
 import { REPLACE_NODE } from '../../../storage/identity/replace-node.ts'
 import type { RecoveredGroup } from '../../../storage/log/log.ts'
 import type { TablePosition } from '../../../storage/table/table.ts'
-import { detachEntries } from '../detach-bytes.ts'
 
 /**
  * Restores one group from its log and its table after a stop. The two are written separately, so their positions may
@@ -29,5 +28,5 @@ export function restoreGroup(found: RecoveredGroup, position: TablePosition): Re
   const held = position.index - base.index
   if (held > entries.length) mark('node/restored-with-reset-log')
   else if (held < entries.length) mark('node/restored-with-log-tail')
-  return { hardState, log: { base, entries: detachEntries(entries) }, applied: position }
+  return { hardState, log: { base, entries }, applied: position }
 }
