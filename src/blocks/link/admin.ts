@@ -7,7 +7,15 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { tagsOfDeletedKeys } from './deleted-keys.ts'
-import { type Link, type LinkState, linkKey, linkPositionKey, linkStateKey, parseLink } from './link-rows.ts'
+import {
+  checkpointKey,
+  type Link,
+  type LinkState,
+  linkKey,
+  linkPositionKey,
+  linkStateKey,
+  parseLink,
+} from './link-rows.ts'
 
 type LinkId = Pick<Link, 'keyspace' | 'other'>
 
@@ -35,8 +43,10 @@ export async function putLink(
 ): Promise<boolean> {
   const key = linkKey(link)
   const operations: Operation[] = [{ kind: 'put', key, value: utf8(JSON.stringify(link)) }]
-  if (previous.link !== undefined && previous.link.generation !== link.generation)
-    operations.push({ kind: 'delete', key: linkPositionKey(previous.link) })
+  if (previous.link !== undefined && previous.link.generation !== link.generation) {
+    const positionKey = linkPositionKey(previous.link)
+    operations.push({ kind: 'delete', key: positionKey }, { kind: 'delete', key: checkpointKey(positionKey) })
+  }
   const comparisons = [{ key, version: previous.version }]
   return (await store.commit({ comparisons, operations }, options)).committed
 }

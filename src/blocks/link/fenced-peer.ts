@@ -5,6 +5,8 @@ import { getLink } from './admin.ts'
 import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
 
+export type PeerStore = LinkedStore & Required<Pick<LinkedStore, 'getMany'>>
+
 /**
  * Wraps the remote cluster of a link so that every read and commit also checks the remote side's link configuration.
  * The remote link must exist, not be paused, and have the same `generation` (pairing id) as the local link. This
@@ -13,11 +15,7 @@ import type { LinkedStore } from './tagged-row.ts'
  * Each read also checks the link in `local`, because the sender notices a pause only at its next poll. It reads its
  * own row first, so no write that follows the pause is sent.
  */
-export function fencedPeer(
-  peer: LinkedStore & Required<Pick<LinkedStore, 'getMany'>>,
-  link: Link,
-  local?: KeyValueStore,
-): LinkedStore {
+export function fencedPeer(peer: PeerStore, link: Link, local?: KeyValueStore): LinkedStore {
   const key = linkKey({ keyspace: link.keyspace, other: link.own })
   let linkVersion: Version = absent
   return {

@@ -1,92 +1,202 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
-import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { pause } from '../core/block-context.ts'
-import { hasCode } from '../core/classify-error.ts'
-import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
+import { logMalformed } from '../core/rows/parse-row.ts'
+import { combineBacklogs, NO_BACKLOG } from './backlog.ts'
+import { ChangeReader, type Origin } from './change-reader.ts'
+import { type Checkpoint, loadCheckpoint, type Scan, storeCheckpoint } from './checkpoint.ts'
+import { type HandleKeys, KeyHandlers } from './key-handlers.ts'
+import type { Backlog } from './link-progress.ts'
+import { readScanPage } from './scan-page.ts'
+import { ScanQueue } from './scan-queue.ts'
 
-interface FollowOptions extends KeyHandlerOptions {
-  /** The prefix of the keys to watch. It is stripped from each key before `handle` is called. */
+interface FollowOptions {
+  readonly context: BlockContext
+  /** The name of the link in messages and health reports, for example `catalogue to us`. */
+  readonly name: string
+  /** The verb phrase that follows "cannot" in error messages. */
+  readonly action: string
+  readonly signal: AbortSignal
+  /** The prefix of the keys to watch. It is stripped from each key before it is handled. */
   readonly prefix: Uint8Array
-  /** The row that stores the checkpoint, a position in the change feed. */
+  /** The row that stores the position in the change feed. The rest of the checkpoint is stored beside it. */
   readonly positionKey: Uint8Array
-  /** Yields the keys that may have been deleted, which a scan of `prefix` cannot find. */
-  readonly deletedKeys?: () => AsyncIterable<Uint8Array>
+  /** Changes and scans each get a handler of their own, so that they share no queue. */
+  readonly createHandler: () => HandleKeys
+  /** Reads from a changed row when it was written. */
+  readonly originOf?: (value: Uint8Array) => Origin | undefined
+  /** Yields the keys of a range that may have been deleted, which a scan of `prefix` cannot find. */
+  readonly deletedKeys?: (range: Pick<Scan, 'from' | 'to'>) => AsyncIterable<string>
   /** Handles only the keys that exist, and ends once that is recorded in `positionKey`. */
   readonly isScanOnly?: boolean
+  /** Called several times a second with everything that is not handled yet, once that is known. */
+  readonly onBacklog?: ((backlog: Backlog) => void) | undefined
 }
 
-/**
- * Number of changes between two checkpoints of the change feed position. Changes after the last stored checkpoint are
- * handled again after a crash.
- */
-const CHECKPOINT_CHANGES = 256
-const STORE_INTERVAL_MS = 250
-const UNSTORED_POSITIONS_MAX = 16
+/** Changes after the last stored checkpoint are handled again after a crash. */
+const CHECKPOINT_INTERVAL_MS = 1_000
+const UNSTORED_CHECKPOINTS_MAX = 16
+const REPORT_INTERVAL_MS = 250
+const IDLE_POLL_MS = 250
+const BUSY_POLL_MS = 25
 
 /**
- * Calls `handle` for every key under a prefix, and again whenever a key changes, until the signal aborts. Delivery is
- * at least once: errors are retried, and no key is skipped.
+ * Handles every key under a prefix, and again whenever a key changes, until the signal aborts. Delivery is at least
+ * once: errors are retried, and no key is skipped.
  */
 export async function followKeys(options: FollowOptions): Promise<void> {
-  const { context, name, prefix, positionKey } = options
-  const { store } = context
-  const range = prefixRange(prefix)
-  const stop = new AbortController()
-  const signal = AbortSignal.any([options.signal, stop.signal])
-  const keys = new KeyHandlers({ ...options, signal })
-  const worker = { kind: 'link', name } as const
-  const task = new BackgroundTask(context, { where: `link ${name}`, action: 'follow changes', worker })
-  // Checkpoints that are not stored yet. Each is stored only once all keys before it are handled, because pending keys
-  // are kept only in memory and a crash would lose them.
-  const unstored: { readonly cursor: Cursor; readonly isHandled: () => boolean }[] = []
-  const checkpoint = (cursor: Cursor): Cursor => {
-    unstored[Math.min(unstored.length, UNSTORED_POSITIONS_MAX - 1)] = { cursor, isHandled: keys.mark() }
-    return cursor
-  }
-  const storeHandled = async (): Promise<void> => {
-    const handled = unstored.findLast(({ isHandled }) => isHandled())
-    if (handled === undefined) return
-    await store.put(positionKey, utf8(handled.cursor), { signal })
-    unstored.splice(0, unstored.indexOf(handled) + 1)
-  }
-  const writes = new BackgroundTask(context, { where: `link ${name}`, action: 'store its position' })
-  const storing = writes.loop(signal, async () => {
-    await pause(context.runtime, STORE_INTERVAL_MS, signal)
-    await storeHandled()
+  const { context, name, positionKey, signal } = options
+  const { store, runtime } = context
+  const where = `link ${name}`
+  const startedMs = Math.floor(runtime.clock.wallMs())
+  const loading = new BackgroundTask(context, { where, action: 'read its position' })
+  const checkpoint = await loading.retryUntilStopped(signal, async (): Promise<Checkpoint> => {
+    const stored = await loadCheckpoint(store, positionKey, { signal }, logMalformed(context, where))
+    if (stored !== undefined) return stored
+    const cursor = await store.cursor({ signal })
+    const scans = [{ from: '', afterVersion: 0, sinceMs: startedMs }]
+    const first = { cursor, version: 0, notBeforeMs: startedMs, startedMs, scans }
+    // It is stored before any key is handled, so that the lag survives a restart even if no key succeeds.
+    await storeCheckpoint(store, positionKey, first, { signal })
+    return first
   })
-  let position: Cursor | undefined
-  let isLoaded = false
-  await task.loop(signal, async () => {
-    if (!isLoaded) {
-      const stored = await store.get(positionKey, { signal })
-      if (stored.exists) position = cursorFromText(new TextDecoder().decode(stored.value))
-      isLoaded = true
+  if (checkpoint !== undefined) await new Follower(options, checkpoint).run()
+}
+
+/** The loops of `followKeys`, which run side by side. */
+class Follower {
+  readonly #options: FollowOptions
+  readonly #stop = new AbortController()
+  readonly #signal: AbortSignal
+  readonly #handling: BackgroundTask
+  readonly #changedKeys: KeyHandlers
+  readonly #scannedKeys: KeyHandlers
+  readonly #scans = new ScanQueue()
+  readonly #reader: ChangeReader
+  #scanProblem: string | undefined
+  #latest: Checkpoint
+  /** Pending keys are kept only in memory, so a checkpoint is stored only once all keys before it are handled. */
+  readonly #unstored: { readonly checkpoint: Checkpoint; readonly marks: (() => boolean)[] }[] = []
+
+  constructor(options: FollowOptions, checkpoint: Checkpoint) {
+    const { context, name, action, createHandler } = options
+    const { scans, ...position } = checkpoint
+    const signal = AbortSignal.any([options.signal, this.#stop.signal])
+    this.#options = options
+    this.#signal = signal
+    this.#latest = checkpoint
+    this.#handling = this.#task(action, { isWorker: true })
+    const common = { context, where: `link ${name}`, task: this.#handling, signal }
+    this.#changedKeys = new KeyHandlers({ ...common, handle: createHandler() })
+    this.#scannedKeys = new KeyHandlers({ ...common, handle: createHandler() })
+    for (const scan of scans) this.#scans.add(scan)
+    this.#reader = new ChangeReader(
+      { ...options, signal, keys: this.#changedKeys, scans: this.#scans },
+      position,
+    )
+  }
+
+  async run(): Promise<void> {
+    const loops = [
+      this.#loop(this.#task('scan its keys', { isWorker: true }), () => this.#scanPage()),
+      this.#loop(this.#task('store its position'), () => this.#checkpoint()),
+      this.#loop(this.#task('report its lag'), () => this.#report()),
+    ]
+    if (!this.#options.isScanOnly) {
+      const following = this.#task('follow changes', { isWorker: true })
+      loops.push(
+        this.#loop(following, () => this.#reader.read(() => following.succeeded())),
+        this.#loop(this.#task('advance its position'), () => this.#reader.passOtherWrites()),
+      )
     }
-    if (position === undefined) {
-      const now = await store.cursor({ signal })
-      for await (const { key } of store.range(range, { signal }))
-        await keys.start(key.subarray(prefix.length))
-      for await (const key of options.deletedKeys?.() ?? []) await keys.start(key)
-      position = checkpoint(now)
-    }
-    task.succeeded()
-    if (options.isScanOnly)
-      return unstored.length > 0 ? pause(context.runtime, STORE_INTERVAL_MS, signal) : stop.abort()
-    let changes = 0
+    await Promise.all(loops)
+    await Promise.all([this.#changedKeys.close(), this.#scannedKeys.close()])
+    this.#handling.close()
+  }
+
+  #task(action: string, { isWorker = false } = {}): BackgroundTask {
+    const { context, name } = this.#options
+    const worker = isWorker ? ({ kind: 'link', name } as const) : undefined
+    return new BackgroundTask(context, { where: `link ${name}`, action, worker })
+  }
+
+  async #loop(task: BackgroundTask, step: () => Promise<void>): Promise<void> {
+    await task.loop(this.#signal, step)
+    // Closing the store ends a loop without firing the signal.
+    this.#stop.abort()
+  }
+
+  async #scanPage(): Promise<void> {
+    const { context, prefix, deletedKeys } = this.#options
+    const scan = this.#scans.current
+    if (scan === undefined) return this.#pause(IDLE_POLL_MS)
+    await this.#untilScanHasRoom()
     try {
-      for await (const { key, cursor } of store.watch(range, { from: position, signal })) {
-        await keys.start(key.subarray(prefix.length))
-        if (++changes % CHECKPOINT_CHANGES === 0) position = checkpoint(cursor)
+      const { keys, existing, next } = await readScanPage(context.store, prefix, scan, {
+        signal: this.#signal,
+      })
+      for await (const key of deletedKeys?.({ from: scan.from, to: next ?? scan.to }) ?? []) {
+        if (existing.has(key)) continue
+        await this.#untilScanHasRoom()
+        this.#addScanned([key], scan)
       }
+      this.#addScanned(keys, scan)
+      this.#scans.advance(next)
+      this.#scanProblem = undefined
     } catch (error) {
-      // The change feed was compacted, or the stored position is malformed, so all keys are scanned again.
-      if (hasCode(error, 'compacted') || hasCode(error, 'invalid')) position = undefined
+      this.#scanProblem = errorText(error)
       throw error
     }
-  })
-  // Abort the background work here, because closing the store ends the loop above without firing the signal.
-  stop.abort()
-  await Promise.all([keys.close(), storing])
+  }
+
+  #addScanned(keys: readonly string[], { sinceMs }: Scan): void {
+    this.#signal.throwIfAborted()
+    for (const key of keys) this.#scannedKeys.add(key, sinceMs)
+  }
+
+  async #untilScanHasRoom(): Promise<void> {
+    while (this.#scannedKeys.isFull && !this.#signal.aborted) await this.#pause(IDLE_POLL_MS)
+    while (this.#scannedKeys.isBusy && !this.#signal.aborted) await this.#pause(BUSY_POLL_MS)
+  }
+
+  async #checkpoint(): Promise<void> {
+    const { context, positionKey, isScanOnly, onBacklog } = this.#options
+    const unstored = this.#unstored
+    const checkpoint = { ...this.#reader.position, scans: this.#scans.all }
+    if (progressOf(checkpoint) !== progressOf(this.#latest)) {
+      const marks = [this.#changedKeys.mark(), this.#scannedKeys.mark()]
+      unstored[Math.min(unstored.length, UNSTORED_CHECKPOINTS_MAX - 1)] = { checkpoint, marks }
+      this.#latest = checkpoint
+    }
+    const at = unstored.findLastIndex(({ marks }) => marks.every((isHandled) => isHandled()))
+    if (at >= 0) {
+      await storeCheckpoint(context.store, positionKey, unstored[at]!.checkpoint, { signal: this.#signal })
+      unstored.splice(0, at + 1)
+    }
+    if (isScanOnly && unstored.length === 0 && checkpoint.scans.length === 0) {
+      onBacklog?.(NO_BACKLOG)
+      this.#stop.abort()
+    }
+    await this.#pause(CHECKPOINT_INTERVAL_MS)
+  }
+
+  async #report(): Promise<void> {
+    const backlog = combineBacklogs([
+      this.#changedKeys.backlog,
+      this.#scannedKeys.backlog,
+      this.#reader.backlog,
+      ...this.#scans.all.map(({ sinceMs }) => ({ waitingSinceMs: sinceMs, problem: this.#scanProblem })),
+    ])
+    // An empty backlog means nothing while changes may still wait in the feed.
+    const isKnown =
+      backlog.waitingSinceMs !== undefined || this.#reader.isCaughtUp || this.#options.isScanOnly
+    if (isKnown) this.#options.onBacklog?.(backlog)
+    await this.#pause(REPORT_INTERVAL_MS)
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return pause(this.#options.context.runtime, delayMs, this.#signal)
+  }
 }
+
+const progressOf = ({ cursor, scans }: Checkpoint): string => JSON.stringify([cursor, scans])

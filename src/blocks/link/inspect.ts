@@ -4,7 +4,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
 import { settingsOf } from '../keyspace/create-keyspace.ts'
-import { type Link, type LinkState, linkStateKey, parseLink } from './link-rows.ts'
+import { type Link, type LinkState, linkKey, linkStateKey, parseLink } from './link-rows.ts'
 
 export interface LinkSummary extends Link {
   readonly state: LinkState | undefined
@@ -40,11 +40,16 @@ async function readLinkState(
   link: Link,
   options: ReadOptions = {},
 ): Promise<LinkState | undefined> {
-  const { value } = await store.get(linkStateKey(link), options)
+  const { value, version } = await store.get(linkStateKey(link), options)
   const state = value && parseRow<LinkState>(linkStateKey(link), value, ({ notedMs }) => notedMs >= 0)
+  if (state === undefined) return undefined
   // A keyspace can be created after its link. The link then sees no changes, which looks like having no lag.
   const { copy = 'consensus' } = (await settingsOf(store, link.keyspace, options)) ?? {}
-  if (state === undefined || copy === 'consensus') return state
-  const problem = 'a leaderless or primary keyspace is not replicated: link an ordinary keyspace'
-  return { ...state, waitingSinceMs: state.notedMs, problem }
+  if (copy !== 'consensus') {
+    const problem = 'a leaderless or primary keyspace is not replicated: link an ordinary keyspace'
+    return { ...state, waitingSinceMs: state.notedMs, problem }
+  }
+  // A link that was just resumed has not yet counted the changes of its pause.
+  const isOutdated = link.paused === undefined && (await store.get(linkKey(link), options)).version > version
+  return isOutdated ? { ...state, waitingSinceMs: state.waitingSinceMs ?? state.notedMs } : state
 }

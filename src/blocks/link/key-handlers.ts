@@ -1,95 +1,119 @@
-import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import type { Timer } from '../../runtime/runtime.ts'
+import type { BackgroundTask } from '../core/background-task.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
+import { combineBacklogs } from './backlog.ts'
+import { keyFromText } from './key-text.ts'
+import type { Backlog } from './link-progress.ts'
+import { BATCH_KEYS_MAX } from './tagged-row.ts'
 
-export interface KeyHandlerOptions {
+/** Processes distinct keys. It may be called more than once for a change, and concurrently for several batches. */
+export type HandleKeys = (keys: readonly Uint8Array[]) => Promise<unknown>
+
+interface KeyHandlerOptions {
   readonly context: BlockContext
-  /** The name of the link in messages and health reports, for example `catalogue to us`. */
-  readonly name: string
-  /** The verb phrase that follows "cannot" in error messages. */
-  readonly action: string
+  /** The link, as log messages name it. */
+  readonly where: string
+  /** Records the failures, and computes their backoff. */
+  readonly task: BackgroundTask
   readonly signal: AbortSignal
-  /** Processes a changed key. It may be called more than once for a change, and concurrently for several keys. */
-  readonly handle: (key: Uint8Array) => Promise<unknown>
-  /**
-   * Reports the replication backlog: since when the oldest unhandled key has been waiting, and its last error. Both
-   * arguments are undefined if there is no backlog.
-   */
-  readonly onPending?: (sinceMs?: number, problem?: string) => void
+  readonly handle: HandleKeys
 }
 
 /**
- * Maximum number of keys handled concurrently. It is high because the remote cluster may have a long round-trip time.
+ * Bounds on the number of batches in flight. A long round trip needs many, and a slow network few, so the number grows
+ * with each quick batch, and halves with each slow or failed one.
  */
-const IN_FLIGHT_MAX = 64
-/**
- * Maximum number of failed keys kept for a retry. It bounds memory during an outage: further changes stay unread in the
- * store.
- */
-const FAILED_KEYS_MAX = 10_000
+const WINDOW = { first: 4, max: 32 }
+const SLOW_BATCH_MS = 2_000
+/** Bounds the memory of the pending keys. It is enough for about 70,000 short keys. */
+const PENDING_BYTES_MAX = 16 << 20
+/** The approximate memory of a pending key, apart from its text. */
+const PENDING_OVERHEAD_BYTES = 200
 const BAD_KEY_RETRY_MS = 2_000
-const FULL_POLL_MS = 250
 
-/** A change that is in flight, or waits for a retry. */
-interface Pending {
-  readonly key: Uint8Array
+/** A change that waits for an attempt, or is in flight. */
+interface Pending extends Backlog {
+  readonly key: string
   readonly sequence: number
-  readonly sinceMs: number
-  problem?: string
+  waitingSinceMs: number
+  problem: string | undefined
 }
 
-/** Whether the key itself causes the error: it is too long, or its conflict-resolution metadata (tag) is malformed. */
+/** Keys that wait for an attempt, and the batches that were taken from them and are in flight. */
+interface Queue {
+  readonly waiting: Map<string, Pending>
+  readonly batches: Set<Promise<void>>
+}
+
+/** Whether a key itself causes the error: it is too long, or its conflict-resolution metadata (tag) is malformed. */
 const isBadKey = (error: unknown): boolean => hasCode(error, 'invalid') || hasCode(error, 'corrupt')
 
-/** Handles keys concurrently. A key that fails is retried in the background, so that it blocks no other key. */
+/** Handles keys in concurrent batches. A key that fails is retried in the background, so that it blocks no other key. */
 export class KeyHandlers {
   readonly #options: KeyHandlerOptions
-  readonly #task: BackgroundTask
-  /** The pending changes, oldest first. */
+  /** The pending changes, in the order of their arrival. */
   readonly #pending = new Set<Pending>()
-  readonly #firstAttempts = new Set<Promise<void>>()
-  readonly #retries = new Set<Promise<void>>()
-  /** The failed keys, in retry order. While there are any, the timer is set or a retry is in flight. */
-  readonly #waiting = new Map<string, Pending>()
-  #timer: { cancel(): void } | undefined
-  /**
-   * Whether the current round of retries has already counted a failure. All keys fail together in an outage, so only
-   * one failure per round counts toward the backoff.
-   */
-  #isRoundCounted = false
+  #pendingBytes = 0
   #sequence = 0
+  readonly #fresh: Queue = { waiting: new Map(), batches: new Set() }
+  readonly #failed: Queue = { waiting: new Map(), batches: new Set() }
+  /** A key is in one batch at a time, because two commits of it would conflict. */
+  readonly #keysInFlight = new Set<string>()
+  #window = WINDOW.first
+  /** The number of batches of failed keys that may start without waiting for `#retryTimer`. */
+  #retriesAllowed = 0
+  /** It shrinks while retries fail, which separates a key that always fails from the others of its batch. */
+  #retryKeysMax = BATCH_KEYS_MAX
+  #startTimer: Timer | undefined
+  #retryTimer: Timer | undefined
 
   constructor(options: KeyHandlerOptions) {
-    const { context, name, action } = options
     this.#options = options
-    this.#task = new BackgroundTask(context, {
-      where: `link ${name}`,
-      action,
-      worker: { kind: 'link', name },
+  }
+
+  /** Whether the pending keys have reached their memory limit. */
+  get isFull(): boolean {
+    return this.#pendingBytes >= PENDING_BYTES_MAX
+  }
+
+  /** Whether enough keys wait for their first attempt to fill the window twice. */
+  get isBusy(): boolean {
+    return this.#fresh.waiting.size >= 2 * this.#window * BATCH_KEYS_MAX
+  }
+
+  get backlog(): Backlog {
+    return combineBacklogs(this.#pending)
+  }
+
+  /** Adds a key, in the form of `keyToText`. Returns false, and adds nothing, if it is new and `isFull` is set. */
+  tryAdd(key: string, waitingSinceMs: number): boolean {
+    if (this.isFull && this.#waitingOf(key) === undefined) return false
+    this.add(key, waitingSinceMs)
+    return true
+  }
+
+  add(key: string, waitingSinceMs: number): void {
+    const waiting = this.#waitingOf(key)
+    if (waiting !== undefined) {
+      // The attempt that the key waits for will see this change too.
+      waiting.waitingSinceMs = Math.min(waiting.waitingSinceMs, waitingSinceMs)
+      return
+    }
+    const pending = { key, sequence: this.#sequence++, waitingSinceMs, problem: undefined }
+    this.#pending.add(pending)
+    this.#pendingBytes += key.length + PENDING_OVERHEAD_BYTES
+    this.#fresh.waiting.set(key, pending)
+    // The timer lets keys that arrive together share a batch.
+    this.#startTimer ??= this.#options.context.runtime.timer(0, () => {
+      this.#startTimer = undefined
+      this.#startBatches()
     })
   }
 
-  /**
-   * Starts to handle a changed key, after waiting for capacity. Resolves when the first attempt has started, not when
-   * it ends.
-   */
-  async start(key: Uint8Array): Promise<void> {
-    const { context, signal } = this.#options
-    while (this.#waiting.size >= FAILED_KEYS_MAX && !signal.aborted) {
-      await pause(context.runtime, FULL_POLL_MS, signal)
-    }
-    while (this.#firstAttempts.size >= IN_FLIGHT_MAX) await Promise.race(this.#firstAttempts)
-    // The key already waits for a retry, which will see this change too.
-    if (this.#waiting.has(key.join())) return
-    const pending = { key, sequence: this.#sequence++, sinceMs: context.runtime.clock.wallMs() }
-    this.#pending.add(pending)
-    this.#attempt(pending, this.#firstAttempts)
-    this.#report()
-  }
-
-  /** Returns a function that checks whether every key that was started before this call has been handled. */
+  /** Returns a function that checks whether every key that was added before this call has been handled. */
   mark(): () => boolean {
     const sequence = this.#sequence
     return () => {
@@ -100,74 +124,118 @@ export class KeyHandlers {
 
   /** Waits for the attempts in flight. Call it after the signal has aborted. */
   async close(): Promise<void> {
-    this.#timer?.cancel()
-    await Promise.all([...this.#firstAttempts, ...this.#retries])
-    this.#task.close()
+    this.#startTimer?.cancel()
+    this.#retryTimer?.cancel()
+    await Promise.all([...this.#fresh.batches, ...this.#failed.batches])
   }
 
-  #attempt(pending: Pending, inFlight: Set<Promise<void>>): void {
-    const attempt = this.#options
-      .handle(pending.key)
-      .finally(() => inFlight.delete(attempt))
-      .then(
-        () => this.#succeeded(pending),
-        (error: unknown) => this.#failed(pending, error),
-      )
-    inFlight.add(attempt)
+  #waitingOf(key: string): Pending | undefined {
+    return this.#fresh.waiting.get(key) ?? this.#failed.waiting.get(key)
   }
 
-  #succeeded(pending: Pending): void {
-    this.#pending.delete(pending)
-    this.#report()
-    if (pending.problem === undefined) return
-    this.#task.succeeded()
-    // Each success starts two retries, so that the backlog of an outage drains without waiting for the timer.
-    this.#retry(2)
+  #startBatches(): void {
+    if (this.#options.signal.aborted) return
+    while (this.#startBatch(this.#fresh, BATCH_KEYS_MAX));
+    while (this.#retriesAllowed > 0 && this.#startBatch(this.#failed, this.#retryKeysMax))
+      this.#retriesAllowed--
+    if (this.#failed.waiting.size === 0) this.#retriesAllowed = 0
   }
 
-  #failed(pending: Pending, error: unknown): void {
-    const { context, signal } = this.#options
-    if (signal.aborted) return
-    const id = pending.key.join()
-    const other = this.#waiting.get(id)
-    const [older, newer] = other && other.sequence < pending.sequence ? [other, pending] : [pending, other]
-    if (newer !== undefined) this.#pending.delete(newer)
-    older.problem = errorText(error)
-    this.#waiting.set(id, older)
-    this.#report()
-    let delayMs = BAD_KEY_RETRY_MS
-    if (isBadKey(error)) this.#logBadKey(pending.key, error)
-    else if (!this.#isRoundCounted) {
-      this.#isRoundCounted = true
-      delayMs = this.#task.failed(error)
+  /** Returns false if the window is full, or no key can start. */
+  #startBatch({ waiting, batches }: Queue, keysMax: number): boolean {
+    if (batches.size >= this.#window) return false
+    const batch: Pending[] = []
+    for (const [key, pending] of waiting) {
+      if (this.#keysInFlight.has(key)) continue
+      waiting.delete(key)
+      this.#keysInFlight.add(key)
+      if (batch.push(pending) === keysMax) break
     }
-    this.#timer ??= context.runtime.timer(delayMs, () => {
-      this.#timer = undefined
-      this.#isRoundCounted = false
-      this.#retry(IN_FLIGHT_MAX)
+    if (batch.length === 0) return false
+    const attempt = this.#attempt(batch).then(() => {
+      batches.delete(attempt)
+      this.#startBatches()
     })
+    batches.add(attempt)
+    return true
   }
 
-  #retry(count: number): void {
-    const inFlightMax = Math.min(this.#retries.size + count, IN_FLIGHT_MAX)
-    for (const [id, pending] of this.#waiting) {
-      if (this.#retries.size >= inFlightMax || this.#options.signal.aborted) return
-      this.#waiting.delete(id)
-      this.#attempt(pending, this.#retries)
+  /** Never rejects. */
+  async #attempt(batch: readonly Pending[]): Promise<void> {
+    const { context, handle, signal } = this.#options
+    const startedMs = context.runtime.clock.monotonicMs()
+    try {
+      await handle(batch.map(({ key }) => keyFromText(key)))
+    } catch (error) {
+      if (signal.aborted) return
+      if (!isBadKey(error) || batch.length === 1) return this.#batchFailed(batch, error)
+      // The error does not say which key is bad.
+      await Promise.all(batch.map((pending) => this.#attempt([pending])))
+      return
     }
+    this.#resizeWindow(context.runtime.clock.monotonicMs() - startedMs < SLOW_BATCH_MS)
+    this.#batchSucceeded(batch)
   }
 
-  #logBadKey(key: Uint8Array, error: unknown): void {
-    const { context, name } = this.#options
-    const [where, shown] = [`link ${name}`, new TextDecoder().decode(key).slice(0, 100)]
+  #batchSucceeded(batch: readonly Pending[]): void {
+    for (const pending of batch) {
+      this.#keysInFlight.delete(pending.key)
+      this.#remove(pending)
+    }
+    if (!isRetry(batch)) return
+    this.#options.task.succeeded()
+    this.#retryKeysMax = BATCH_KEYS_MAX
+    // Each success allows two retries, so that the backlog of an outage drains without waiting for the timer.
+    this.#retriesAllowed = 2
+  }
+
+  #batchFailed(batch: readonly Pending[], error: unknown): void {
+    const { context, task } = this.#options
+    if (isBadKey(error)) this.#logBadKey(batch[0]!.key, error)
+    else {
+      this.#resizeWindow(false)
+      if (isRetry(batch)) this.#retryKeysMax = Math.ceil(this.#retryKeysMax / 2)
+    }
+    const problem = errorText(error)
+    for (const pending of batch) {
+      const { key } = pending
+      // The retry also covers a change that arrived during this attempt.
+      const newer = this.#fresh.waiting.get(key)
+      if (newer !== undefined) this.#remove(newer)
+      this.#fresh.waiting.delete(key)
+      this.#keysInFlight.delete(key)
+      pending.waitingSinceMs = Math.min(pending.waitingSinceMs, (newer ?? pending).waitingSinceMs)
+      pending.problem = problem
+      this.#failed.waiting.set(key, pending)
+    }
+    // All batches fail together in an outage, so only one failure for each round of retries counts toward the backoff.
+    this.#retryTimer ??= context.runtime.timer(
+      isBadKey(error) ? BAD_KEY_RETRY_MS : task.failed(error),
+      () => {
+        this.#retryTimer = undefined
+        this.#retriesAllowed++
+        this.#startBatches()
+      },
+    )
+  }
+
+  #resizeWindow(isQuick: boolean): void {
+    this.#window = isQuick ? Math.min(this.#window + 1, WINDOW.max) : Math.ceil(this.#window / 2)
+  }
+
+  #remove(pending: Pending): void {
+    this.#pending.delete(pending)
+    this.#pendingBytes -= pending.key.length + PENDING_OVERHEAD_BYTES
+  }
+
+  #logBadKey(key: string, error: unknown): void {
+    const { context, where } = this.#options
+    const shown = new TextDecoder().decode(keyFromText(key)).slice(0, 100)
     logOf(context).warnOnce(
       { event: 'link-key-failed', where, key: shown, err: error },
       `${where}: cannot copy the key ${JSON.stringify(shown)}; other keys continue: ${errorText(error)}`,
     )
   }
-
-  #report(): void {
-    const [oldest] = this.#pending
-    this.#options.onPending?.(oldest?.sinceMs, oldest?.problem)
-  }
 }
+
+const isRetry = (batch: readonly Pending[]): boolean => batch[0]!.problem !== undefined

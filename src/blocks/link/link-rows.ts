@@ -1,4 +1,4 @@
-import { utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, equalBytes, utf8 } from '../../foundation/bytes.ts'
 import { LINKS, type LinkPause } from '../../ports/key-value/restore-markers.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import type { LinkProgress } from './link-progress.ts'
@@ -54,3 +54,13 @@ export const parseLink = (key: Uint8Array, value: Uint8Array): Link => parseRow(
 /** The row that stores the position up to which changes have been replicated to the other cluster. */
 export const linkPositionKey = (link: Pick<Link, 'keyspace' | 'other' | 'generation'>): Uint8Array =>
   utf8(`+linked\0${link.keyspace}\0to ${link.other}${link.generation ? `\0${link.generation}` : ''}`)
+
+/** The row that stores the rest of a position's checkpoint, including its unfinished scans. */
+export const checkpointKey = (positionKey: Uint8Array): Uint8Array =>
+  concatBytes([positionKey, utf8('\0checkpoint')])
+
+const PROGRESS_SPACES = [utf8(STATE_SPACE), utf8('+linked\0')]
+
+/** Whether a key is that of a link's state, position or checkpoint. */
+export const isProgressKey = (key: Uint8Array): boolean =>
+  PROGRESS_SPACES.some((space) => equalBytes(key.subarray(0, space.length), space))

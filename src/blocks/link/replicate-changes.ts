@@ -1,15 +1,21 @@
 import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { isNewer, LONG_KEY, tagPrefix } from '../../ports/key-value/link-tags.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { isTag, LONG_KEY, type Tag, tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockRuntime, pause } from '../core/block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
+import { readPages } from '../core/rows/read-pages.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
-import { tagsOfDeletedKeys } from './deleted-keys.ts'
+import { combineBacklogs, NO_BACKLOG } from './backlog.ts'
+import type { Origin } from './change-reader.ts'
+import type { Scan } from './checkpoint.ts'
 import { followKeys } from './follow-keys.ts'
-import type { LinkProgress } from './link-progress.ts'
+import { KeyCopier } from './key-copier.ts'
+import { keyFromText, keyToText } from './key-text.ts'
+import type { Backlog, LinkProgress } from './link-progress.ts'
 import { linkPositionKey } from './link-rows.ts'
+import { rangeUnder } from './scan-page.ts'
 import { type LinkSide, stampsWrites, TaggedRows, UPGRADE_POLL_MS } from './tagged-row.ts'
 
 export interface LinkOptions {
@@ -22,6 +28,7 @@ export interface LinkOptions {
   /** Identifies this pairing of the two clusters. When it changes, replication starts over and compares all keys. */
   readonly generation?: string | undefined
   readonly signal: AbortSignal
+  /** Called when the progress has changed, at most a few times a second. */
   readonly onProgress?: (progress: LinkProgress) => void
 }
 
@@ -34,10 +41,19 @@ export interface LinkOptions {
  * read.
  */
 export async function replicateChanges(options: LinkOptions): Promise<void> {
-  await Promise.all([tagUnstampedRows(options), sendChanges(options)])
+  let untagged = NO_BACKLOG
+  await Promise.all([
+    tagUnstampedRows({ ...options, onBacklog: (backlog) => (untagged = backlog) }),
+    sendChanges(options, () => untagged),
+  ])
 }
 
-type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'> }
+interface TagOptions extends Omit<LinkOptions, 'to' | 'onProgress'> {
+  readonly to: Pick<LinkSide, 'name'>
+  readonly onBacklog?: (backlog: Backlog) => void
+}
+
+const TAG_PAGE_ROWS = 1_000
 
 /**
  * Gives a tag to the rows that the cluster did not stamp, so that `sendChanges` finds them: those from before the link,
@@ -45,18 +61,32 @@ type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'
  * member of 0.4.0, it stamps nothing, so its changes are followed instead.
  */
 export async function tagUnstampedRows(options: TagOptions): Promise<void> {
-  const { from, to, runtime, generation, signal } = options
+  const { from, to, runtime, generation, signal, onBacklog } = options
   const local = new TaggedRows(from, () => runtime.clock.wallMs())
+  const keyBytesMax = limits.keyBytesMax - tagPrefix(from.keyspace).length
   const common = {
     ...followOptions(options),
     action: 'tag changes',
     prefix: keyspacePrefix(from.keyspace),
-    handle: (key: Uint8Array) => local.read(key, { isReported: true }),
-    async *deletedKeys() {
-      // A deletion in a backup must not get a new timestamp. `sendChanges` finds it when the link is resumed.
-      for await (const tags of tagsOfDeletedKeys(from.store, from.keyspace, { signal }))
-        for (const { key, version } of tags)
-          if (version >= (from.restoredVersion ?? 0)) yield key.subarray(tagPrefix(from.keyspace).length)
+    onBacklog,
+    createHandler: () => async (keys: readonly Uint8Array[]) => {
+      for (const key of keys) if (key.length > keyBytesMax) await refuseIfExists(from, key)
+      await local.tag(
+        keys.filter((key) => key.length <= keyBytesMax),
+        { isReported: true },
+      )
+    },
+    async *deletedKeys(range: Pick<Scan, 'from' | 'to'>) {
+      const prefix = tagPrefix(from.keyspace)
+      for await (const tags of readPages(from.store, rangeUnder(prefix, range), {
+        signal,
+        limit: TAG_PAGE_ROWS,
+      }))
+        for (const { key, value, version } of tags) {
+          // A deletion in a backup must not get a new timestamp. `sendChanges` finds it when the link is resumed.
+          if (version < (from.restoredVersion ?? 0) || decodeTag(value)?.isDeleted) continue
+          yield keyToText(key.subarray(prefix.length))
+        }
     },
   }
   const upgraded = new AbortController()
@@ -78,38 +108,66 @@ export async function tagUnstampedRows(options: TagOptions): Promise<void> {
   if (!signal.aborted) await followKeys({ ...common, positionKey, isScanOnly: true })
 }
 
-/** Compares tagged keys with the other cluster, and writes newer values to it. */
-export function sendChanges(options: LinkOptions): Promise<void> {
-  const { from, to, runtime, generation } = options
+/**
+ * Compares tagged keys with the other cluster, and writes newer values to it. Its progress includes `untagged`, the rows
+ * that it cannot find yet.
+ */
+export function sendChanges(options: LinkOptions, untagged = (): Backlog => NO_BACKLOG): Promise<void> {
+  const { from, to, runtime, generation, signal, onProgress } = options
   const { keyspace } = from
   const nowMs = (): number => runtime.clock.wallMs()
   const local = new TaggedRows(from, nowMs)
   const remote = new TaggedRows(to, nowMs)
   let copied = 0
-  const compare = async (key: Uint8Array): Promise<void> => {
-    if (equalBytes(key, LONG_KEY)) return reportLongKey(from, local)
-    for (;;) {
-      const [own, other] = [await local.read(key), await remote.read(key)]
-      if (own.tag === undefined || !isNewer(own.tag, other.tag)) break
-      if (await remote.replace(key, other, own)) break
-    }
-    copied++
-  }
+  let reported: string | undefined
   return followKeys({
     ...followOptions(options),
     action: 'copy changes',
     prefix: tagPrefix(keyspace),
     positionKey: linkPositionKey({ keyspace, other: to.name, generation }),
-    handle: compare,
-    onPending: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
+    originOf: (value) => originOf(decodeTag(value), from.name),
+    createHandler() {
+      const copier = new KeyCopier({ local, remote }, signal)
+      return async (keys) => {
+        const ordinary = keys.filter((key) => !equalBytes(key, LONG_KEY))
+        if (ordinary.length < keys.length) await reportLongKey(from, local)
+        if (ordinary.length > 0) await copier.copy(ordinary)
+        copied += ordinary.length
+      }
+    },
+    onBacklog(unsent) {
+      const progress = { copied, ...combineBacklogs([unsent, untagged()]) }
+      const summary = JSON.stringify(progress)
+      if (summary !== reported) onProgress?.(progress)
+      reported = summary
+    },
   })
 }
 
+function decodeTag(value: Uint8Array): Tag | undefined {
+  try {
+    const tag = JSON.parse(text(value)) as Tag
+    return isTag(tag) ? tag : undefined
+  } catch {
+    // The handler of the key reads the tag again, and reports that it is malformed.
+    return undefined
+  }
+}
+
+function originOf(tag: Tag | undefined, own: string): Origin | undefined {
+  if (tag === undefined) return undefined
+  // The tombstone of an expiry keeps the timestamp of the expired value.
+  const expiredMs = tag.isDeleted ? tag.expiresAtMs : undefined
+  return { writtenMs: expiredMs ?? tag.stampMs, isLocal: tag.from === own }
+}
+
 /** Throws while the last key that was too long for a tag still exists. */
-async function reportLongKey({ store, keyspace }: LinkOptions['from'], rows: TaggedRows): Promise<void> {
+async function reportLongKey(side: LinkOptions['from'], rows: TaggedRows): Promise<void> {
   const { longKey } = (await rows.read(LONG_KEY)).tag ?? {}
-  if (longKey === undefined) return
-  const key = Uint8Array.from(atob(longKey), (character) => character.charCodeAt(0))
+  if (longKey !== undefined) await refuseIfExists(side, keyFromText(atob(longKey)))
+}
+
+async function refuseIfExists({ store, keyspace }: LinkOptions['from'], key: Uint8Array): Promise<void> {
   if (!(await store.get(concatBytes([keyspacePrefix(keyspace), key]))).exists) return
   const found = `the key that starts with ${JSON.stringify(text(key).slice(0, 100))} has ${key.length} bytes`
   refuseArgument(found, 'a linked key has at most 900 bytes, so delete it and use a shorter one')

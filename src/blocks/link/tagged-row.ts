@@ -1,6 +1,6 @@
 import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import type { Comparison, KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import {
   isTag,
@@ -10,11 +10,16 @@ import {
   tagPrefix,
   type Writer,
 } from '../../ports/key-value/link-tags.ts'
+import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
+import { type RowHead, readHeads } from './row-heads.ts'
 
 export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit' | 'stampsLinkedWrites'>
+
+/** Each key has two rows, and a request to the other cluster also names the row of the link. */
+export const BATCH_KEYS_MAX = Math.floor((limits.commitOperationsMax - 1) / 2)
 
 /** A key that disappears at most this long before its expiry time counts as expired, because clocks differ. */
 const CLOCK_SKEW_MS = 1_000
@@ -34,21 +39,41 @@ export interface LinkSide extends Writer {
 export const stampsWrites = async ({ isStampedFromStart, store }: LinkSide): Promise<boolean> =>
   isStampedFromStart === true || (await store.stampsLinkedWrites?.()) === true
 
-/** The value of a key in one cluster, and its tag (the metadata for conflict resolution). */
-export interface TaggedRow {
-  readonly value: Stored
+/** The tag of a key in one cluster (the metadata for conflict resolution), and the versions of the key's two rows. */
+export interface RowState {
   readonly tag: Tag | undefined
-  /** The version of the row that holds the tag. */
-  readonly tagVersion: Stored['version']
+  readonly tagVersion: Version
+  readonly valueVersion: Version
+}
+
+export interface TaggedRow extends RowState {
+  readonly value: Stored
+}
+
+/** Overwrites `key`, which was read as `row`, with the value and tag from another cluster. */
+export interface Replacement {
+  readonly key: Uint8Array
+  readonly row: RowState
+  readonly by: TaggedRow
+}
+
+/** Writes the tag of a key, and possibly its value, unless the key has changed since `row` was read. */
+interface TagWrite {
+  readonly key: Uint8Array
+  readonly row: RowState
+  readonly tag: Tag
+  readonly operation?: Operation
 }
 
 /**
- * Reads and writes keys together with their tags (conflict-resolution metadata). Every write is one commit that
- * compares both rows.
+ * Reads and writes keys together with their tags (conflict-resolution metadata). Every write is a commit that compares
+ * both rows. Keys exclude the keyspace prefix, and a call takes at most `BATCH_KEYS_MAX` distinct keys.
  */
 export class TaggedRows {
   readonly #side: LinkSide
   readonly #nowMs: () => number
+  readonly #valuePrefix: Uint8Array
+  readonly #tagPrefix: Uint8Array
   /** Set once the cluster has shown that it can report TTLs, so that none of its members has an earlier release. */
   #reportsTtls = false
   #notUpgradedAtMs = Number.NEGATIVE_INFINITY
@@ -56,68 +81,116 @@ export class TaggedRows {
   constructor(side: LinkSide, nowMs: () => number) {
     this.#side = side
     this.#nowMs = nowMs
+    this.#valuePrefix = keyspacePrefix(side.keyspace)
+    this.#tagPrefix = tagPrefix(side.keyspace)
+  }
+
+  /** `readMany` for one key. */
+  async read(key: Uint8Array, options?: { readonly isReported?: boolean }): Promise<TaggedRow> {
+    return (await this.readMany([key], options))[0]!
+  }
+
+  /** Reads values and their tags. If the cluster did not stamp the last write of a key, `tag` is called first. */
+  async readMany(
+    keys: readonly Uint8Array[],
+    options?: { readonly isReported?: boolean },
+  ): Promise<TaggedRow[]> {
+    const tagKeys = keys.map((key) => this.#tagKeyOf(key))
+    const found = await this.#getMany([...keys.map((key) => this.#keyOf(key)), ...tagKeys])
+    const rows = tagKeys.map((tagKey, at): TaggedRow => {
+      const [value, tag] = [found[at]!, found[keys.length + at]!]
+      return { value, valueVersion: value.version, tag: parseTag(tagKey, tag), tagVersion: tag.version }
+    })
+    const untagged = keys.filter((_, at) => needsTag(rows[at]!))
+    if (untagged.length === 0) return rows
+    await this.tag(untagged, options)
+    const tagged = await this.readMany(untagged, options)
+    return rows.map((row) => (needsTag(row) ? tagged.shift()! : row))
   }
 
   /**
-   * Reads a key's value and its tag (conflict-resolution metadata). If the cluster did not stamp the last write, a tag is
-   * written first. `key` excludes the keyspace prefix. Set `isReported` if the key came from the change feed.
+   * Reads only the tags, and assumes that each describes the current value. If one does not, the value is newer than
+   * its tag, and `replaceMany` reports a conflict.
    */
-  async read(key: Uint8Array, { isReported = false } = {}): Promise<TaggedRow> {
-    for (;;) {
-      const row = await this.#read(key)
-      if (isTagged(row) || (!row.value.exists && row.tag === undefined)) return row
-      await this.#tag(key, row, isReported)
+  async readTags(keys: readonly Uint8Array[]): Promise<RowState[]> {
+    const tagKeys = keys.map((key) => this.#tagKeyOf(key))
+    return (await this.#getMany(tagKeys)).map((stored, at) => {
+      const tag = parseTag(tagKeys[at]!, stored)
+      return { tag, tagVersion: stored.version, valueVersion: describedVersion(tag, stored.version) }
+    })
+  }
+
+  /**
+   * Gives a tag to each key whose last write the cluster did not stamp, and returns the states of all keys. It reads no
+   * values. Set `isReported` if the keys came from the change feed.
+   */
+  async tag(keys: readonly Uint8Array[], { isReported = false } = {}): Promise<RowState[]> {
+    const states = new Map<Uint8Array, RowState>()
+    for (let left = keys; left.length > 0; ) {
+      const [tags, heads] = await Promise.all([this.readTags(left), this.#readHeads(left)])
+      const writes: TagWrite[] = []
+      for (const [at, key] of left.entries()) {
+        const row = { ...tags[at]!, valueVersion: heads[at]?.version ?? absent }
+        if (!needsTag(row)) states.set(key, row)
+        else writes.push({ key, row, tag: await this.#newTag(row, heads[at]?.ttlMs, isReported) })
+      }
+      const { written, conflicts } = await this.#commit(writes)
+      for (const [key, state] of written) states.set(key, state)
+      left = conflicts.map(({ key }) => key)
     }
+    return keys.map((key) => states.get(key)!)
   }
 
-  /**
-   * Overwrites a key with the value and tag from another cluster. Returns false if the key has changed since `row` was
-   * read.
-   */
-  async replace(key: Uint8Array, row: TaggedRow, by: TaggedRow): Promise<boolean> {
-    const { of: _, ...tag } = by.tag!
+  /** `replaceMany` for one key. Returns false if the key has changed since `row` was read. */
+  async replace(key: Uint8Array, row: RowState, by: TaggedRow): Promise<boolean> {
+    return (await this.replaceMany([{ key, row, by }])).length === 0
+  }
+
+  /** Returns the replacements that were not applied, because their keys have changed. */
+  async replaceMany(replacements: readonly Replacement[]): Promise<Replacement[]> {
     // An earlier release would replicate the expiry as a new deletion, which overrides a renewal, so it gets no TTL.
-    if (tag.expiresAtMs !== undefined && !this.#reportsTtls) await this.#expiryOf(key)
-    const leftMs = tag.expiresAtMs && Math.max(Math.ceil(tag.expiresAtMs - this.#nowMs()), limits.ttlMsMin)
-    const expiry = this.#reportsTtls && leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
-    const operation: Operation = by.value.exists
-      ? { kind: 'put', key: this.#keyOf(key), value: by.value.value, ...expiry }
-      : { kind: 'delete', key: this.#keyOf(key) }
-    return this.#commit(key, row, tag, [operation])
+    const expiring = replacements.find(({ by }) => by.tag!.expiresAtMs !== undefined)
+    if (expiring !== undefined && !this.#reportsTtls)
+      await this.#readHeadsWithTtls([this.#keyOf(expiring.key)])
+    const writes = replacements.map((replacement) => {
+      const { of: _, ...tag } = replacement.by.tag!
+      return { ...replacement, tag, operation: this.#operationOf(replacement) }
+    })
+    return (await this.#commit(writes)).conflicts
   }
 
-  async #read(key: Uint8Array): Promise<TaggedRow> {
+  #operationOf({ key, by: { tag, value } }: Replacement): Operation {
+    if (!value.exists) return { kind: 'delete', key: this.#keyOf(key) }
+    const leftMs = tag!.expiresAtMs && Math.max(Math.ceil(tag!.expiresAtMs - this.#nowMs()), limits.ttlMsMin)
+    const expiry = this.#reportsTtls && leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
+    return { kind: 'put', key: this.#keyOf(key), value: value.value, ...expiry }
+  }
+
+  #getMany(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
     const { store } = this.#side
-    const keys = [this.#keyOf(key), this.#tagKeyOf(key)]
     if (store.getMany === undefined)
       throw new DureError('unsupported', 'a link requires a store that supports getMany')
-    const [value, tag] = (await store.getMany(keys)) as [Stored, Stored]
-    return {
-      value,
-      tag: tag.exists ? parseRow(keys[1]!, tag.value, isTag) : undefined,
-      tagVersion: tag.version,
-    }
+    return store.getMany(keys)
   }
 
-  async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
-    const { value, tag: previous } = row
-    if (!value.exists && previous?.expiresAtMs && previous.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS) {
-      await this.#commit(key, row, tagOfExpiry(previous), [])
-      return
-    }
+  async #newTag(row: RowState, ttlMs: number | undefined, isReported: boolean): Promise<Tag> {
+    const { valueVersion, tag: previous } = row
+    const exists = valueVersion !== absent
+    if (!exists && previous?.expiresAtMs && previous.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS)
+      return tagOfExpiry(previous)
     // A restored value is recognized by its version. A deleted key has no version: its deletion counts as restored if
     // its tag is from the backup and the change feed did not report the deletion.
     const { restoredVersion = 0 } = this.#side
-    const isRestored = value.exists
-      ? value.version < restoredVersion
+    const isRestored = exists
+      ? valueVersion < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
-    const tag: Tag = {
+    const expiresAtMs = ttlMs && Math.ceil(this.#nowMs()) + ttlMs
+    return {
       ...(isRestored || (await this.#stampsWrites())
         ? this.#tagOfOldWrite(previous)
         : tagOfWrite(previous, this.#side, this.#nowMs())),
-      ...(value.exists ? { of: value.version, expiresAtMs: await this.#expiryOf(key) } : { isDeleted: true }),
+      ...(exists ? { of: valueVersion, expiresAtMs } : { isDeleted: true }),
     }
-    await this.#commit(key, row, tag, [])
   }
 
   /**
@@ -137,50 +210,75 @@ export class TaggedRows {
     return false
   }
 
-  async #expiryOf(key: Uint8Array): Promise<number | undefined> {
-    const from = this.#keyOf(key)
-    const options = { limit: 1, valueBytesMax: 0, withExpiry: true }
-    let expiresAtMs: number | undefined
+  async #readHeads(keys: readonly Uint8Array[]): Promise<(RowHead | undefined)[]> {
+    const valueKeys = keys.map((key) => this.#keyOf(key))
+    return (
+      (await this.#readHeadsWithTtls(valueKeys)) ??
+      readHeads(this.#side.store, valueKeys, { withExpiry: false })
+    )
+  }
+
+  async #readHeadsWithTtls(valueKeys: readonly Uint8Array[]): Promise<(RowHead | undefined)[] | undefined> {
     try {
-      for await (const { ttlMs } of this.#side.store.range({ from, to: Uint8Array.of(...from, 0) }, options))
-        expiresAtMs = ttlMs && Math.ceil(this.#nowMs()) + ttlMs
+      const heads = await readHeads(this.#side.store, valueKeys, { withExpiry: true })
       this.#reportsTtls = true
+      return heads
     } catch (error) {
       // A cluster with members of an earlier release cannot report TTLs. Its expiries are replicated as deletions.
       if (!hasCode(error, 'unsupported')) throw error
+      return undefined
     }
-    return expiresAtMs
   }
 
-  async #commit(
-    key: Uint8Array,
-    row: TaggedRow,
-    tag: Tag,
-    operations: readonly Operation[],
-  ): Promise<boolean> {
-    const [valueKey, tagKey] = [this.#keyOf(key), this.#tagKeyOf(key)]
-    const { committed } = await this.#side.store.commit({
-      comparisons: [
-        { key: valueKey, version: row.value.version },
-        { key: tagKey, version: row.tagVersion },
-      ],
-      operations: [{ kind: 'put', key: tagKey, value: utf8(JSON.stringify(tag)) }, ...operations],
-    })
-    return committed
+  /** Commits the writes whose keys have not changed. Returns the new states of their tags, and the other writes. */
+  async #commit<Write extends TagWrite>(
+    writes: readonly Write[],
+  ): Promise<{ readonly written: (readonly [Uint8Array, RowState])[]; readonly conflicts: Write[] }> {
+    const conflicts: Write[] = []
+    for (let left = writes; left.length > 0; ) {
+      const comparisons: Comparison[] = []
+      const operations: Operation[] = []
+      for (const { key, row, tag, operation } of left) {
+        const tagKey = this.#tagKeyOf(key)
+        comparisons.push(
+          { key: this.#keyOf(key), version: row.valueVersion },
+          { key: tagKey, version: row.tagVersion },
+        )
+        operations.push({ kind: 'put', key: tagKey, value: utf8(JSON.stringify(tag)) })
+        if (operation !== undefined) operations.push(operation)
+      }
+      const result = await this.#side.store.commit({ comparisons, operations })
+      if (result.committed) {
+        const written = left.map(
+          ({ key, row, tag }) => [key, { ...row, tag, tagVersion: result.version }] as const,
+        )
+        return { written, conflicts }
+      }
+      const isUnchanged = ({ row }: Write, at: number): boolean =>
+        result.found[2 * at] === row.valueVersion && result.found[2 * at + 1] === row.tagVersion
+      // If no key has changed, the link's own row has, and only a new read checks it again.
+      if (left.every(isUnchanged)) return { written: [], conflicts: [...conflicts, ...left] }
+      conflicts.push(...left.filter((write, at) => !isUnchanged(write, at)))
+      left = left.filter(isUnchanged)
+    }
+    return { written: [], conflicts }
   }
 
   #keyOf(key: Uint8Array): Uint8Array {
-    return concatBytes([keyspacePrefix(this.#side.keyspace), key])
+    return concatBytes([this.#valuePrefix, key])
   }
 
   #tagKeyOf(key: Uint8Array): Uint8Array {
-    return concatBytes([tagPrefix(this.#side.keyspace), key])
+    return concatBytes([this.#tagPrefix, key])
   }
 }
 
-/** Whether the tag describes the current value of the key rather than an earlier one. */
-function isTagged({ value, tag, tagVersion }: TaggedRow): boolean {
-  if (tag === undefined) return false
-  if (!value.exists) return tag.isDeleted === true
-  return tag.isDeleted !== true && (tag.of ?? tagVersion) === value.version
-}
+const parseTag = (key: Uint8Array, { value }: Stored): Tag | undefined => value && parseRow(key, value, isTag)
+
+/** The version of the value that a tag describes. */
+const describedVersion = (tag: Tag | undefined, tagVersion: Version): Version =>
+  tag === undefined || tag.isDeleted === true ? absent : versionFromNumber(tag.of ?? tagVersion)
+
+/** Whether the key was written or deleted after its tag. */
+const needsTag = ({ tag, tagVersion, valueVersion }: RowState): boolean =>
+  describedVersion(tag, tagVersion) !== valueVersion

@@ -1,21 +1,19 @@
 import { once } from 'node:events'
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import type { BlockContext } from '../../blocks/core/block-context.ts'
-import { errorText } from '../../blocks/core/error-text.ts'
 import { Monitor } from '../../blocks/core/monitor.ts'
 import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
 import { putLinkState } from '../../blocks/link/admin.ts'
 import { fencedPeer } from '../../blocks/link/fenced-peer.ts'
 import { readLinks } from '../../blocks/link/inspect.ts'
-import type { LinkProgress } from '../../blocks/link/link-progress.ts'
+import type { Backlog, LinkProgress } from '../../blocks/link/link-progress.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
-import { sendChanges, tagUnstampedRows } from '../../blocks/link/replicate-changes.ts'
-import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
-import { DureError } from '../../foundation/errors.ts'
+import { replicateChanges, tagUnstampedRows } from '../../blocks/link/replicate-changes.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Log } from '../log/log.ts'
+import { LinkConnection } from './link-connection.ts'
 import { LinkCredentials } from './link-credentials.ts'
 
 interface LinksDependencies {
@@ -41,6 +39,16 @@ function toLogger(log: Log): Logger {
     ({ event, err, ...fields }: LogFields, message: string) =>
       log[level](String(event), { message, ...fields, error: err })
   return { warn: at('warn'), error: at('error') }
+}
+
+/** Adds to a link's progress the failure to connect, or the advice on missing credentials. */
+function explain(sent: LinkProgress, failure: Backlog, advice: string | undefined): LinkProgress {
+  if (failure.waitingSinceMs !== undefined) {
+    const waitingSinceMs = Math.min(failure.waitingSinceMs, sent.waitingSinceMs ?? failure.waitingSinceMs)
+    return { ...sent, waitingSinceMs, problem: failure.problem }
+  }
+  const needsAdvice = advice !== undefined && sent.problem?.includes('certificates')
+  return needsAdvice ? { ...sent, problem: `${sent.problem}; ${advice}` } : sent
 }
 
 /**
@@ -106,8 +114,7 @@ export class Links {
     const ended = Promise.all([
       // A paused link has nothing left to do after its scan, but must not be started again at each poll.
       once(signal, 'abort'),
-      tagUnstampedRows(this.#optionsOf(link, signal)),
-      link.paused === undefined && this.#send(link, signal),
+      link.paused === undefined ? this.#send(link, signal) : tagUnstampedRows(this.#optionsOf(link, signal)),
     ]).then(() => void this.#running.delete(name))
     this.#running.set(name, { end, ended })
   }
@@ -139,39 +146,31 @@ export class Links {
     const credentials = this.#credentials(link)
     const options = this.#optionsOf(link, signal)
     using progress = this.#progressWriter(link, where)
-    let failingSinceMs: number | undefined
-    const connect = async () => {
-      try {
-        return await connectRemote({ addresses: link.addresses, ...credentials.read() })
-      } catch (error) {
-        failingSinceMs ??= Date.now()
-        progress.note({ copied: 0, waitingSinceMs: failingSinceMs, problem: errorText(error) })
-        throw error
-      }
+    await using remote = new LinkConnection(link.addresses, credentials)
+    const { advice } = credentials
+    let sent: LinkProgress | undefined
+    const report = (): void => {
+      if (sent !== undefined) progress.note(explain(sent, remote.failure, advice))
     }
-    await connecting.loop(signal, async () => {
-      await using remote = await connect()
-      connecting.succeeded()
-      progress.note({ copied: 0, waitingSinceMs: undefined, problem: undefined })
-      const { advice } = credentials
-      await sendChanges({
+    await Promise.all([
+      connecting.retryUntilStopped(signal, () => remote.connect().finally(report)),
+      replicateChanges({
         ...options,
         to: { ...options.to, store: fencedPeer(remote, link, this.#dependencies.store) },
-        onProgress: (found) => {
-          const needsAdvice = advice !== undefined && found.problem?.includes('certificates')
-          progress.note(needsAdvice ? { ...found, problem: `${found.problem}; ${advice}` } : found)
+        onProgress(found) {
+          sent = found
+          report()
         },
-      })
-      // `sendChanges` runs until the signal aborts or the store closes. Report the second case as an error.
-      if (!signal.aborted) throw new DureError('closed', 'the store is closed')
-    })
+      }),
+    ])
   }
 
   /** Creates a writer that stores a link's latest replication progress, which `dure link list` shows. */
   #progressWriter(link: Link, where: string): Disposable & { note(progress: LinkProgress): void } {
     const writes = new BackgroundTask(this.#context, { where, action: 'store its progress' })
     let unnoted: LinkProgress | undefined
-    const noting = setInterval(() => {
+    let isFirst = true
+    const write = (): void => {
       const progress = unnoted
       if (progress === undefined) return
       unnoted = undefined
@@ -182,7 +181,16 @@ export class Links {
           unnoted ??= progress
         },
       )
-    }, PROGRESS_INTERVAL_MS)
-    return { note: (progress) => (unnoted = progress), [Symbol.dispose]: () => clearInterval(noting) }
+    }
+    const noting = setInterval(write, PROGRESS_INTERVAL_MS)
+    return {
+      note(progress) {
+        unnoted = progress
+        // The stored progress is that of an earlier sender, which knew nothing of the changes since it stopped.
+        if (isFirst) write()
+        isFirst = false
+      },
+      [Symbol.dispose]: () => clearInterval(noting),
+    }
   }
 }

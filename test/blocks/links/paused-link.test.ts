@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { fencedPeer } from '../../src/blocks/link/fenced-peer.ts'
-import { type Link, linkKey } from '../../src/blocks/link/link-rows.ts'
-import { testDure } from '../../src/entries/testing.ts'
-import { utf8 } from '../../src/foundation/bytes.ts'
+import { fencedPeer } from '../../../src/blocks/link/fenced-peer.ts'
+import { type Link, linkKey } from '../../../src/blocks/link/link-rows.ts'
+import { testDure } from '../../../src/entries/testing.ts'
+import { utf8 } from '../../../src/foundation/bytes.ts'
 
 test('a running sender is refused as soon as its own cluster has paused the link', async () => {
   // The records of the two sides have different keys, so one store can hold both.

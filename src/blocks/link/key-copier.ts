@@ -1,0 +1,90 @@
+import { isNewer } from '../../ports/key-value/link-tags.ts'
+import type { Replacement, TaggedRow, TaggedRows } from './tagged-row.ts'
+
+/** No further batch is read while the values of the batches in flight total this much. */
+const HELD_BYTES_MAX = 8 << 20
+/** A commit is split at this size, so that it crosses a slow network within its timeout. */
+const COMMIT_BYTES_MAX = 256 << 10
+
+type Source = Pick<Replacement, 'key' | 'by'>
+
+/** Copies batches of keys to another cluster, unless it has newer values. A batch takes two round trips. */
+export class KeyCopier {
+  readonly #local: TaggedRows
+  readonly #remote: TaggedRows
+  readonly #signal: AbortSignal
+  #heldBytes = 0
+  #onReleased: (() => void) | undefined
+  #lastRead: Promise<unknown> = Promise.resolve()
+
+  constructor(sides: { readonly local: TaggedRows; readonly remote: TaggedRows }, signal: AbortSignal) {
+    this.#local = sides.local
+    this.#remote = sides.remote
+    this.#signal = signal
+  }
+
+  async copy(keys: readonly Uint8Array[]): Promise<void> {
+    const rows = await this.#readLocal(keys)
+    try {
+      await this.#send(rows.flatMap((by, at) => (by.tag === undefined ? [] : [{ key: keys[at]!, by }])))
+    } finally {
+      this.#heldBytes -= sizeOf(rows)
+      this.#onReleased?.()
+    }
+  }
+
+  /** Reads one batch at a time, because the size of its values is unknown until they are read. */
+  #readLocal(keys: readonly Uint8Array[]): Promise<TaggedRow[]> {
+    const read = async (): Promise<TaggedRow[]> => {
+      while (this.#heldBytes >= HELD_BYTES_MAX)
+        await new Promise<void>((resolve) => (this.#onReleased = resolve))
+      this.#signal.throwIfAborted()
+      const rows = await this.#local.readMany(keys)
+      this.#heldBytes += sizeOf(rows)
+      return rows
+    }
+    const reading = this.#lastRead.then(read)
+    // The caller gets the error. This promise only orders the reads, and must not keep their values in memory.
+    this.#lastRead = reading.then(
+      () => undefined,
+      () => undefined,
+    )
+    return reading
+  }
+
+  async #send(sources: readonly Source[]): Promise<void> {
+    for (let left = sources, isFirst = true; left.length > 0; isFirst = false) {
+      const keys = left.map(({ key }) => key)
+      // A conflict may mean that the other cluster has a row without a tag, which then needs one.
+      const others = await (isFirst ? this.#remote.readTags(keys) : this.#remote.tag(keys))
+      const newer = left
+        .map((source, at) => ({ ...source, row: others[at]! }))
+        .filter(({ by, row }) => isNewer(by.tag!, row.tag))
+      const conflicts: Replacement[] = []
+      for (const commit of splitIntoCommits(newer)) {
+        this.#signal.throwIfAborted()
+        conflicts.push(...(await this.#remote.replaceMany(commit)))
+      }
+      left = conflicts
+    }
+  }
+}
+
+const valueBytesOf = ({ value }: TaggedRow): number => value.value?.length ?? 0
+
+const sizeOf = (rows: readonly TaggedRow[]): number => rows.reduce((sum, row) => sum + valueBytesOf(row), 0)
+
+function splitIntoCommits(replacements: readonly Replacement[]): Replacement[][] {
+  const commits: Replacement[][] = []
+  let roomBytes = -1
+  for (const replacement of replacements) {
+    const sizeBytes = valueBytesOf(replacement.by)
+    if (sizeBytes > roomBytes) {
+      commits.push([])
+      roomBytes = COMMIT_BYTES_MAX
+    }
+    commits.at(-1)!.push(replacement)
+    roomBytes -= sizeBytes
+  }
+  return commits
+}
