@@ -60,6 +60,7 @@ Benchmarks
   stall         elections during saturation while disks stall for 500 ms
   rebuild       the latency of writes on five nodes while a dead node's 1 GB is rebuilt
   restart       from kill -9 of a node with a million keys to its first strong read
+  links         a link's first sync and rescan of a million keys at 70 ms, and a write after a leader restart
   simulator     virtual seconds per second of a simulated cluster under all faults
   placement     consistent hashing: lookups, balance and moves, against two npm packages
   databases     pools of dure.databases against plain pg pools: reads, writes, searches over shards

@@ -43,6 +43,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['stall', async () => (await import('./stall.ts')).stall],
   ['restart', async () => (await import('./restart.ts')).restart],
   ['rebuild', async () => (await import('./rebuild.ts')).rebuild],
+  ['links', async () => (await import('./links.ts')).links],
   ['simulator', async () => (await import('./simulator.ts')).simulator],
   ['placement', async () => (await import('./placement.ts')).placement],
   ['databases', async () => (await import('./databases.ts')).databases],
