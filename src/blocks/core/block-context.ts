@@ -1,13 +1,17 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { EventLoopShare } from '../../runtime/event-loop-share.ts'
 import type { Runtime, Timer } from '../../runtime/runtime.ts'
 import type { HandlerObserver } from '../../tracing/in-span.ts'
 import type { Around } from './around.ts'
 import type { Monitor } from './monitor.ts'
 
 /** The part of a `Runtime` that blocks use. Time and randomness come from here, so that a simulation controls both. */
-export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'>, HandlerObserver {
+export interface BlockRuntime
+  extends Pick<Runtime, 'clock' | 'random' | 'timer'>,
+    EventLoopShare,
+    HandlerObserver {
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
   /** Reports the reason of each unhandled rejection in the process, until the returned function is called. */

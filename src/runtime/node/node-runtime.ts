@@ -1,5 +1,6 @@
 import { IndexedSet } from '../../foundation/collections/indexed-set.ts'
 import type { Clock } from '../clock.ts'
+import type { EventLoopShare } from '../event-loop-share.ts'
 import type { Random } from '../random.ts'
 import type { Runtime, Timer } from '../runtime.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -9,6 +10,7 @@ import { NodeNetwork, type NodeNetworkOptions } from './network/node-network.ts'
 import { nodeClock } from './node-clock.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
+import { deferIfBusy } from './time-slices.ts'
 
 export interface NodeRuntimeOptions {
   /** The data directory; every path of the disk is relative to it. Created by `disk.lock`. */
@@ -44,11 +46,12 @@ export async function createNodeRuntime(options: NodeRuntimeOptions): Promise<No
   return runtime
 }
 
-export class NodeRuntime implements Runtime {
+export class NodeRuntime implements Runtime, EventLoopShare {
   readonly clock: Clock = nodeClock
   readonly random: Random
   readonly network: NodeNetwork
   readonly disk: NodeDisk
+  readonly deferIfBusy = deferIfBusy
   readonly #timers = new IndexedSet<NodeTimer>()
   readonly #abort: (reason: Error) => void
   readonly #scheduler = new SoonScheduler({

@@ -7,6 +7,7 @@ import { nodeFetch } from './node-fetch.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
 import { stderrLogger } from './stderr-logger.ts'
+import { deferIfBusy } from './time-slices.ts'
 import { watchUnhandled } from './watch-unhandled.ts'
 
 const timers = new IndexedSet<NodeTimer>()
@@ -17,6 +18,7 @@ const timers = new IndexedSet<NodeTimer>()
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger
+  readonly deferIfBusy: typeof deferIfBusy
   readonly fetch: typeof nodeFetch
   readonly watchUnhandled: typeof watchUnhandled
   readonly statisticsTimer: Runtime['timer']
@@ -27,6 +29,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   random: new NodeRandom(),
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),
   soon: (run, isQuiet) => void (isQuiet ? process.nextTick(run) : setImmediate(run)),
+  deferIfBusy,
   fetch: nodeFetch,
   watchUnhandled,
   statisticsTimer(delayMs, fire) {

@@ -130,6 +130,7 @@ export class GroupMember<Data> implements Closable {
       lostOutcome: (slot, entry) => this.#lostOutcome(slot, entry),
       attemptsOf: (lane) => this.#deliveries.get(lane.entries[0]!)!.attemptCounts,
       attempted: () => this.#reader.attempted(),
+      dequeued: () => this.#reader.wake(),
     })
     this.#buffer = new EventBuffer(this.#limits, (lane) => this.#scheduler.add(lane))
     this.#sessions = GroupSessions.of(context, context.session)

@@ -25,6 +25,8 @@ interface LaneSchedulerOptions {
   readonly attemptsOf: (lane: Lane) => AttemptCounts
   /** Called after each attempt to handle an event, once the scheduler has started the next attempts. */
   readonly attempted: () => void
+  /** Called when keys have left the queue without an attempt having ended. */
+  readonly dequeued: () => void
 }
 
 /**
@@ -48,6 +50,8 @@ export class LaneScheduler {
   readonly #idle = withResolvers<void>()
   #probeTimer: Timer | undefined
   #isRetryNext = false
+  /** Whether the next attempts wait for a later iteration of the event loop. */
+  #isDeferred = false
   #isClosed = false
 
   constructor(runtime: BlockRuntime, options: LaneSchedulerOptions) {
@@ -115,7 +119,7 @@ export class LaneScheduler {
     if (this.#isClosed) return
     const { concurrency, breaker } = this.#options
     if (!breaker.isOpen && this.#heldBack.size > 0) this.#release(() => true)
-    while (this.#runningKeys.size < concurrency) {
+    while (this.#runningKeys.size < concurrency && !this.#mustDefer()) {
       const lane = this.#choose()
       if (lane === undefined) break
       if (lane.slot.drain.isPaused || this.#runningKeys.has(lane.key)) this.#suspended.push(lane)
@@ -127,6 +131,19 @@ export class LaneScheduler {
       this.#probeTimer = undefined
       this.#dispatch()
     })
+  }
+
+  /** Handlers that await no I/O would otherwise work off the whole buffer in one iteration of the event loop. */
+  #mustDefer(): boolean {
+    if (this.#ready.length + this.#retries.length === 0) return false
+    this.#isDeferred ||= this.#runtime.deferIfBusy?.(this.#resumeDeferred) === true
+    return this.#isDeferred
+  }
+
+  readonly #resumeDeferred = (): void => {
+    this.#isDeferred = false
+    this.#dispatch()
+    this.#options.dequeued()
   }
 
   #choose(): Lane | undefined {

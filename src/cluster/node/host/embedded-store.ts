@@ -1,6 +1,7 @@
 import type { Caller } from '../../../foundation/caller.ts'
 import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
+import type { EventLoopShare } from '../../../runtime/event-loop-share.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { Client } from '../../client/client.ts'
 import { ClientStore } from '../../client/client-store.ts'
@@ -11,21 +12,27 @@ import type { Dispatcher } from '../dispatcher/dispatcher.ts'
 import { embeddedGuarantees } from '../options/embedded-guarantees.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
 
+type LocalRuntime = Runtime & EventLoopShare
 type LocalNode = Pick<Dispatcher, 'request' | 'watch'>
 
 /** Sends this process's requests directly to its node, which serves them or forwards them to the leader. */
 class LocalTransport implements Transport {
+  readonly #runtime: LocalRuntime
   readonly #node: LocalNode
   readonly #caller: Caller | undefined
   readonly #group: GroupId
 
-  constructor(node: LocalNode, caller?: Caller, group = groupId(0)) {
+  constructor(runtime: LocalRuntime, node: LocalNode, caller?: Caller, group = groupId(0)) {
+    this.#runtime = runtime
     this.#node = node
     this.#caller = caller
     this.#group = group
   }
 
   request(request: Request, timeoutMs: number, done: (response: Response) => void): void {
+    // The node serves pages without I/O, so a long read would otherwise never let the event loop run.
+    if (request.kind === 'range' && this.#runtime.deferIfBusy?.(() => this.request(request, timeoutMs, done)))
+      return
     this.#node.request(request, timeoutMs, done, this.#caller, this.#group)
   }
 
@@ -42,7 +49,7 @@ class LocalTransport implements Transport {
   }
 
   toGroup(group: GroupId): Transport {
-    return new LocalTransport(this.#node, this.#caller, group)
+    return new LocalTransport(this.#runtime, this.#node, this.#caller, group)
   }
 
   close(): void {}
@@ -63,13 +70,13 @@ export function embeddedStore(
   onClose?: () => Promise<void>,
   guarantees: Guarantees = embeddedGuarantees,
 ): ClientStore {
-  return new ClientStore(runtime, new Client(runtime, new LocalTransport(node)), guarantees, onClose)
+  return new ClientStore(runtime, new Client(runtime, new LocalTransport(runtime, node)), guarantees, onClose)
 }
 
 /** Like `embeddedStore`, for a user with restricted permissions. */
 export const storeFor = (runtime: Runtime, node: LocalNode, caller: Caller): ClientStore =>
-  new ClientStore(runtime, new Client(runtime, new LocalTransport(node, caller)), embeddedGuarantees)
+  new ClientStore(runtime, new Client(runtime, new LocalTransport(runtime, node, caller)), embeddedGuarantees)
 
 /** Changes the membership of this process's cluster. Its node forwards the requests to the leader. */
 export const embeddedMembers = (runtime: Runtime, node: LocalNode, caller?: Caller): MembersClient =>
-  new MembersClient(runtime, new LocalTransport(node, caller))
+  new MembersClient(runtime, new LocalTransport(runtime, node, caller))
