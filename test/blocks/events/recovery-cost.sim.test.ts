@@ -10,7 +10,7 @@ const MB = 1_000_000
 const TEXT = 'x'.repeat(200)
 
 test.for(isLong ? [20_000, 200_000] : [16_000, 40_000])(
-  'after an outage, a consumer with a backlog of %i events resumes at the cost of what it has finished',
+  'a consumer with a backlog of %i events reports its lag, and resumes after an outage at the cost of what it has finished',
   (count) =>
     inVirtualTime(async ({ start, sleep, retry }) => {
       const { dure, store } = start({ logger: recordingLogger() })
@@ -24,6 +24,9 @@ test.for(isLong ? [20_000, 200_000] : [16_000, 40_000])(
       })
       await sleep(1_500)
       const recorded = handled.length
+      const [group] = await orders.groups()
+      expect(Math.abs(group!.events - (count - recorded))).toBeLessThan(2_000)
+      expect(await dure.health()).toMatchObject({ isHealthy: true })
       outage.isDown = true
       await sleep(13_000)
       const finished = handled.length

@@ -189,3 +189,31 @@ test('a malformed row of events is reported, and the group continues once it is 
       ['failed', 'recovered'],
     ])
   }))
+
+test('a consumer that has lost its membership is unhealthy until it has rejoined, although no request fails', () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const { dure, store } = start({ logger: recordingLogger() })
+    const leases = vi.spyOn(store, 'lease')
+    const orders = dure.topic('orders')
+    await using _member = await orders.subscribe('payment', () => sleep(1_000))
+    for (let i = 0; i < 100; i++) await orders.publish(i)
+    await sleep(2_000)
+    expect(await dure.health()).toMatchObject({ isHealthy: true, workers: [{ state: 'running' }] })
+
+    const cursor = store.cursor.bind(store)
+    const slowStore = vi.spyOn(store, 'cursor').mockImplementation(() => sleep(20_000).then(() => cursor()))
+    const sinceMs = runtime.clock.wallMs()
+    await (await leases.mock.results[0]!.value).release()
+    await sleep(15_000)
+    expect(await orders.groups()).toMatchObject([{ members: 0 }])
+    expect(await dure.health()).toMatchObject({
+      isHealthy: false,
+      connection: { state: 'up' },
+      workers: [{ state: 'retrying', sinceMs, error: expect.stringContaining('lost its membership') }],
+    })
+
+    slowStore.mockRestore()
+    await sleep(6_000)
+    expect(await orders.groups()).toMatchObject([{ members: 1 }])
+    expect(await dure.health()).toMatchObject({ isHealthy: true, workers: [{ state: 'running' }] })
+  }))

@@ -4,6 +4,7 @@ import { errorText } from '../../core/error-text.ts'
 import { LONG_FAILURE_MS } from '../../core/failure-policy.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import { whenAborted } from '../../core/when-aborted.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
 import { LogTask } from '../log-task.ts'
 import type { Entry } from './lane-entry.ts'
@@ -15,6 +16,8 @@ type Slots = ReadonlyMap<
   number,
   { readonly lanes: ReadonlyMap<string, { readonly entries: readonly Entry[] }> }
 >
+
+type State = Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'>
 
 const READ_EVENT = 'decode an event'
 const HANDLE_EVENT = 'handle an event'
@@ -47,7 +50,10 @@ export class GroupHealth {
   readonly #slots: Slots
   readonly #blocked = new Set<Entry>()
   readonly #failing = new Set<Entry>()
-  #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
+  #fatal: State | undefined
+  /** Set from the end of the member's lease until it has rejoined, which may take long without any request failing. */
+  #disconnected: State | undefined
+  #unwatchLease: (() => void) | undefined
 
   constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble, slots: Slots = new Map()) {
     this.#slots = slots
@@ -94,6 +100,20 @@ export class GroupHealth {
     }
   }
 
+  /** Records that the member is in its group and has acquired its slots, for as long as this lease lasts. */
+  joined(lease: AbortSignal): void {
+    this.membership.succeeded()
+    if (!lease.aborted) this.#disconnected = undefined
+    this.#unwatchLease?.()
+    this.#unwatchLease = whenAborted(lease, () => {
+      this.#disconnected ??= {
+        state: 'retrying',
+        sinceMs: Math.round(this.#context.runtime.clock.wallMs()),
+        error: `the consumer has lost its membership, and handles no events until it has rejoined: ${errorText(lease.reason)}`,
+      }
+    })
+  }
+
   report(report: Report): void {
     reportTrouble(this.#context, this.#onTrouble, { ...report, where: this.#rows.where })
   }
@@ -136,13 +156,16 @@ export class GroupHealth {
   }
 
   close(): void {
+    this.#unwatchLease?.()
     monitorOf(this.#context).workers.delete(this)
   }
 
   get health(): WorkerHealth {
-    const worst = [...this.#tasks.values()]
-      .map(({ task }) => task.health)
-      .reduce((left, right) => (SEVERITY[right.state] > SEVERITY[left.state] ? right : left))
+    const states: State[] = [...this.#tasks.values()].map(({ task }) => task.health)
+    if (this.#disconnected !== undefined) states.push(this.#disconnected)
+    const worst = states.reduce((left, right) =>
+      SEVERITY[right.state] > SEVERITY[left.state] ? right : left,
+    )
     const { topic, group } = this.#rows
     return { ...worst, ...this.#fatal, ...this.#lagWarning, kind: 'group', name: `${topic}/${group}` }
   }

@@ -64,7 +64,8 @@ const groupSummary = z.object({
       description: "The members, each with its share of the group's 16 key slots.",
     }),
   lag: z.int().meta({
-    description: 'Events that the group has not handled. A lower bound if one key is blocked far behind.',
+    description:
+      'Events that the group has not handled. An estimate in a long backlog, or behind a blocked key.',
   }),
   oldest_at_ms: z.number().optional().meta({ description: 'When the oldest unhandled event was published.' }),
   dead_letters: z.int(),

@@ -210,7 +210,7 @@ export class Membership {
     this.#waking = waking
     const polled = await this.#sessions.bookkeeping.run(() => this.#poll())
     if (polled === undefined) return
-    this.#health.membership.succeeded()
+    this.#health.joined(polled.lease.signal)
     const { members } = this.#sessions
     const rareMs = Math.max(members * STABLE_POLL_MS_PER_MEMBER, polled.groupSize * STABLE_POLL_MS_PER_PEER)
     const stableMs = polled.isStable ? Math.min(rareMs, this.#stablePollMsMax) : 0

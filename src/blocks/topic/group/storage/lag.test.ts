@@ -73,3 +73,25 @@ test.each([0, 1, 2])(
     }
   },
 )
+
+test.each([1, 3])(
+  'a lag beyond the events that are checked is estimated, with %i partitions',
+  async (partitions) => {
+    const store = new ReferenceStore(new ReferenceModel())
+    const log = new ReferenceEventLog({ partitions })
+    const rows = new GroupRows('orders', 'payment')
+    const keys = Array.from({ length: 6_000 }, (_, i) => `k${i % 50}`)
+    await log.append(
+      'orders',
+      keys.map((key, i) => ({ id: `e${i}`, key, timeMs: i, data: utf8('') })),
+    )
+    const { start, end } = await log.extent('orders')
+    // One of two members has stalled at the start, and the other has finished.
+    for (let slot = 0; slot < SLOTS; slot++)
+      await store.put(rows.position(slot), utf8(positionToText(slot % 2 === 0 ? start : end)))
+    const left = keys.filter((key) => slotOf(key) % 2 === 0).length
+    const lag = (eventsMax: number) => lagOf(store, log, rows, { start, end }, { eventsMax })
+    expect((await lag(3_000)).events).toBe(left)
+    expect((await lag(500)).events / left).toBeCloseTo(1, 1)
+  },
+)

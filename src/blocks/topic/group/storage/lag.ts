@@ -6,10 +6,12 @@ import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
 /**
- * The maximum number of events to read when computing the lag. Each slot (virtual partition) of a group has its own
- * offset, so the events between the lowest and the highest offset must be checked one by one.
+ * Each slot (virtual partition) and each key of a group has its own offset, so the events between the lowest and the
+ * highest offset must be checked one by one. This many are checked, and as many again as samples of the rest.
  */
 const EVENTS_MAX = 10_000
+/** The size of one sample. It is about a stored batch, which is read whole. */
+const SAMPLE_EVENTS = 1_250
 /**
  * The maximum number of progress rows (offsets, checkpoints and per-event done markers) to read when computing the lag.
  * A group has more only while a stuck key holds back its offsets. Skipping the extra markers barely changes the result,
@@ -19,7 +21,7 @@ const ROWS_MAX = 10_000
 
 /** The lag of a consumer group. It is computed from the store and the log, so it needs no running member. */
 export interface Lag {
-  /** The number of unhandled events. It is a lower bound if one key is blocked more than 10,000 events behind. */
+  /** The number of unhandled events. It is an estimate if the group's progress is spread over more than 20,000 events. */
   readonly events: number
   /** When the oldest unhandled event was published, in milliseconds since 1970. */
   readonly oldestAtMs: number | undefined
@@ -74,11 +76,15 @@ async function lagWithin(
   }
   if (countBetween(first, last) > 0) {
     let read = 0
+    let checked = first
     for await (const found of log.read(rows.topic, { from: first, to: last })) {
       events += unfinishedOf(found)
       read += found.length
+      checked = found.reduce(after, checked)
       if (read >= eventsMax) break
     }
+    for (const { weight, ...bounds } of read >= eventsMax ? samplesOf(checked, last, eventsMax) : [])
+      for await (const found of log.read(rows.topic, bounds)) events += weight * unfinishedOf(found)
   }
   // If n events after `last` are done, reading n + 1 events of a partition is enough to find an unhandled one. Kafka's
   // offsets can have gaps, so there the read is bounded only by the end of the log.
@@ -103,5 +109,26 @@ async function lagWithin(
   }
   // Without an unhandled event, the remaining offsets are Kafka's transaction markers.
   if (firstAtMs.size === 0) return { events: 0, oldestAtMs: undefined }
-  return { events, oldestAtMs: Math.min(...firstAtMs.values()) }
+  return { events: Math.round(events), oldestAtMs: Math.min(...firstAtMs.values()) }
+}
+
+/** A part of the log, each of whose events stands for `weight` events. */
+interface Sample {
+  readonly from: LogPosition
+  readonly to: LogPosition
+  readonly weight: number
+}
+
+/** Divides the log between two positions into equal parts, and returns the middle of each, about `eventsMax` events in all. */
+function samplesOf(start: LogPosition, end: LogPosition, eventsMax: number): readonly Sample[] {
+  const total = countBetween(start, end)
+  if (total <= eventsMax) return total === 0 ? [] : [{ from: start, to: end, weight: 1 }]
+  const parts = Math.ceil(eventsMax / SAMPLE_EVENTS)
+  const at = (part: number): LogPosition =>
+    start.map((offset, i) => offset + Math.floor((Math.max(0, (end[i] ?? 0) - offset) * part) / parts))
+  const margin = (1 - eventsMax / total) / 2
+  return Array.from({ length: parts }, (_, part) => {
+    const [from, to] = [at(part + margin), at(part + 1 - margin)]
+    return { from, to, weight: total / parts / Math.max(1, countBetween(from, to)) }
+  })
 }
