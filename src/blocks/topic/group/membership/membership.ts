@@ -3,6 +3,7 @@ import type { Cursor } from '../../../../ports/key-value/cursor.ts'
 import type {
   CommitResult,
   Comparison,
+  KeyRange,
   Operation,
   StoredRow,
   Transaction,
@@ -18,6 +19,7 @@ import type { KeptOutcomes } from '../kept-outcomes.ts'
 import { type GroupRows, partsOf, SLOTS } from '../storage/group-rows.ts'
 import { assignSlots } from './assign-slots.ts'
 import { GroupSessions } from './group-sessions.ts'
+import { POLLED_REPLAYS_MAX, ReplayFeed } from './replay-feed.ts'
 
 /**
  * How often a member rereads the group's membership rows. Polling is the fallback for a watch that is slow, or that
@@ -119,6 +121,7 @@ export class Membership {
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   readonly #kept: KeptOutcomes | undefined
+  readonly #replayFeed: ReplayFeed
   readonly #stablePollMsMax: number
   /** Abort this controller to start the next membership poll early. */
   #waking = new AbortController()
@@ -150,6 +153,10 @@ export class Membership {
     this.#sessions = sessions
     this.#kept = kept
     this.#stablePollMsMax = stablePollMsMax
+    this.#replayFeed = new ReplayFeed(context.store, rows, {
+      added: (row) => events.replay([row]),
+      ended: () => this.wake(),
+    })
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
       if (setup?.isComplete === false) await setup.complete()
@@ -204,6 +211,10 @@ export class Membership {
     }
   }
 
+  get #polledRange(): KeyRange {
+    return this.#replayFeed.isFollowing ? this.#rows.membershipWithoutReplays : this.#rows.membership
+  }
+
   /** Polls once, and resolves when the next poll is due. */
   async #pollAndWait(): Promise<void> {
     const waking = new AbortController()
@@ -216,7 +227,7 @@ export class Membership {
     const stableMs = polled.isStable ? Math.min(rareMs, this.#stablePollMsMax) : 0
     const spreadMs = Math.max(members * POLL_MS_PER_MEMBER, stableMs)
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
-    await waitForChange(this.#context, this.#rows.membership, {
+    await waitForChange(this.#context, this.#polledRange, {
       from: polled.cursor,
       waitMs: Math.min(waitMs, polled.dueInMs),
       dueInMs: polled.dueInMs,
@@ -240,18 +251,27 @@ export class Membership {
     const members: string[] = []
     const owners = new Map<number, string>()
     const inUse = new Map<number, StoredRow>()
-    const replays: StoredRow[] = []
+    const polledReplays: StoredRow[] = []
     const orphaned: Comparison[] = []
-    for await (const row of store.range(this.#rows.membership)) {
+    for await (const row of store.range(this.#polledRange)) {
       const [, kind, name = ''] = partsOf(row.key)
       if (kind === 'member') members.push(name)
       else if (kind === 'owner') {
         const slot = Number(name)
         owners.set(slot, text(row.value))
         if (text(row.value) === this.#id && !this.#owned.has(slot)) orphaned.push(row)
-      } else if (kind === 'again') replays.push(row)
+      } else if (kind === 'again') polledReplays.push(row)
       else if (kind === 'used') inUse.set(Number(name), row)
     }
+    this.#replayFeed.throwIfFailed()
+    // The feed ends with the lease, because an outage may be a failover that has lost some of the rows.
+    if (polledReplays.length > POLLED_REPLAYS_MAX)
+      void this.#replayFeed.follow(
+        polledReplays,
+        cursor,
+        AbortSignal.any([this.#closing.signal, session.lease.signal]),
+      )
+    const replays = (): readonly StoredRow[] => this.#replayFeed.rows ?? polledReplays
     if (await this.#storeKept(owners, inUse)) return undefined
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // Delete ownership rows that name this member although it does not hold their slots. They remain from a commit that
@@ -270,14 +290,14 @@ export class Membership {
     if (free.length > 0) {
       await this.#acquire(free, inUse, session)
       // Queue the replays of the new slots before the reader delivers later events of their keys.
-      const inherited = replays.filter(({ key }) => free.includes(Number(partsOf(key)[2])))
+      const inherited = replays().filter(({ key }) => free.includes(Number(partsOf(key)[2])))
       if (inherited.length > 0) this.#events.replay(inherited)
       return undefined
     }
-    this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
+    this.#events.replay(replays().filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
     const dueInMs = unowned.length > 0 ? graceMs : Number.POSITIVE_INFINITY
-    const isStable = isBalanced && replays.length === 0
+    const isStable = isBalanced && polledReplays.length === 0 && !this.#replayFeed.isFollowing
     return { cursor, lease: session.lease, isStable, groupSize: members.length, dueInMs }
   }
 

@@ -45,6 +45,15 @@ export class GroupRows {
     return prefixRange(this.#key('members'))
   }
 
+  /** The replayed dead letters, which come first in `membership`. */
+  get replays(): KeyRange {
+    return prefixRange(this.#key('members', 'again'))
+  }
+
+  get membershipWithoutReplays(): KeyRange {
+    return { ...this.membership, from: this.replays.to! }
+  }
+
   member(id: string): Uint8Array {
     return this.#key('members', 'member', id)
   }
