@@ -100,8 +100,8 @@ export class Publisher {
         }
         const places = await this.#append(batch)
         for (const [i, place] of places.entries()) if (place !== undefined) batch[i]!.resolve(place)
-        for (const { event, idempotencyKey, resolve } of batch.filter((_, i) => places[i] === undefined))
-          resolve(await this.#log.appendOnce!(this.#topic, event, idempotencyKey!))
+        const rest = batch.filter((_, i) => places[i] === undefined)
+        if (rest.length > 0) await this.#appendEachOnce(rest)
       } catch (error) {
         if (error instanceof RefusedEventsError) {
           for (const [i, outcome] of error.outcomes.entries()) {
@@ -128,6 +128,13 @@ export class Publisher {
     }
     const isShared = batch.length > 1 && log instanceof StoredEventLog
     return isShared ? log.appendUnlessDuplicate(this.#topic, batch) : [undefined]
+  }
+
+  async #appendEachOnce(batch: readonly PendingEvent[]): Promise<void> {
+    const log = this.#log
+    const appendOnce =
+      log instanceof StoredEventLog ? log.appenderOnce(this.#topic) : log.appendOnce!.bind(log, this.#topic)
+    for (const { event, idempotencyKey, resolve } of batch) resolve(await appendOnce(event, idempotencyKey!))
   }
 
   /** Takes the next batch from the queue. Only a `StoredEventLog` can batch events that have idempotency keys. */

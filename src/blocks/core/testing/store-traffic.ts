@@ -1,11 +1,14 @@
 import type { Stored, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 
+/** A range is fetched in pages of this many rows, whatever their size, as on PostgreSQL. */
+const PAGE_ROWS = 1_000
+
 /** What a client has read from its store, apart from watches. */
 export interface Reads {
   /** The calls of `get`, `getMany` and `range`. */
   calls: number
-  /** The size of the keys and values that the caller has consumed. */
+  /** The size of what was fetched, including the rest of a page whose reader has stopped. */
   bytes: number
 }
 
@@ -29,10 +32,12 @@ export function countReads(store: ReferenceStore): Reads {
   }
   store.range = async function* (keys, options): AsyncGenerator<StoredRow, void, undefined> {
     reads.calls++
+    const page: StoredRow[] = []
     for await (const row of range(keys, options)) {
       reads.bytes += row.key.length + row.value.length
-      yield row
+      if (page.push(row) === (options?.pageSize ?? PAGE_ROWS)) yield* page.splice(0)
     }
+    yield* page
   }
   return reads
 }

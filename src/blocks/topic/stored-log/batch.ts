@@ -22,7 +22,10 @@ export function encodeBatch(events: readonly NewEvent[]): Uint8Array {
   return concatBytes([utf8(`${JSON.stringify(metadata)}\n`), ...events.map(({ data }) => data)])
 }
 
-export const isEmptyBatch = (value: Uint8Array): boolean => value.length === 3 && text(value) === '[]\n'
+export const EMPTY_BATCH_BYTES = 3
+
+export const isEmptyBatch = (value: Uint8Array): boolean =>
+  value.length === EMPTY_BATCH_BYTES && text(value) === '[]\n'
 
 export function decodeBatch(key: Uint8Array, value: Uint8Array): NewEvent[] {
   const end = value.indexOf(0x0a)

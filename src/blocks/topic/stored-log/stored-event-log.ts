@@ -28,9 +28,16 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { readLogRows } from '../../core/rows/read-pages.ts'
 import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
+import { rowsOfCommit } from './rows-of-commit.ts'
 
-/** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
-const PAGE_ROWS = 200
+/** The most rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
+const PAGE_ROWS_MAX = 200
+/**
+ * A row holds one event or a thousand, and PostgreSQL returns all rows that were asked for at once. A read therefore starts
+ * with few rows, and sizes each further page by the previous one. A reader that stops early then wastes at most a page.
+ */
+const FIRST_PAGE_ROWS = 4
+const PAGE_BYTES = 1 << 20
 /** Reading the events between two that are at most this far apart is cheaper than another round trip. */
 const NEAR_EVENTS = 64
 /** How long an idempotency key is remembered. */
@@ -87,18 +94,40 @@ export class StoredEventLog implements EventLog {
     return events.map((_, i) => ({ partition: 0, offset: last - events.length + i }))
   }
 
-  appendOnce = async (
+  appendOnce = (
     topic: string,
     event: NewEvent,
     idempotencyKey: string,
     options?: CallOptions,
-  ): Promise<EventPlace> => {
-    const marker = publishedMarker(topic, idempotencyKey, event)
-    const comparisons = [{ key: marker.key, version: absent }]
-    const operations = [this.operation(topic, [event]), marker]
-    const result = await this.#store.commit({ comparisons, operations }, options)
-    if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
-    return this.#findAppended(topic, marker.key, result.found[0]!, options)
+  ): Promise<EventPlace> => this.appenderOnce(topic, options)(event, idempotencyKey)
+
+  /** Returns `appendOnce` for the events of one batch. Duplicates of events that were appended together share one search. */
+  appenderOnce(
+    topic: string,
+    options?: CallOptions,
+  ): (event: NewEvent, idempotencyKey: string) => Promise<EventPlace> {
+    let searched: { readonly commit: Version; readonly batches: readonly Batch[] } | undefined
+    return async (event, idempotencyKey) => {
+      const marker = publishedMarker(topic, idempotencyKey, event)
+      const comparisons = [{ key: marker.key, version: absent }]
+      const operations = [this.operation(topic, [event]), marker]
+      const result = await this.#store.commit({ comparisons, operations }, options)
+      if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
+      // The original event and its marker were written by the same commit.
+      const commit = result.found[0]!
+      const stored = await this.#store.get(marker.key, options)
+      if (searched?.commit !== commit) {
+        const rows = await rowsOfCommit(this.#store, sequenceOf(topic), commit, options)
+        searched = {
+          commit,
+          batches: rows.map(({ key, value }) => ({ end: numberOfKey(key), events: decodeBatch(key, value) })),
+        }
+      }
+      const id = stored.exists && stored.version === commit ? text(stored.value) : undefined
+      // If the original event has been trimmed, return the offset just before the oldest retained event.
+      const offset = offsetIn(searched.batches, id) ?? (await this.extent(topic, options)).start[0]! - 1
+      return { partition: 0, offset }
+    }
   }
 
   /**
@@ -142,32 +171,6 @@ export class StoredEventLog implements EventLog {
     return batch.map(() => undefined)
   }
 
-  /**
-   * Finds the offset of the original event for a duplicate idempotency key. `commit` is the version at which both the
-   * event and the key's marker row were written. It scans the log backward, because duplicates are usually recent.
-   */
-  async #findAppended(
-    topic: string,
-    markerKey: Uint8Array,
-    commit: Version,
-    options?: CallOptions,
-  ): Promise<EventPlace> {
-    const marker = await this.#store.get(markerKey, options)
-    // The idempotency key's marker row holds the id of the original event. If the row has just expired, approximate the
-    // position by that of the last event in the original commit.
-    const id = marker.exists && marker.version === commit ? text(marker.value) : undefined
-    const newestFirst = { ...options, reverse: true }
-    for await (const { key, value, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
-      if (version < commit) break
-      if (version > commit) continue
-      const events = decodeBatch(key, value)
-      const index = events.findLastIndex((event) => id === undefined || event.id === id)
-      if (index !== -1) return { partition: 0, offset: numberOfKey(key) - events.length + index }
-    }
-    // The original event has been trimmed, so return the offset just before the oldest retained event.
-    return { partition: 0, offset: (await this.extent(topic, options)).start[0]! - 1 }
-  }
-
   async *read(
     topic: string,
     { from, isSavedCursor, to, signal }: ReadLogOptions,
@@ -194,6 +197,7 @@ export class StoredEventLog implements EventLog {
       lastId = events.at(-1)?.id
       return found
     }
+    let pageRows = FIRST_PAGE_ROWS
     while (next < end) {
       const cursor = to === undefined ? await this.#store.cursor({ signal }) : undefined
       if (lastId !== undefined && (await this.#isLost(topic, next - 1, lastId, signal)))
@@ -202,14 +206,20 @@ export class StoredEventLog implements EventLog {
       let limit: number
       do {
         rows = 0
-        limit = Math.min(PAGE_ROWS, end - next)
+        let sizeBytes = 0
+        const pageStart = next
+        limit = Math.min(pageRows, end - next)
         const page = readLogRows(this.#store, rangeFrom(topic, next), { ...options, limit })
         for await (const { key, value } of page) {
           rows++
+          sizeBytes += value.length
           const events = unreadEvents(key, value)
           if (events.length > 0) yield events
           if (next >= end) return
         }
+        if (next === pageStart) continue
+        const growth = Math.min(PAGE_BYTES / sizeBytes, (end - next) / (next - pageStart))
+        pageRows = Math.min(PAGE_ROWS_MAX, Math.ceil(rows * growth))
       } while (rows === limit)
       if (cursor === undefined) return
       try {
@@ -312,7 +322,8 @@ export class StoredEventLog implements EventLog {
       keys = []
       const range = { ...rangeFrom(topic, 0), to: numberedKey(sequenceOf(topic), to + 1) }
       const limit = limits.commitOperationsMax
-      for await (const { key } of this.#store.range(range, { ...options, limit })) keys.push(key)
+      for await (const { key } of this.#store.range(range, { ...options, limit, valueBytesMax: 0 }))
+        keys.push(key)
       if (keys.length === 0) return
       await this.#store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) }, options)
     } while (keys.length === limits.commitOperationsMax)
@@ -340,6 +351,21 @@ export class StoredEventLog implements EventLog {
 interface OffsetRange {
   readonly first: number
   readonly last: number
+}
+
+/** The events of one row. `end` is the offset after the last. */
+interface Batch {
+  readonly end: number
+  readonly events: readonly NewEvent[]
+}
+
+/** The `id` is undefined if its marker has just expired. The last event of the commit then approximates the offset. */
+function offsetIn(newestFirst: readonly Batch[], id: string | undefined): number | undefined {
+  for (const { end, events } of newestFirst) {
+    const index = events.findLastIndex((event) => id === undefined || event.id === id)
+    if (index !== -1) return end - events.length + index
+  }
+  return undefined
 }
 
 const sequenceOf = (topic: string): Uint8Array => utf8(`+topic\0${topic}\0`)
