@@ -26,7 +26,7 @@ export const slugify = (heading: string): string =>
 const withoutFences = (markdown: string): string =>
   markdown.replace(/^[ >]*(`{3,}).*?^[ >]*\1`*$/gms, (fence) => fence.replace(/.+/g, ''))
 
-/** The anchors of all headings. A repeated heading gets the suffix `-1`, then `-2`. */
+/** The anchors of all headings and `<a id>` tags. A repeated heading gets the suffix `-1`, then `-2`. */
 export function anchorsOf(markdown: string): Set<string> {
   const anchors = new Set<string>()
   for (const [, heading] of withoutFences(markdown).matchAll(/^#{1,6} (.+)$/gm)) {
@@ -35,6 +35,7 @@ export function anchorsOf(markdown: string): Set<string> {
     for (let count = 1; anchors.has(anchor); count++) anchor = `${slug}-${count}`
     anchors.add(anchor)
   }
+  for (const [, id] of withoutFences(markdown).matchAll(/(?<!`)<a id="([^"]+)">/g)) anchors.add(id!)
   return anchors
 }
 

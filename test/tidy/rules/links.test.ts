@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
 import { checkLinks } from './links.ts'
 
-const target = { path: 'docs/jobs.md', text: '# Jobs\n\n## `queue.add`, retries\n\n## 재시도\n\n## Jobs\n' }
+const target = {
+  path: 'docs/jobs.md',
+  text: '# Jobs\n\n## `queue.add`, retries\n\n## 재시도\n\n## Jobs\n\n<a id="old"></a>\n',
+}
 const check = (text: string): string[] =>
   checkLinks([target, { path: 'docs/a/page.md', text }], (path) => ['docs/jobs.md', 'src'].includes(path))
 
@@ -21,4 +24,8 @@ test('a missing file and a missing heading are reported with their lines', () =>
       'docs/a/page.md:4 links to ../jobs.md#backoff, but that page has no such heading',
     ),
   ])
+})
+
+test('the anchor that a renamed or moved section has left behind passes', () => {
+  expect(check('[text](../jobs.md#old)')).toEqual([])
 })
