@@ -40,6 +40,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['feature-store', async () => (await import('./feature-store.ts')).featureStore],
   ['cassandra', async () => (await import('./cassandra.ts')).cassandra],
   ['failover', async () => (await import('./failover.ts')).failover],
+  ['node-memory', async () => (await import('./node-memory.ts')).nodeMemory],
   ['stall', async () => (await import('./stall.ts')).stall],
   ['restart', async () => (await import('./restart.ts')).restart],
   ['rebuild', async () => (await import('./rebuild.ts')).rebuild],

@@ -14,6 +14,9 @@ export function residentBytes(pids: readonly number[]): number | undefined {
 /** The most resident memory that a process has had, including the pages of mapped files. */
 export const peakResidentBytes = (pid: number): number | undefined => statusBytes(pid, 'VmHWM')
 
+/** The memory of a process that the kernel cannot evict. It excludes the pages of mapped files. */
+export const anonymousBytes = (pid: number): number | undefined => statusBytes(pid, 'RssAnon')
+
 function statusBytes(pid: number, field: string): number | undefined {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'latin1')
