@@ -1,7 +1,6 @@
 import { execFile } from 'node:child_process'
 import { appendFileSync, existsSync, globSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { connectMembers } from '../../src/cluster/client/remote/connect-members.ts'
@@ -9,6 +8,7 @@ import type { KeyspaceDistribution } from '../../src/cluster/node/replication/qu
 import { bytesCodec, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { pause, WaitAborted, waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { built } from '../load/built.ts'
 import { cpuTimeMs } from '../measurement/cpu-time.ts'
 import { peakResidentBytes } from '../measurement/memory.ts'
 import { figuresTable } from '../report/figures-table.ts'
@@ -119,10 +119,6 @@ async function readRestored(clusterId: string, settings: Settings) {
   const costs = await readCosts({ getMany, redis }, rows, settings)
   return { getMany: costs.getMany.microsecondsPerKey, redis: costs.redis.microsecondsPerKey }
 }
-
-/** A node that runs the sources spends seconds and over 100 MB on stripping their types, which these figures must not include. */
-const built = (path: string): string =>
-  join(createRequire(import.meta.url)('../../bin/checkout/current-build.cjs').currentBuild(), path)
 
 const startNodes = (name: string, { directory }: Settings, clusterId = 'bench'): Promise<ProcessCluster> =>
   ProcessCluster.start({

@@ -5,6 +5,7 @@ import { open } from '../../src/app/open.ts'
 import { connectMembers } from '../../src/cluster/client/remote/connect-members.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { built } from '../load/built.ts'
 import { startThrottlingProxy } from '../load/throttling-proxy.ts'
 import { anonymousBytes } from '../measurement/memory.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
@@ -78,7 +79,10 @@ async function overwriteTenants(settings: Settings, mode: 'partitions' | 'primar
   const tenants = Array.from({ length: TENANTS }, (_, i) => `tenant-${10 + i}`)
   if (mode === 'partitions')
     await dure.createKeyspace('tenants', { split: 'range', at: tenants.slice(1) }, CALL)
-  else await Promise.all(tenants.map((tenant) => dure.createKeyspace(tenant, { copy: 'primary' }, CALL)))
+  else
+    await Promise.all(
+      tenants.map((tenant) => dure.createKeyspace(tenant, { copy: 'primary', copies: 1 }, CALL)),
+    )
   const value = 'x'.repeat(250_000)
   const put = (tenant: string, report: number): Promise<unknown> =>
     dure.keyspace(mode === 'partitions' ? 'tenants' : tenant).put(`${tenant}/report-${report}`, value, CALL)
@@ -100,7 +104,13 @@ async function startNode(
   const directory = join(settings.directory, `node-memory-${name}`)
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
   const cluster = cleanup.use(
-    await ProcessCluster.start({ nodeCount: 1, directory, allowFaults: false, args }),
+    await ProcessCluster.start({
+      nodeCount: 1,
+      directory,
+      allowFaults: false,
+      args,
+      program: built('server/main.cjs'),
+    }),
   )
   return { cluster, dure: cleanup.use(await open({ connect: cluster.addresses })) }
 }
