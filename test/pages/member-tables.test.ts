@@ -29,6 +29,14 @@ test('a rewrite replaces a stale description, and keeps links and the surroundin
   expect(withTables(page('Stale.'), types)).toBe(page('Aborts.'))
 })
 
+test('a method gets its signature and its doc comment, which a rewrite replaces', () => {
+  const page = (meaning: string) =>
+    `<!-- method: Job.snooze -->\n\n\`snooze(delayMs)\`\n\n${meaning}\n\n<!-- end -->\n\nAfter\n`
+  expect(withTables('<!-- method: Job.snooze -->\n<!-- end -->\n\nAfter\n', types)).toBe(page('Waits.'))
+  expect(withTables(page('Stale.'), types)).toBe(page('Waits.'))
+  expect(() => withTables('<!-- method: Job.snooze -->\n\nText\n', types)).toThrow('has no end')
+})
+
 test('an unknown name, a missing comment and a missing end are errors', () => {
   expect(() => rowsOf('options: Missing')).toThrow('names Missing')
   expect(() => rowsOf('options: Put -Put.ttl')).toThrow('names -Put.ttl')

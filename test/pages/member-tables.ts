@@ -1,4 +1,5 @@
-// Writes the tables between `<!-- options: … -->` or `<!-- members: … -->` and `<!-- end -->`. CONTRIBUTING.md has the syntax.
+// Writes the tables between `<!-- options: … -->` or `<!-- members: … -->` and `<!-- end -->`, and the descriptions after
+// `<!-- method: … -->`. CONTRIBUTING.md has the syntax.
 import { splitDefault } from './defaults.ts'
 import { type Member, markdownTable, membersOf } from './members.ts'
 import { readExports } from './public-calls.ts'
@@ -8,10 +9,12 @@ export type Types = ReadonlyMap<string, readonly Member[]>
 
 /** Only table rows may follow a marker, so that a missing end cannot make a rewrite delete text. */
 const TABLE = /^<!-- (options|members): (.+) -->\n((?:\|.*\n|\n)*)(<!-- end -->)?/gm
+/** For the same reason, this accepts only a signature and one paragraph. */
+const METHOD = /^<!-- (method): (.+) -->\n((?:\n`.+`\n\n.+\n\n)?<!-- end -->)?/gm
 
 /** Reads the types that the pages name. If several entry points export a name, the first one counts. */
 export function readTypes(root: string, pages: readonly string[]): Types {
-  const markers = pages.flatMap((page) => [...page.matchAll(TABLE)])
+  const markers = pages.flatMap((page) => [...page.matchAll(TABLE), ...page.matchAll(METHOD)])
   const unread = new Set(markers.flatMap(([, , terms]) => terms!.match(/\b[A-Z]\w*/g) ?? []))
   return new Map(
     readExports(root, ({ name, symbol, checker }) =>
@@ -21,6 +24,18 @@ export function readTypes(root: string, pages: readonly string[]): Types {
 }
 
 export const withTables = (page: string, types: Types): string =>
+  rewriteMethods(rewriteTables(page, types), types)
+
+const rewriteMethods = (page: string, types: Types): string =>
+  page.replace(METHOD, (_text, _kind, term: string, rest?: string) => {
+    const marker = `<!-- method: ${term} -->`
+    if (rest === undefined) throw new Error(`${marker} has no end: put <!-- end --> on its next line`)
+    const { name, parameters = '…', meaning } = select(term, types)[0]!
+    if (meaning === '') throw new Error(`${marker} names a method that has no doc comment: write one`)
+    return [marker, `\`${name}(${parameters})\``, meaning, '<!-- end -->'].join('\n\n')
+  })
+
+const rewriteTables = (page: string, types: Types): string =>
   page.replace(TABLE, (_table, kind: string, terms: string, oldRows: string, end?: string) => {
     const marker = `<!-- ${kind}: ${terms} -->`
     if (end === undefined) throw new Error(`${marker} has no end: put <!-- end --> after its table`)

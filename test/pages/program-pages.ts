@@ -1,10 +1,11 @@
 import { listPages, programOf, readPage } from './page.ts'
 
-const ON_POSTGRES = 'open({ engine: postgres({ url: process.env.DATABASE_URL! }) })'
+const ON_POSTGRES =
+  'const engine = postgres({ url: process.env.DATABASE_URL! })\nconst dure = await open({ engine })'
 
 /** A chapter of the handbook opens PostgreSQL, where `handbook.system.test.ts` runs its first example. Here it needs no server. */
 export const onDirectory = (page: string): string =>
-  page.replace(ON_POSTGRES, "open({ directory: './data' })")
+  page.replace(ON_POSTGRES, "const dure = await open({ directory: './data' })")
 
 const readProgram = async (path: string) => ({ path, text: onDirectory(await readPage(path)) })
 
