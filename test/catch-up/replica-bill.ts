@@ -10,17 +10,18 @@ export class SnapshotTally implements NodeObserver {
   /** Including the chunks that were sent again. */
   #sentBytes = 0
   #distinctBytes = 0
-  readonly #to: number
+  #to: number | undefined
   readonly #chunks = new Set<string>()
   /** The log indexes of each group's snapshots. */
   readonly #snapshots = new Map<GroupId, Set<number>>()
 
-  constructor(to: number) {
+  /** Starts to count. Earlier snapshots, as during the fastest writes of the setup, are not part of the catch-up. */
+  begin(to: number): void {
     this.#to = to
   }
 
-  get hasBegun(): boolean {
-    return this.#snapshots.size > 0
+  get groups(): readonly GroupId[] {
+    return [...this.#snapshots.keys()]
   }
 
   sent(group: GroupId, message: Message): void {

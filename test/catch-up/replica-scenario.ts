@@ -3,7 +3,7 @@ import { MembersClient } from '../../src/cluster/client/members-client.ts'
 import { RemoteTransport } from '../../src/cluster/client/remote/remote-transport.ts'
 import { notReadyBecause } from '../../src/cluster/node/membership/readiness.ts'
 import { authoritativeStatus, keyspacesOf } from '../../src/cluster/wire/node-status.ts'
-import { nodeId } from '../../src/foundation/ids.ts'
+import { groupId, nodeId } from '../../src/foundation/ids.ts'
 import { addressOf, type SimulatedNodes } from '../../src/proof/operations/simulated-nodes.ts'
 import { type Backlog, bytesOf, latestBytesOf, type Write } from './backlog.ts'
 import { historyBytes, historyBytesMax, SnapshotTally } from './replica-bill.ts'
@@ -33,6 +33,7 @@ const call = { timeoutMs: 600_000 }
 const IDLE_BYTES_PER_SECOND = 20_000
 /** A replica has caught up when it lacks only writes that are younger than this. */
 const IN_FLIGHT_MS = 500
+const DISK_BYTES = 2 ** 40
 const WRITE_MS_MAX = 2_000
 
 /** One of three nodes catches up over a slow path, while writes continue. Every node has a replica of every key. */
@@ -42,7 +43,7 @@ export class ReplicaScenario {
   readonly #arrival: Arrival
   /** The node that catches up. */
   readonly #late: number
-  readonly #snapshots: SnapshotTally
+  readonly #snapshots = new SnapshotTally()
   readonly #nodes: SimulatedNodes
   readonly #writers: readonly Writer[]
   readonly #members: MembersClient
@@ -54,7 +55,6 @@ export class ReplicaScenario {
     this.#kind = kind
     this.#arrival = arrival
     this.#late = arrival === 'new' ? 4 : 3
-    this.#snapshots = new SnapshotTally(this.#late)
     this.#nodes = world.cluster([...HEALTHY, 3], this.#snapshots)
     const retainedBytes = world.limits.flushLogBytesMax + world.limits.logKeepBytes
     const isShortAbsence = world.random.chance(0.15)
@@ -93,6 +93,7 @@ export class ReplicaScenario {
     for (const peer of peers) world.limit(peer, world.machine(this.#late), this.plan.bytesPerSecond)
     const transferredBytes = world.meter(world.machine(this.#late), peers)
     const startMs = world.nowMs
+    this.#snapshots.begin(this.#late)
     await this.#startLateNode()
     const replacing = this.#arrival === 'new' ? this.#replaceOldNode() : undefined
     const backlogs = this.#writers.map((writer) => writer.backlogOf(this.#nodes, this.#late))
@@ -130,6 +131,7 @@ export class ReplicaScenario {
     this.#nodes.wipe(this.#late)
     for (const id of HEALTHY) world.separate(world.machine(id), world.machine(this.#late), this.plan)
     await this.#nodes.startAll('initialize')
+    for (const id of HEALTHY) this.#reportDiskSpace(id)
     const { dure } = world.connect(HEALTHY)
     for (const [i, settings] of KEYSPACES[this.#kind].entries())
       if (settings !== undefined) await dure.createKeyspace(`data-${i}`, settings, call)
@@ -140,6 +142,12 @@ export class ReplicaScenario {
       'the cluster starts',
       () => this.#isHealthy && backlogs.every(({ sinceMs }) => sinceMs > world.nowMs),
     )
+  }
+
+  /** A leader chooses between its log files and a snapshot by the size of its tables, which simulated ones do not report. */
+  #reportDiskSpace(node: number): void {
+    const space = { tablesBytes: this.plan.storeBytes, freeBytes: DISK_BYTES, sizeBytes: DISK_BYTES }
+    Object.assign(this.#nodes.tablesOf(node).get(groupId(0))!, { diskSpace: () => space })
   }
 
   async #startLateNode(): Promise<void> {
@@ -192,7 +200,9 @@ export class ReplicaScenario {
   async #burstDuringSnapshot(backlogs: readonly Backlog[], startMs: number): Promise<void> {
     const world = this.#world
     const isBehind = (): boolean => backlogs.some(({ sinceMs }) => sinceMs < startMs)
-    while (!this.#snapshots.hasBegun && isBehind() && world.nowMs < startMs + 5_000) await world.sleep(10)
+    const hasBegun = (): boolean =>
+      this.#snapshots.groups.some((group) => group !== 0 || this.#kind === 'ordinary')
+    while (!hasBegun() && isBehind() && world.nowMs < startMs + 5_000) await world.sleep(10)
     if (isBehind()) await this.#burst(this.plan.burstBytes)
   }
 
