@@ -1,8 +1,10 @@
 import type { Dure } from '../../src/app/dure.ts'
+import type { NodeOverview } from '../../src/cli/cluster/overview.ts'
+import { statusExitCode } from '../../src/cli/cluster/status-command.ts'
+import { exitCodes } from '../../src/cli/exit-code.ts'
 import { MembersClient } from '../../src/cluster/client/members-client.ts'
 import { RemoteTransport } from '../../src/cluster/client/remote/remote-transport.ts'
 import { notReadyBecause } from '../../src/cluster/node/membership/readiness.ts'
-import { authoritativeStatus, keyspacesOf } from '../../src/cluster/wire/node-status.ts'
 import { groupId, nodeId } from '../../src/foundation/ids.ts'
 import { addressOf, type SimulatedNodes } from '../../src/proof/operations/simulated-nodes.ts'
 import { type Backlog, bytesOf, latestBytesOf, type Write } from './backlog.ts'
@@ -218,8 +220,17 @@ export class ReplicaScenario {
 
   /** Whether `dure status --strict` succeeds. */
   get #isHealthy(): boolean {
-    const status = authoritativeStatus(this.#nodes.running.map((node) => node.status))
-    return status !== undefined && keyspacesOf(status).every(({ warning }) => warning === null)
+    const nodes = this.#nodes.running.map(
+      ({ nodeId: node, status }): NodeOverview => ({
+        node,
+        status,
+        process: 'unknown',
+        ending: null,
+        reason: null,
+        lag: null,
+      }),
+    )
+    return statusExitCode(nodes, { strict: true }) === exitCodes.fine
   }
 
   /** A snapshot has the whole store, and its change feeds. */
