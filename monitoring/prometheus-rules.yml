@@ -41,7 +41,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} lacks {{ $value }} of its replicas"
-          description: dure status shows whether they are being rebuilt, or the cluster needs another node.
+          description: dure status shows whether they are catching up or being rebuilt, or the cluster needs another node.
       - alert: DureHintsNotDelivered
         expr: dure_keyspace_hints > 0
         for: 30m
@@ -77,12 +77,13 @@ groups:
           summary: "Replicas have diverged ({{ $labels.instance }})"
           description: No majority agrees on the correct data. Back up each node before you change anything.
       - alert: DureNodeBehind
-        expr: dure_raft_commit_index - dure_raft_applied_index > 10000
+        # A node that is behind may be hard to scrape, so any node's report counts.
+        expr: max by (node, keyspace, unit, cluster) (dure_replica_behind)
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.instance }} is {{ $value }} entries behind"
-          description: Its disk or CPU is too slow, or it was down for a long time.
+          summary: "Node {{ $labels.node }} is {{ $value }} {{ $labels.unit }} behind in {{ $labels.keyspace }}"
+          description: Stop no other node. dure status shows the progress. If the lag does not shrink, check the node's network, disk and CPU.
       - alert: DureEventLoopSlow
         expr: dure_event_loop_delay_seconds{quantile="0.99"} > 0.5
         for: 2m

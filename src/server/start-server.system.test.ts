@@ -145,7 +145,7 @@ describe('the status routes of a node', () => {
     expect(json).toMatchObject({ node_id: 1, state: 'leader', term: 3, cluster_size: 3 })
   })
 
-  test('/readyz requires a leader and an applied log, and /healthz requires only a running process', async () => {
+  test('/readyz requires a leader and replicas that have caught up, and /healthz requires only a running process', async () => {
     expect((await get('/readyz')).status).toBe(200)
     current = { ...status, leader_id: null }
     expect(await get('/readyz')).toMatchObject({
@@ -154,8 +154,11 @@ describe('the status routes of a node', () => {
     })
     current = { ...status, disk_hung: true }
     expect((await get('/readyz')).json.reason).toContain('the disk hangs')
-    current = { ...status, commit_index: 100_000 }
-    expect((await get('/readyz')).json.reason).toBe('99990 committed entries wait to be applied')
+    const lagging = { keyspace: '+system', behind: 4_253, unit: 'entries', stalled_seconds: 0 } as const
+    current = { ...status, catching_up: [{ ...lagging, node: 1 }] }
+    expect((await get('/readyz')).json.reason).toBe('catching up in the main log: 4,253 entries behind')
+    current = { ...status, catching_up: [{ ...lagging, node: 2 }] }
+    expect((await get('/readyz')).status).toBe(200)
     expect((await get('/healthz')).status).toBe(200)
   })
 

@@ -1,4 +1,4 @@
-// Delays the stop of a pod without which the cluster would lose its majority, until another pod has returned.
+// Delays the stop of a pod without which the cluster would lose its majority, until another pod has returned and caught up.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ask } from './local-node.mjs'
 import { isIndispensable } from './votes.mjs'

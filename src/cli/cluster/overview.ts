@@ -1,6 +1,7 @@
 import type { NodeAddress } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import type { ProcessInfo, ProcessState } from '../../cluster/supervisor/control-protocol.ts'
+import { byNode, catchingUpOf, SYSTEM_KEYSPACE } from '../../cluster/wire/catching-up.ts'
 import {
   authoritativeStatus,
   isOneSided,
@@ -143,6 +144,10 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   // One side of a network partition cannot tell whether a keyspace is unavailable. The table of what works covers all sides.
   if (status !== undefined)
     notices.push(...healthNotices(isOneSided(statuses) ? { ...status, keyspaces: [] } : status))
+  for (const node of nodesCatchingUp(nodes)) {
+    const text = `node ${node} is catching up: stop no other node until dure status --strict succeeds`
+    notices.push({ text, tone: 'warn' })
+  }
   if (isPartitioned(statuses)) {
     const text =
       'running nodes cannot reach each other: check the network, or undo dure partition with dure heal'
@@ -151,6 +156,15 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   const versions = differentVersions(nodes)
   if (versions !== undefined) notices.push({ text: versions, tone: 'warn' })
   return notices
+}
+
+/** The nodes that the cluster depends on, and that are catching up. No quorum depends on a learner's main log. */
+export function nodesCatchingUp(nodes: readonly NodeOverview[]): number[] {
+  const learners = learnersOf(nodes)
+  const lagging = catchingUpOf(nodes.flatMap(({ status }) => status ?? [])).filter(
+    ({ node, keyspace }) => keyspace !== SYSTEM_KEYSPACE || !learners.has(node),
+  )
+  return byNode(lagging).map(([node]) => node)
 }
 
 /** The partitions for which some replica knows no leader, and which no responding node leads. */

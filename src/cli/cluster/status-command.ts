@@ -16,6 +16,7 @@ import {
   clusterStatus,
   learnersOf,
   type NodeOverview,
+  nodesCatchingUp,
   observeNodes,
   overviewColumns,
   overviewNotices,
@@ -35,7 +36,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     ['dure status --etcd 127.0.0.1:2379', 'the space that etcd has used; exit code 3 if it is full'],
   ])
     .description('show each node, what works during an outage, and warnings')
-    .option('--strict', 'exit with code 1 if a keyspace is under-replicated')
+    .option('--strict', 'exit with code 1 if a keyspace is under-replicated, or a node is catching up')
     .action(async (_own, command) => {
       const options: StatusOptions = command.optsWithGlobals()
       const elsewhere = storeElsewhere(options)
@@ -107,7 +108,9 @@ export function statusExitCode(
   const keyspaces = keyspacesOf(clusterStatus(nodes) ?? {})
   const lacksLeader = servingLeader(nodes) === undefined || partitionsWithoutLeader(nodes).length > 0
   if (lacksLeader || keyspaces.some(({ state }) => state === 'unavailable')) return exitCodes.unavailable
-  return strict && keyspaces.some(({ warning }) => warning !== null) ? exitCodes.no : exitCodes.fine
+  // A leader of an older release counts a replica that is catching up as complete.
+  const isWeakened = keyspaces.some(({ warning }) => warning !== null) || nodesCatchingUp(nodes).length > 0
+  return strict && isWeakened ? exitCodes.no : exitCodes.fine
 }
 
 /** Writes the table of nodes. The columns for the address and the zone appear only if some node has one. */

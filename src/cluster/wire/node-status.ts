@@ -46,6 +46,25 @@ export interface NodeStatus {
   readonly maintenance?: boolean
   /** The outages that this node foresees; absent if there are none. They change no other field. */
   readonly warnings?: readonly NodeWarning[]
+  /** The replicas of this node and of other live nodes that are catching up. Older releases omit it. */
+  readonly catching_up?: readonly LaggingReplica[]
+}
+
+/** One node's replica of a keyspace, while it is catching up. */
+export interface LaggingReplica {
+  readonly node: number
+  /** `+system` for the main log. */
+  readonly keyspace: string
+  /** How much the replica lacks. Null while that is not known. */
+  readonly behind: number | null
+  /** Log entries, or for a leaderless keyspace an estimate of the keys. */
+  readonly unit: 'entries' | 'keys'
+  /** For a split keyspace, the partitions that are behind. */
+  readonly partitions?: readonly number[]
+  /** The bytes received so far, while a snapshot arrives. `behind` does not shrink until it is complete. */
+  readonly snapshot_bytes?: number
+  /** The time since the replica last made progress. */
+  readonly stalled_seconds: number
 }
 
 export interface NodeWarning {
@@ -67,7 +86,7 @@ export interface KeyspaceStatus {
   readonly kind: 'system' | 'split' | 'primary' | 'quorum' | 'counter' | 'set'
   /** `unavailable` means that some key cannot be read or written with the keyspace's own consistency. */
   readonly state: 'healthy' | 'under-replicated' | 'unavailable'
-  /** The number of complete replicas on live nodes. */
+  /** The number of complete replicas on live nodes. A replica that is catching up does not count. */
   readonly replicas: number
   readonly configured_replicas: number
   /** Null unless missing replicas are being rebuilt. */

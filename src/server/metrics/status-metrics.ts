@@ -1,3 +1,4 @@
+import { ownLag } from '../../cluster/wire/catching-up.ts'
 import {
   type KeyspaceStatus,
   keyspacesOf,
@@ -11,7 +12,11 @@ function healthMetrics(found: KeyspaceStatus): Metric[] {
   const isLeaderless = ['quorum', 'counter', 'set'].includes(found.kind)
   const values = [
     ['dure_keyspace_available', '1 if every key can be read and written.', state !== 'unavailable'],
-    ['dure_keyspace_live_replicas', 'Live replicas of the key that has the fewest.', replicas],
+    [
+      'dure_keyspace_live_replicas',
+      'Live replicas that have caught up, for the key that has the fewest.',
+      replicas,
+    ],
     ['dure_keyspace_configured_replicas', 'Replicas that each key should have.', configured_replicas],
     [
       'dure_keyspace_rebuild_ratio',
@@ -42,6 +47,21 @@ function partitionMetrics(partitions: PartitionsStatus | undefined): (readonly [
       'Partitions on this node with no known leader. Their keys can be neither read nor written.',
       withoutLeader.length,
     ],
+  ]
+}
+
+function catchUpMetrics(status: NodeStatus): Metric[] {
+  const help = '1 while a replica of this node is catching up, so that it is not ready.'
+  return [
+    gauge('dure_catching_up', help, ownLag(status).length > 0 ? 1 : 0),
+    ...(status.catching_up ?? []).map(({ node, keyspace, behind, unit }) =>
+      gauge(
+        'dure_replica_behind',
+        'The entries or keys that a replica lacks, on any node. Present while it is catching up; 0 if not known yet.',
+        behind ?? 0,
+        { node, keyspace, unit },
+      ),
+    ),
   ]
 }
 
@@ -94,6 +114,7 @@ export function statusMetrics(status: NodeStatus): Metric[] {
     gauge('dure_dead_members', 'Members declared dead.', status.members.filter(({ dead }) => dead).length),
     gauge('dure_maintenance', '1 while self-healing is suspended.', status.maintenance ? 1 : 0),
     ...keyspacesOf(status).flatMap(healthMetrics),
+    ...catchUpMetrics(status),
     ...status.members
       .filter(({ match_index }) => match_index !== null)
       .map(({ node_id, match_index }) =>

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { catchingUpOf } from '../../cluster/wire/catching-up.ts'
 import { accessOf } from '../../cluster/wire/keyspace-access.ts'
 import {
   authoritativeStatus,
@@ -401,7 +402,7 @@ function nodeUpdate(
 
 function healthOf(current: NodeStatus, all: readonly NodeStatus[]): ClusterHealth {
   const { keyspaces = [], members, maintenance = false } = current
-  const [access, warnings] = [accessOf(all), warningsOf(all)]
+  const [access, warnings, lagging] = [accessOf(all), warningsOf(all), catchingUpOf(all)]
   return {
     keyspaces: keyspaces.filter(({ state }) => state === 'unavailable' || state === 'under-replicated'),
     ...(access.length > 0 && { access }),
@@ -409,6 +410,7 @@ function healthOf(current: NodeStatus, all: readonly NodeStatus[]): ClusterHealt
     dead: members.filter(({ dead }) => dead).map(({ node_id }) => node_id),
     maintenance,
     ...(warnings.length > 0 && { warnings }),
+    ...(lagging.length > 0 && { catching_up: lagging }),
   }
 }
 

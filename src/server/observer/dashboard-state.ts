@@ -1,5 +1,10 @@
 import type { KeyspaceAccess } from '../../cluster/wire/keyspace-access.ts'
-import type { KeyspaceStatus, NodeStatus, NodeWarning } from '../../cluster/wire/node-status.ts'
+import type {
+  KeyspaceStatus,
+  LaggingReplica,
+  NodeStatus,
+  NodeWarning,
+} from '../../cluster/wire/node-status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockStatistics, SecondStatistics, StateChange } from '../timeline/timeline-json.ts'
 
@@ -62,6 +67,8 @@ export interface ClusterHealth {
   readonly maintenance: boolean
   /** The warnings of all nodes that respond; absent if there are none. */
   readonly warnings?: readonly NodeWarning[]
+  /** The replicas that are catching up; absent if there are none. */
+  readonly catching_up?: readonly LaggingReplica[]
 }
 
 export interface StoreState {

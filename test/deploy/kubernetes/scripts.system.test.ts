@@ -45,3 +45,16 @@ test.each([
   const members = Array.from({ length: voters }, (_, i) => ({ node_id: i + 1, role: 'voter' }))
   expect(isIndispensable({ node_id: 1, members, unreachable })).toBe(waits)
 })
+
+test.each([
+  [3, 2, true],
+  [5, 2, true],
+  [3, 1, false],
+  [3, 9, false],
+  [2, 2, false],
+])('of %i voters, node 1 delays its stop while node %i catches up: %s', async (voters, node, waits) => {
+  const { isIndispensable } = await import(pathToFileURL(join(MANIFESTS, 'scripts/votes.mjs')).href)
+  const members = Array.from({ length: voters }, (_, i) => ({ node_id: i + 1, role: 'voter' }))
+  members.push({ node_id: 9, role: 'learner' })
+  expect(isIndispensable({ node_id: 1, members, unreachable: [], catching_up: [{ node }] })).toBe(waits)
+})

@@ -148,6 +148,11 @@ export class Group {
     return this.table.position.index
   }
 
+  /** The bytes received of a snapshot that is in progress; otherwise 0. */
+  get receivedSnapshotBytes(): number {
+    return this.raft.isReceivingSnapshot ? this.#transfers.receivedBytes : 0
+  }
+
   /** Starts the group by sending the Raft core its first tick, which sets the election timer. */
   start(): void {
     this.#step({ type: 'tick', nowMs: this.#nowMs() })

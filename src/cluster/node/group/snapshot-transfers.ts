@@ -47,6 +47,7 @@ export class SnapshotTransfers {
    */
   readonly #opening = new Map<NodeId, object>()
   #incoming: { readonly meta: SnapshotMeta; readonly receiver: SnapshotReceiver } | undefined
+  #receivedBytes = 0
 
   constructor(dependencies: SnapshotTransferDependencies) {
     this.#table = dependencies.table
@@ -55,6 +56,11 @@ export class SnapshotTransfers {
     this.#step = dependencies.step
     this.#throttleFor = dependencies.throttleFor
     this.#windows = dependencies.windows
+  }
+
+  /** The bytes that have arrived of the latest snapshot. */
+  get receivedBytes(): number {
+    return this.#receivedBytes
   }
 
   read(to: NodeId, index: LogIndex | undefined, chunk: number): void {
@@ -107,6 +113,7 @@ export class SnapshotTransfers {
   }
 
   write(meta: SnapshotMeta, chunk: number, bytes: Uint8Array): void {
+    this.#receivedBytes = bytes.length + (chunk === 0 ? 0 : this.#receivedBytes)
     if (chunk === 0) {
       this.#incoming?.receiver.discard()
       this.#incoming = { meta, receiver: this.#table.receiveSnapshot(meta) }

@@ -22,7 +22,7 @@ interface Described {
   readonly isDiskHung: boolean
   readonly partitions: PartitionsStatus | undefined
   readonly memberHealth: MemberHealth
-  readonly health: Pick<NodeStatus, 'system_group' | 'keyspaces'> | undefined
+  readonly health: Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catching_up'> | undefined
 }
 
 export function describeNode({

@@ -31,6 +31,7 @@ import { HostedGroups } from '../group/hosting/hosted-groups.ts'
 import { IterationScheduler } from '../group/hosting/iteration-scheduler.ts'
 import { type Recovered, type RecoveredState, recover } from '../group/startup/recover.ts'
 import { AddressBook } from '../membership/address-book.ts'
+import { CatchUp } from '../membership/catch-up/catch-up.ts'
 import { DataHandover } from '../membership/data-handover.ts'
 import { HealthMonitor } from '../membership/health-monitor.ts'
 import { KeyspaceHealth } from '../membership/keyspace-health.ts'
@@ -114,6 +115,7 @@ export class EmbeddedNode {
   readonly #addresses: AddressBook
   readonly #backlogs: LeaderlessBacklogs
   readonly #health: HealthMonitor
+  readonly #catchUp: CatchUp
   readonly #slowMembers: SlowMembers
   /** Checks the permissions of restricted users. */
   readonly authorizer: Authorizer
@@ -212,6 +214,7 @@ export class EmbeddedNode {
       system,
       isCutOff: () => this.#partitions.mapLease.isExpired,
       handOver: () => offerLeadership(this.#groups.all, mayLead),
+      catchUp: () => this.#catchUp,
     })
     this.#partitions = new Partitions({
       ...recovered,
@@ -256,6 +259,17 @@ export class EmbeddedNode {
       options,
       system,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+    })
+    this.#catchUp = new CatchUp({
+      runtime,
+      self: options.nodeId,
+      system,
+      groups: this.#groups,
+      primaries: this.primaries,
+      heartbeats: this.#shared.heartbeats,
+      missedWrites: this.#leaderless.missedWrites,
+      areReportsExchanged: () => this.#slowMembers.isProbing,
+      ask: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
     })
     this.#removals = new KeyspaceRemovals({
       ...this.#groupDependencies(groupId(0)),
@@ -384,6 +398,7 @@ export class EmbeddedNode {
       this.#dispatcher.close()
       this.#addresses.close()
       this.#health.close()
+      this.#catchUp.close()
       this.#partitions.close()
       this.#removals.close()
       for (const { watches } of this.#groups.all) watches.close()
@@ -483,7 +498,7 @@ export class EmbeddedNode {
       partitions: this.#partitions.status,
       memberHealth: this.#system.stateMachine.keyspaces.memberHealth,
       // Clients poll the status of every partition for its leader, and do not need the health each time.
-      health: id === 0 ? this.#keyspaceHealth().status : undefined,
+      health: id === 0 ? this.#keyspaceHealth().status(this.#catchUp.replicas) : undefined,
     })
     return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
   }

@@ -10,13 +10,21 @@ import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { majoritySize } from '../../../protocols/raft/quorum/majority.ts'
 import { endpoint, type Network } from '../../../runtime/network.ts'
+import { SYSTEM_KEYSPACE } from '../../wire/catching-up.ts'
 import { shareOf } from '../../wire/keyspace-access.ts'
 import { CLUSTER_LOST_MAJORITY } from '../../wire/lost-majority.ts'
-import type { KeyShare, NodeStatus, ServedCalls } from '../../wire/node-status.ts'
+import type {
+  KeyShare,
+  KeyspaceStatus,
+  LaggingReplica,
+  NodeStatus,
+  ServedCalls,
+} from '../../wire/node-status.ts'
 import type { Group } from '../group/group.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
 import type { Keyspaces } from '../state-machine/catalog/keyspaces.ts'
 import { staying } from '../state-machine/catalog/leaving-members.ts'
+import { BEHIND_MS } from './catch-up/lag.ts'
 import { type Assessment, adviseReturn, keyspaceStatus, liveReplicas } from './keyspace-status.ts'
 import type { LeaderlessBacklogs } from './leaderless-backlogs.ts'
 
@@ -28,6 +36,7 @@ export class KeyspaceHealth {
   readonly #keyspaces: Keyspaces
   readonly #leaderless: Leaderless
   readonly #backlogs: LeaderlessBacklogs
+  readonly #network: Network
   readonly #self: NodeId
   readonly #members: readonly NodeId[]
   readonly #voters: readonly NodeId[]
@@ -44,6 +53,7 @@ export class KeyspaceHealth {
     this.#keyspaces = stateMachine.keyspaces
     this.#leaderless = leaderless
     this.#backlogs = backlogs
+    this.#network = network
     this.#self = raft.id
     this.#members = membersOf(raft.membership)
     this.#voters = raft.membership.voters
@@ -60,17 +70,29 @@ export class KeyspaceHealth {
     } else if (!hasLeader) this.#clusterOutage = 'the cluster is electing a leader, or has lost its majority'
   }
 
-  get status(): Pick<NodeStatus, 'system_group' | 'keyspaces'> {
+  status(lagging: readonly LaggingReplica[]): Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catching_up'> {
     const { all, primaries, maps, memberHealth } = this.#keyspaces
     const hasZones = this.#members.some((node) => memberHealth.zones[node] !== undefined)
+    // A node on a slow path may count as down, because its heartbeats wait behind the entries.
+    const catchingUp = lagging.filter(
+      ({ node, stalled_seconds }) =>
+        node === this.#self ||
+        this.#live.includes(nodeId(node)) ||
+        (this.#network.isReachable(endpoint(node)) && 1_000 * stalled_seconds < BEHIND_MS),
+    )
+    const statusOf = (found: Assessment): KeyspaceStatus => {
+      const behind = catchingUp.filter(({ keyspace }) => keyspace === found.name)
+      return keyspaceStatus(found, hasZones, behind)
+    }
     const keyspaces = [
       ...[...all].map(([name, settings]) => this.#assessLeaderless(name, settings)),
       ...[...primaries.settings].map(([name, settings]) => this.#assessPrimary(name, settings)),
       ...[...maps].map(([name, { partitions }]) => this.#assessSplit(name, partitions)),
-    ].map((found) => keyspaceStatus(found, hasZones))
+    ].map(statusOf)
     return {
-      system_group: keyspaceStatus(this.#assessSystem(), hasZones),
+      system_group: statusOf(this.#assessSystem()),
       ...(keyspaces.length > 0 && { keyspaces }),
+      catching_up: catchingUp,
     }
   }
 
@@ -93,9 +115,10 @@ export class KeyspaceHealth {
 
   #assessSystem(): Assessment {
     return {
-      name: '+system',
+      name: SYSTEM_KEYSPACE,
       kind: 'system',
       live: this.#countLive(this.#voters),
+      liveWithout: (lagging) => this.#countLive(without(this.#voters, lagging)),
       configured: this.#voters.length,
       outage: this.#clusterOutage,
       serves: this.#servedByLeaders('all', 'all'),
@@ -126,6 +149,11 @@ export class KeyspaceHealth {
       name,
       kind: 'split',
       live: Math.min(configured, ...incomplete.map(liveOf)),
+      liveWithout: (lagging) =>
+        partitions.reduce((least, partition) => {
+          const here = lagging.filter((replica) => replica.partitions?.includes(partition.id))
+          return Math.min(least, this.#countLive(without(votersOf(partition), here)))
+        }, configured),
       configured,
       // The cluster's outage comes first, so that a node in a minority never advises a recovery.
       outage: this.#clusterOutage ?? this.#splitOutage(name, lost, total),
@@ -166,6 +194,7 @@ export class KeyspaceHealth {
     const isReadable = holders.includes(this.#self) || hasPrimary || (outage === undefined && live > 0)
     return {
       ...this.#assessReplicated(name, settings, live, this.#members),
+      liveWithout: (lagging) => this.#countLive(without(holders, lagging)),
       outage: outage ?? (holders.length === 0 ? 'it is being created' : undefined),
       serves: this.#servedByLeaders(isLost || live === 0 ? 'none' : 'all', isReadable ? 'all' : 'none'),
       rebuild: isRebuilding ? { done: live, total: assigned, unit: 'replicas' } : undefined,
@@ -208,6 +237,10 @@ export class KeyspaceHealth {
     const rebalance = progress && { ...progress, unit: 'steps' as const }
     return {
       ...replicated,
+      liveWithout: (lagging) => {
+        const current = without(this.#live, lagging)
+        return this.#leaderless.healthOf(name, (node) => current.includes(node)).liveReplicas
+      },
       outage: health.isAvailable ? undefined : this.#quorumOutage(live, settings, this.#members),
       serves: health.serves,
       // Without a free node, a change of the ring cannot add a replica.
@@ -224,7 +257,7 @@ export class KeyspaceHealth {
     settings: ReplicatedSettings,
     live: number,
     nodes: readonly NodeId[],
-  ): Omit<Assessment, 'outage' | 'serves' | 'survivesZoneLoss'> {
+  ): Omit<Assessment, 'liveWithout' | 'outage' | 'serves' | 'survivesZoneLoss'> {
     const assignable = staying(nodes, this.#keyspaces.leavingMembers)
     return {
       name,
@@ -274,3 +307,6 @@ export class KeyspaceHealth {
     return nodes.filter((node) => this.#live.includes(node)).length
   }
 }
+
+const without = (nodes: readonly NodeId[], lagging: readonly LaggingReplica[]): NodeId[] =>
+  nodes.filter((node) => !lagging.some((replica) => replica.node === node))

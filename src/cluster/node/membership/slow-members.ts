@@ -4,11 +4,13 @@ import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
+import type { LaggingReplica } from '../../wire/node-status.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
 import type { DiskGuard } from '../options/disk-guard.ts'
 import type { OpenRequests, Reply } from '../routing/open-requests.ts'
 import type { Router } from '../routing/router.ts'
+import type { CatchUp } from './catch-up/catch-up.ts'
 
 /** The reserved keyspace name of a request for a member's `LatencyReport`. */
 export const LATENCY_NAME = '+latency'
@@ -38,6 +40,8 @@ export interface LatencyReport {
   readonly mayLead: boolean
   /** Older releases omit it. */
   readonly isDiskFull?: boolean
+  /** Only in a report to a peer, and absent if there are none. See `CatchUp.report`. */
+  readonly catchingUp?: readonly LaggingReplica[]
 }
 
 interface SlowMembersDependencies {
@@ -53,6 +57,8 @@ interface SlowMembersDependencies {
   readonly diskGuard: Pick<DiskGuard, 'isFull'>
   /** Called in each round in which this node should not lead. */
   readonly handOver: () => void
+  /** The lagging replicas travel with the reports, so that they need no messages of their own. */
+  readonly catchUp: () => Pick<CatchUp, 'report' | 'recordReport'>
 }
 
 /**
@@ -87,6 +93,18 @@ export class SlowMembers {
     }
   }
 
+  get reportToPeers(): LatencyReport {
+    const catchingUp = this.#dependencies.catchUp().report
+    return { ...this.report, ...(catchingUp.length > 0 && { catchingUp }) }
+  }
+
+  /** Whether this node asks its peers for reports. Of two nodes, each takes part in every commit, whichever leads. */
+  get isProbing(): boolean {
+    const { self, system } = this.#dependencies
+    const peers = membersOf(system.raft.membership).filter((node) => node !== self)
+    return peers.length >= 2 && system.stateMachine.protocolVersion >= SELF_HEALING_VERSION
+  }
+
   /** The members that count as slow. */
   get all(): readonly NodeId[] {
     return membersOf(this.#dependencies.system.raft.membership).filter((node) => this.of(node)?.isSlow)
@@ -112,11 +130,10 @@ export class SlowMembers {
   }
 
   #round(dueMs: number): void {
-    const { runtime, self, system, log, router, open, wake, handOver } = this.#dependencies
+    const { runtime, self, system, log, router, open, wake, handOver, catchUp } = this.#dependencies
     const peers = membersOf(system.raft.membership).filter((node) => node !== self)
     for (const node of this.#peers.keys()) if (!peers.includes(node)) this.#peers.delete(node)
-    // Of two nodes, each takes part in every commit, whichever leads.
-    if (peers.length < 2 || system.stateMachine.protocolVersion < SELF_HEALING_VERSION) return
+    if (!this.isProbing) return
     if (!this.report.mayLead) handOver()
     const { lastSyncMs } = log
     // Measure again with an empty record, or one slow sync would count in every round of an idle node.
@@ -125,7 +142,9 @@ export class SlowMembers {
     for (const node of peers) {
       const onResponse: Reply = (response) => {
         if (response.status !== 'json') return void this.#peers.delete(node)
-        this.#peers.set(node, JSON.parse(response.json) as LatencyReport)
+        const { catchingUp = [], ...report } = JSON.parse(response.json) as LatencyReport
+        this.#peers.set(node, report)
+        catchUp().recordReport(node, catchingUp)
         if (isFirst) this.#record(runtime.clock.monotonicMs() - dueMs + lastSyncMs)
         isFirst = false
       }

@@ -120,6 +120,13 @@ export function withHealth(
     return { ...nodes, level: 'stopped', headline: headline(unavailable), meaning }
   }
   const meaning = sentences(nodes.meaning, healing)
+  const lagging = [...new Set(health.catching_up?.map(({ node }) => node))]
+  if (lagging.length > 0) {
+    const problem = messages.catchingUp(lagging)
+    return nodes.level === 'well'
+      ? { ...nodes, level: 'going-on', headline: problem, meaning: sentences(messages.stopNoOther, meaning) }
+      : { ...nodes, meaning: sentences(meaning, `${problem}.`) }
+  }
   if (weakened.length === 0) return { ...nodes, meaning }
   const problem = messages.underReplicated(weakened)
   return nodes.level === 'well'

@@ -127,6 +127,12 @@ export class SimulatedTestCluster implements TestCluster {
     this.#world.network.heal()
   }
 
+  /** Limits the bandwidth of each link from another node to this one. `Infinity` removes the limit. */
+  limitBandwidthTo(node: number, bytesPerSecond: number): void {
+    for (const { id, process } of this.#cluster.nodes)
+      if (id !== node) this.#world.network.setBandwidth(process, this.#node(node).process, bytesPerSecond)
+  }
+
   sleep(delayMs: number): Promise<void> {
     return this.#pump.sleep(delayMs)
   }

@@ -27,7 +27,9 @@ const keyspace = z.object({
   name: z.string(),
   kind: z.enum(['system', 'split', 'primary', 'quorum', 'counter', 'set']),
   state: z.enum(['healthy', 'under-replicated', 'unavailable']),
-  replicas: count.meta({ description: 'Complete replicas on live nodes, for the key that has the fewest.' }),
+  replicas: count.meta({
+    description: 'Replicas on live nodes that have caught up, for the key that has the fewest.',
+  }),
   configured_replicas: count,
   rebuild: progress.nullable().meta({ description: 'Null unless missing replicas are being rebuilt.' }),
   survives_zone_loss: z.boolean().nullable().meta({ description: 'Null if no node has a zone.' }),
@@ -57,6 +59,23 @@ const warning = z.object({
   subject: z.string().meta({ description: "A certificate's file, a link as `keyspace/cluster`, or empty." }),
   value: z.number().meta({ description: 'Seconds, bytes or a count, depending on the kind.' }),
   message: z.string().meta({ description: 'What is wrong and what to do.' }),
+})
+
+const laggingReplica = z.object({
+  node: nodeNumber,
+  keyspace: z.string().meta({ description: '`+system` for the main log.' }),
+  behind: count.nullable().meta({ description: 'How much the replica lacks. Null while that is not known.' }),
+  unit: z
+    .enum(['entries', 'keys'])
+    .meta({ description: 'Log entries, or for a leaderless keyspace an estimate of the keys.' }),
+  partitions: z
+    .array(count)
+    .optional()
+    .meta({ description: 'The partitions of a split keyspace that are behind.' }),
+  snapshot_bytes: count
+    .optional()
+    .meta({ description: 'The bytes received so far, while a snapshot arrives.' }),
+  stalled_seconds: count.meta({ description: 'The time since the replica last made progress.' }),
 })
 
 export const nodeStatus = z.object({
@@ -120,6 +139,10 @@ export const nodeStatus = z.object({
     .array(warning)
     .optional()
     .meta({ description: 'Outages that this node foresees. Omitted if there are none.' }),
+  catching_up: z
+    .array(laggingReplica)
+    .optional()
+    .meta({ description: 'The replicas of this node and of other live nodes that are catching up.' }),
 }) satisfies z.ZodType<NodeStatus>
 
 export const members = z.object({

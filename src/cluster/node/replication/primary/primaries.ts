@@ -71,6 +71,11 @@ export class Primaries {
     return this.#dependencies.groups
   }
 
+  /** This node's replicas, by keyspace. */
+  get replicas(): ReadonlyMap<string, PrimaryReplica> {
+    return this.#replicas
+  }
+
   replica(id: GroupId): PrimaryReplica | undefined {
     return this.#byGroup.get(id)
   }

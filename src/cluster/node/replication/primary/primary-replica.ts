@@ -98,6 +98,8 @@ export class PrimaryReplica {
   /** On the primary: the highest acknowledged index at each recent poll, oldest first. */
   #acknowledged: readonly number[] = []
   #vacantPolls = 0
+  /** False while the replica is being built for the first time. */
+  #hasHeldData: boolean
   #epochChangedMs = Number.NEGATIVE_INFINITY
   readonly #awaited: AwaitedWrites
   readonly #ask: SendRequest
@@ -115,6 +117,7 @@ export class PrimaryReplica {
     this.#ask = withAdaptiveTimeout(dependencies.ask, dependencies.runtime.clock, () => this.#diskDelayMs)
     this.#row = row
     this.#table = found.table
+    this.#hasHeldData = found.table.position.index > 0
     this.#awaited = new AwaitedWrites(dependencies.open, () => this.#group.raft)
     this.#group = this.#host(found)
     // The first primary campaigns without waiting for a timeout.
@@ -131,6 +134,17 @@ export class PrimaryReplica {
    */
   get isPlaced(): boolean {
     return this.#row.placement.inStep.includes(this.#dependencies.self)
+  }
+
+  /**
+   * The replicas that should be up to date: the in-sync set, and those that it lacks. This node leaves itself out while
+   * it builds its first replica, because a rebuild must not make it unready.
+   */
+  get holders(): readonly number[] {
+    const { copies, inStep } = this.#row.placement
+    const { self } = this.#dependencies
+    if (inStep.length >= this.#settings.copies) return inStep
+    return [...inStep, ...copies.filter((node) => node !== self || this.#hasHeldData)]
   }
 
   get statistics(): PrimaryReplicaStatistics {
@@ -193,6 +207,7 @@ export class PrimaryReplica {
   follow(row: PlacementRow): void {
     if (row.placement.epoch !== this.#row.placement.epoch)
       this.#epochChangedMs = this.#dependencies.runtime.clock.monotonicMs()
+    this.#hasHeldData ||= this.isPlaced
     this.#row = row
     if (this.#isUnreachable) return
     const { raft } = this.#group

@@ -7,6 +7,7 @@ import { SLOTS_PER_GROUP } from '../../../../protocols/quorum/slot-checksums.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 import type { RebuildThrottle } from '../../options/rebuild-throttle.ts'
+import type { Exchanged } from './missed-writes.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 import { absentReplicaRow, headOf, headRow } from './replica-codec.ts'
@@ -69,12 +70,14 @@ interface Run {
   readonly other: NodeId
   readonly keyspace: ComparedKeyspace
   readonly found: Differences
-  readonly progressed: (fraction: number) => void
+  readonly progressed: (totals: Exchanged) => void
   readonly done: Compared
   /** The slots that have differed in every comparison, and were not exchanged yet. */
   slots: number[]
   readonly total: number
   comparedMs: number
+  /** The number of differences in which this node was the stale one. */
+  pulled: number
 }
 
 /**
@@ -107,6 +110,7 @@ export class AntiEntropy {
         slots,
         total: slots.length,
         comparedMs,
+        pulled: 0,
       })
     })
   }
@@ -195,7 +199,7 @@ export class AntiEntropy {
     if (this.#isClosed) return
     if (run.slots.length === 0) return done(found)
     if (runtime.clock.monotonicMs() - run.comparedMs > COMPARISON_MS) return this.#compareAgain(run)
-    run.progressed(1 - run.slots.length / run.total)
+    reportProgress(run)
     const asked = this.#nextSlots(run)
     const ours = replicaTable.keysIn(keyspace.name, asked).map((key) => headRow(replicaTable.rowOf(key)!))
     const request = replicaRequest('exchange', ours, {
@@ -210,6 +214,8 @@ export class AntiEntropy {
       for (const key of wanted) found.add({ key, newest: self, stale: other })
       // If the response reached the size limit, request the same slots again to get the rows that did not fit.
       if (bytesIn(newer) < MESSAGE_BYTES_MAX) run.slots.splice(0, asked.length)
+      run.pulled += newer.length
+      reportProgress(run)
       const send = (): void =>
         this.#send(other, wanted, (isTaken) => (isTaken ? this.#exchange(run) : done(undefined)))
       if (newer.length === 0) send()
@@ -304,6 +310,10 @@ export class AntiEntropy {
     for (const { key } of theirs) if (heads.has(nameOf(key))) respond.push(absentReplicaRow(key))
     return respond
   }
+}
+
+function reportProgress({ progressed, found, pulled, slots, total }: Run): void {
+  progressed({ pulled, pushed: found.count - pulled, fraction: 1 - slots.length / total })
 }
 
 /** Encodes 32-bit integers in big-endian order, so that the bytes are the same on all machines. */

@@ -37,12 +37,15 @@ export class Handoffs {
     this.#dependencies = dependencies
   }
 
-  /** The rows that this node holds for other nodes. It is 0 while a ring is computed. */
-  countIn({ name, copies }: ComparedKeyspace): number {
+  /** The rows that this node holds for other nodes, or for `owner`. It is 0 while a ring is computed. */
+  countIn({ name, copies }: ComparedKeyspace, owner?: NodeId): number {
     const { self, replicaTable, preferenceLists } = this.#dependencies
     if (preferenceLists.names === '' || !preferenceLists.isReady) return 0
     const [sums, isOwn] = [replicaTable.sumsOf(name), preferenceLists.countedFor([self], copies)]
-    return sums.slotsWhere((slot) => !isOwn(slot)).reduce((count, slot) => count + sums.countOf(slot), 0)
+    const isWanted = preferenceLists.slotsOwnedBy(owner === undefined ? [] : [owner], copies)
+    return sums
+      .slotsWhere((slot) => !isOwn(slot) && isWanted(slot))
+      .reduce((count, slot) => count + sums.countOf(slot), 0)
   }
 
   /** Hinted handoff: sends the rows that this node does not own to their owners. `done` receives those that did not respond. */

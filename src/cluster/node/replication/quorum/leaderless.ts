@@ -37,6 +37,7 @@ import { Gossip, type MemberLiveness } from './gossip.ts'
 import { Handoffs } from './handoffs.ts'
 import { Inspection } from './inspection.ts'
 import { estimateHealth, type LeaderlessHealth } from './keyspace-rings.ts'
+import { MissedWrites } from './missed-writes.ts'
 import { Peers } from './peers.ts'
 import { PreferenceLists } from './preference-lists.ts'
 import { RangeScanner } from './range-scanner.ts'
@@ -92,6 +93,7 @@ interface LeaderlessDependencies {
  * coordinators.
  */
 export class Leaderless {
+  readonly missedWrites: MissedWrites
   readonly #dependencies: LeaderlessDependencies
   readonly #replicaTable: ReplicaTable
   readonly #peers: Peers
@@ -168,6 +170,17 @@ export class Leaderless {
       antiEntropy,
       forgot,
     })
+    this.missedWrites = new MissedWrites({
+      runtime,
+      self,
+      keyspaces,
+      preferenceLists,
+      peers,
+      handoffs: this.#handoffs,
+      repairSoon: () => {
+        if (!this.#repairs.isRunning) this.#repairs.soon()
+      },
+    })
     this.#repairs = new RepairScheduler({
       runtime,
       self,
@@ -178,6 +191,7 @@ export class Leaderless {
       peers,
       antiEntropy,
       handoffs: this.#handoffs,
+      missedWrites: this.missedWrites,
       compared: () => this.#tombstoneCollector.run(),
     })
     this.#gossip = new Gossip({ runtime, self, allMembers, keyspaces, peers })

@@ -3,6 +3,7 @@ import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
 import { type AntiEntropy, type ComparedKeyspace, Differences } from './anti-entropy.ts'
 import type { Handoffs } from './handoffs.ts'
+import type { Exchanged, MissedWrites } from './missed-writes.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 
@@ -24,6 +25,7 @@ interface RepairSchedulerDependencies {
   readonly peers: Peers
   readonly antiEntropy: AntiEntropy
   readonly handoffs: Handoffs
+  readonly missedWrites: MissedWrites
   /** Called when anti-entropy has completed with every node. */
   readonly compared: () => void
 }
@@ -67,6 +69,10 @@ export class RepairScheduler {
     this.#isSoon = true
     this.#timer?.cancel()
     this.#runIn(SOON_MS)
+  }
+
+  get isRunning(): boolean {
+    return this.#runningCount > 0
   }
 
   repairedIn(keyspace: string): number {
@@ -133,7 +139,8 @@ export class RepairScheduler {
 
   /** Runs anti-entropy for a keyspace with every other node that is not dead, in sequence, and then hands off its hints. */
   #run(keyspace: ComparedKeyspace, progressed: Progressed, done: (repair: Repair) => void): void {
-    const { self, preferenceLists, antiEntropy, handoffs, peers } = this.#dependencies
+    const { runtime, self, preferenceLists, antiEntropy, handoffs, missedWrites, peers } = this.#dependencies
+    const beganMs = runtime.clock.monotonicMs()
     const { members, record } = preferenceLists
     const { name } = keyspace
     const others = members.filter((node) => node !== self && !record.dead.includes(node))
@@ -141,21 +148,29 @@ export class RepairScheduler {
     const away: NodeId[] = []
     const report = (step: RepairProgress['step']) => (fraction: number) => {
       this.#progress.set(name, { step, fraction })
+      if (step === 'handoff') missedWrites.handedOff(name)
       progressed((step === 'repair' ? fraction : 1 + fraction) / 2)
     }
-    const compare: Step<NodeId> = (other, advanced, next) =>
-      antiEntropy.run(other, keyspace, advanced, (found) => {
+    const compare: Step<NodeId> = (other, advanced, next) => {
+      const exchanged = (totals: Exchanged): void => {
+        missedWrites.exchanged(name, other, totals)
+        advanced(totals.fraction)
+      }
+      antiEntropy.run(other, keyspace, exchanged, (found) => {
         if (found === undefined) away.push(other)
         else {
+          missedWrites.compared(name, other, beganMs)
           differences.addAll(found)
           this.#repaired.set(name, this.repairedIn(name) + found.count)
         }
         next()
       })
+    }
     this.#inTurn(others, compare, report('repair'), () =>
       handoffs.handOver(keyspace, report('handoff'), (silent) => {
         this.#progress.delete(name)
         const failed = [...new Set([...away, ...silent])]
+        for (const node of others) if (!failed.includes(node)) missedWrites.delivered(name, node, beganMs)
         // A node that was only slow will not return, which would start the next repair.
         if (failed.some((node) => !peers.isUnreachable(node))) this.soon()
         done({ differences, away: failed })

@@ -6,6 +6,7 @@ import { NotFound, type SectionProps } from '../shell/parts.tsx'
 import { dashboardState, lostSince, moments } from '../state.ts'
 import { Tour, TourButton } from '../tour/tour.tsx'
 import { AccessTable } from './access-table.tsx'
+import { CatchingUp } from './catching-up.tsx'
 import { Headline, LiveMark } from './headline.tsx'
 import { Lanes } from './lanes.tsx'
 import { NodesTable } from './nodes-table.tsx'
@@ -45,6 +46,7 @@ function Cluster() {
       {/* Below the nodes, so that their buttons do not move when these appear. */}
       <Warnings />
       <AccessTable />
+      <CatchingUp />
       <Replicas />
       {isWhole && <Lanes />}
     </>

@@ -1,11 +1,12 @@
-import type { KeyspaceStatus } from '../../../../cluster/wire/node-status.ts'
+import type { KeyspaceStatus, LaggingReplica } from '../../../../cluster/wire/node-status.ts'
 import { messages } from '../language.tsx'
 import { Badge } from '../shell/parts.tsx'
 import { condition, health, lostSince } from '../state.ts'
 
 /** The keyspaces that are under-replicated or unavailable, each with the progress of its rebuild. */
 export function Replicas() {
-  const keyspaces = health.value?.is_one_sided ? [] : (health.value?.keyspaces ?? [])
+  const { is_one_sided, keyspaces: all = [], catching_up: lagging = [] } = health.value ?? {}
+  const keyspaces = is_one_sided ? [] : all.filter((keyspace) => !isOnlyCatchingUp(keyspace, lagging))
   if (keyspaces.length === 0 || lostSince.value !== undefined || condition.value.level === 'electing')
     return null
   const text = messages.value.replicas
@@ -27,6 +28,13 @@ export function Replicas() {
     </section>
   )
 }
+
+/** Whether `CatchingUp` already says all that is wrong with a keyspace. */
+const isOnlyCatchingUp = (keyspace: KeyspaceStatus, lagging: readonly LaggingReplica[]): boolean =>
+  keyspace.state === 'under-replicated' &&
+  keyspace.rebuild === null &&
+  keyspace.replicas + lagging.filter((each) => each.keyspace === keyspace.name).length >=
+    keyspace.configured_replicas
 
 function Remedy({ name, kind, state, rebuild }: KeyspaceStatus) {
   const text = messages.value.replicas

@@ -84,6 +84,9 @@ export const en = {
     partlyUnavailable: (names: readonly string[]) => `${keyspacesAre(names)} partly unavailable`,
     unavailable: (names: readonly string[]) => `${keyspacesAre(names)} unavailable`,
     underReplicated: (names: readonly string[]) => `${keyspacesAre(names)} under-replicated`,
+    catchingUp: (nodes: readonly number[]): string =>
+      nodes.length === 1 ? `Node ${nodes[0]} is catching up` : `Nodes ${listed(nodes)} are catching up`,
+    stopNoOther: 'Stopping another node now could stop writes.',
     othersServed: 'The other keyspaces serve reads and writes.',
     dead: (nodes: readonly number[]): string =>
       nodes.length === 1
@@ -92,7 +95,7 @@ export const en = {
     maintenance: 'Maintenance is on, so no rebuild starts.',
     title: 'Keyspaces that lack replicas',
     states: { healthy: 'healthy', 'under-replicated': 'under-replicated', unavailable: 'unavailable' },
-    live: (live: number, all: number) => `${live} of ${all} replicas reachable`,
+    live: (live: number, all: number) => `${live} of ${all} replicas up to date`,
     units: { partitions: 'partitions', replicas: 'replicas', steps: 'steps' },
     rebuilding: (done: number, total: number, unit: string) =>
       `Rebuilding: ${done} of ${total} ${unit} complete`,
