@@ -28,7 +28,7 @@ const waits = {
 type Wait = keyof typeof waits
 
 /** Returns a function to call repeatedly while waiting for `node`. It prints a line at most every ten seconds. */
-export function waitingNotice(context: CommandContext, node: number, wait: Wait): () => void {
+function waitingNotice(context: CommandContext, node: number, wait: Wait): () => void {
   let saidMs = performance.now()
   return () => {
     if (performance.now() - saidMs < NOTICE_EVERY_MS) return

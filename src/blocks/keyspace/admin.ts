@@ -1,3 +1,4 @@
+import { afterChange, reasonOf, throwAfterChange } from '../../foundation/after-change.ts'
 import { equalBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { settingsKey } from '../../ports/cluster/keyspace-settings.ts'
@@ -20,7 +21,6 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { errorText } from '../core/error-text.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
@@ -61,7 +61,7 @@ export async function clearKeyspace(
   const settings = await settingsOf(store, name, call)
   if (settings?.copy === 'quorum') return removeOnNodes(context, name, 'clear', call)
   await deleteRows(store, name, settings, call)
-  if (settings === undefined) await sweepIndexRows(store, name, call)
+  if (settings === undefined) await sweepIndexRows(store, name, call).catch(explainPartial(name))
 }
 
 /**
@@ -84,10 +84,7 @@ export async function deleteKeyspace(
   const existed = await keyspaceExists(store, name, call)
   for (let sweep = 0; sweep < SWEEPS_MAX; sweep++) {
     await deleteRows(store, name, undefined, call)
-    if (!(await sweepIndexRows(store, name, call, { dropsDefinitions: true }))) continue
-    await deleteLinkMetadata(store, name, call)
-    await deleteViewMetadata(store, name, call)
-    return existed
+    if (await deleteMetadata(store, name, call).catch(explainPartial(name))) return existed
   }
   throw new DureError(
     'unavailable',
@@ -185,13 +182,28 @@ async function deleteRows(
   if (store.eraseRange !== undefined) return store.eraseRange(prefixRange(keyspacePrefix(name)), call)
   const commitsOneKey = store.guarantees.commit === 'key'
   const batchKeys = commitsOneKey ? CONCURRENT_DELETES : BATCH_KEYS
-  for await (const keys of batchesOf(store, keyspacePrefix(name), call, batchKeys)) {
-    // In a partitioned keyspace (`copy: 'consensus'`), delete keys individually. A batch that spans partitions would
-    // need a two-phase commit, which locks the keys.
-    if (commitsOneKey || settings?.copy === 'consensus')
-      await Promise.all(keys.map((key) => store.delete(key, call)))
-    else await store.commit({ operations: deletions(keys) }, call)
+  let hasDeleted = false
+  try {
+    for await (const keys of batchesOf(store, keyspacePrefix(name), call, batchKeys)) {
+      // In a partitioned keyspace (`copy: 'consensus'`), delete keys individually. A batch that spans partitions would
+      // need a two-phase commit, which locks the keys.
+      if (commitsOneKey || settings?.copy === 'consensus')
+        await Promise.all(keys.map((key) => store.delete(key, call)))
+      else await store.commit({ operations: deletions(keys) }, call)
+      hasDeleted = true
+    }
+  } catch (error) {
+    if (hasDeleted) explainPartial(name)(error)
+    throw error
   }
+}
+
+/** Deletes what describes an empty keyspace. Returns false if keys were written meanwhile. */
+async function deleteMetadata(store: KeyValueStore, name: string, call: CallOptions): Promise<boolean> {
+  if (!(await sweepIndexRows(store, name, call, { dropsDefinitions: true }))) return false
+  await deleteLinkMetadata(store, name, call)
+  await deleteViewMetadata(store, name, call)
+  return true
 }
 
 /**
@@ -283,18 +295,36 @@ const START_OR_REMOVE = 'start each such node, or remove it with dure member rem
 
 /**
  * Returns an error handler that adds to a timeout's message that the nodes may still finish clearing or deleting the
- * keyspace. If `action` is undefined (no removal is known to have started), errors are rethrown unchanged.
+ * keyspace.
  */
 const explainSilence =
-  (name: string, action: Action | undefined) =>
+  (name: string, action: Action) =>
   (error: unknown): never => {
-    if (action === undefined || !hasCode(error, 'timeout')) throw error
+    if (!hasCode(error, 'timeout')) throw error
     throw new DureError(
       'timeout',
-      `the keyspace ${name} may not be ${action === 'clear' ? 'cleared' : 'deleted'} yet: ${errorText(error)}. If the nodes have started, they finish by themselves: ${action} it again to wait for the end`,
+      `the keyspace ${name} may not be ${action === 'clear' ? 'cleared' : 'deleted'} yet: ${reasonOf(error as DureError)}. If the nodes have started, they finish by themselves: ${action} it again to wait for the end`,
       { retryable: true, outcome: 'unknown', cause: error },
     )
   }
+
+/** Returns an error handler for the polls of a removal that has started. Without an `action`, none is known to have. */
+const explainPending =
+  (name: string, action: Action | undefined) =>
+  (error: unknown): never => {
+    if (action === undefined) throw error
+    throw afterChange(
+      error,
+      (reason) =>
+        `the keyspace ${name} may not be ${action === 'clear' ? 'cleared' : 'deleted'} yet: ${reason}. The nodes have started, and finish by themselves: ${action} it again to wait for the end`,
+    )
+  }
+
+/** Returns an error handler for the steps that follow the first deletion of keys. */
+const explainPartial = (name: string) =>
+  throwAfterChange(
+    (reason) => `only a part of the keyspace ${name} was removed: ${reason}. Repeat the call to finish`,
+  )
 
 /** Waits until the nodes have finished a pending clear or delete of the keyspace, if any, and returns which it was. */
 async function finishPending(
@@ -306,7 +336,7 @@ async function finishPending(
   const startedMs = runtime.clock.monotonicMs()
   let [checkedMs, action] = [startedMs, started]
   for (; store.removeKeyspace !== undefined; await sleep(runtime, POLL_MS, call.signal)) {
-    const { value } = await store.get(removalKey(name), call).catch(explainSilence(name, action))
+    const { value } = await store.get(removalKey(name), call).catch(explainPending(name, action))
     const record = value && decodeRemoval(value)
     if (record === undefined) break
     action = record.action
@@ -315,7 +345,7 @@ async function finishPending(
     checkedMs = nowMs
     const { unreachable } = await store
       .removeKeyspace({ keyspace: name, action: 'check' }, call)
-      .catch(explainSilence(name, action))
+      .catch(explainPending(name, action))
     if (unreachable.length === 0 && nowMs - startedMs < WAIT_MS_MAX) continue
     const reason =
       unreachable.length > 0

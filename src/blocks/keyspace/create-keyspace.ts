@@ -1,3 +1,4 @@
+import { throwAfterChange } from '../../foundation/after-change.ts'
 import { equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -213,18 +214,10 @@ export async function createKeyspace(
   await refuseDuringRemoval(store, name, options)
   if (!(await existsWithSettings(store, name, value, options)))
     await writeSettings(store, name, value, options)
-  const explain = (cause: unknown): never => {
-    if (!(cause instanceof DureError)) throw cause
-    // Remove "Nothing was changed" from the message: it is true of the failed request, but this call has already stored
-    // the keyspace's settings.
-    const reason = cause.message.replace('. Nothing was changed', '')
-    const { code, retryable, retryAfterMs } = cause
-    throw new DureError(
-      code,
+  const explain = throwAfterChange(
+    (reason) =>
       `the settings of the keyspace ${name} are stored, but it may not be ready: ${reason}. Create it again with the same settings`,
-      { outcome: 'unknown', retryable, cause, ...(retryAfterMs !== undefined && { retryAfterMs }) },
-    )
-  }
+  )
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
   const readyMs = Math.max(READY_MS_MAX, options.timeoutMs ?? 0)
   const untilMs = runtime.clock.monotonicMs() + readyMs

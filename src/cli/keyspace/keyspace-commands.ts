@@ -172,6 +172,7 @@ async function splitFurther(
     async ({ store, call, arrived }) => {
       const decided = await splitKeyspace(store, name, cut, call)
       await arrived(
+        'split',
         ({ id }) => decided.into.includes(id),
         (layout) => isSplitDone(layout, name, decided),
       )

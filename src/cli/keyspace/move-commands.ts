@@ -1,5 +1,4 @@
 import { type Command, Option } from 'commander'
-import { sleep } from '../../blocks/core/block-context.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {
@@ -11,16 +10,18 @@ import {
   setBalancing,
   setDrained,
 } from '../../cluster/client/partitions/move-partitions.ts'
+import { throwAfterChange } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
+import { counted } from '../../foundation/text/counted.ts'
 import type { Move } from '../../protocols/partitions/balance.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { sayWarning, waitingNotice } from '../removal.ts'
+import { sayWarning } from '../removal.ts'
+import { untilFinished } from '../until-finished.ts'
 import { type MovingCluster, partitionsOf, withMovingCluster } from './moving-cluster.ts'
 
 const oneNode = (text: string): NodeId => nodeId(wholeNumber(1, NODE_ID_MAX)(text.trim()))
@@ -91,7 +92,7 @@ async function move(
       // meanwhile.
       const isIt = ({ id, parents = [] }: Partition) =>
         id === moved.id || parents.some((parent) => parent.id === moved.id)
-      return partitionsOf(await cluster.arrived(isIt)).find(isIt)!
+      return partitionsOf(await cluster.arrived('move', isIt)).find(isIt)!
     },
   )
   if (options.json) return writeJson(context, { name, partition: id, leader: members[0], nodes: members })
@@ -118,10 +119,17 @@ function rebalance(context: CommandContext, options: GlobalOptions & { plan?: bo
       cluster.requireUp(
         cluster.voters.filter((node) => !drained.includes(node) && !layout.health.dead.includes(node)),
       )
-      for (let found = await beginNextMove(cluster); found; found = await beginNextMove(cluster)) {
+      const explain = throwAfterChange(
+        (reason) => `stopped after ${counted(count, 'move')}: ${reason}. Repeat the command to continue`,
+      )
+      for (
+        let found = await beginNextMove(cluster);
+        found;
+        found = await beginNextMove(cluster).catch(explain)
+      ) {
         const { partition } = found
         await show(found)
-        await cluster.arrived(({ id }) => id === partition)
+        await cluster.arrived('move', ({ id }) => id === partition)
       }
     }
     if (options.json) return
@@ -147,17 +155,23 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
     // the second step first, so that a refusal comes before anything has changed.
     checkDrainable(node, cluster.voters, (await readLayout(cluster.store, cluster.call)).drained)
     const step = () => cluster.members.drain(node, { timeoutMs: options.timeoutMs })
-    let handover = await step()
-    if (handover === undefined) await refuseUnlessOnlyPartitions(cluster, node)
-    await setDrained(cluster, node, true)
-    const sayWaiting = waitingNotice(context, node, 'handover')
-    for (; handover !== undefined && handover.moving.length > 0; handover = await step()) {
-      sayWaiting()
-      await sleep(nodeTime, HANDOVER_POLL_MS, context.shell.interrupted)
-    }
+    const started = await step()
+    if (started === undefined) await refuseUnlessOnlyPartitions(cluster, node)
+    await setDrained(cluster, node, true).catch(
+      throwAfterChange(
+        (reason) =>
+          `node ${node} is only partly drained: ${reason}. Repeat the command, or cancel it with dure member drain ${node} --undo`,
+      ),
+    )
+    const handover = !started?.moving.length
+      ? started
+      : await untilFinished(context, 'handover', async () => {
+          const result = await step()
+          return result?.moving.length ? { awaited: `node ${node} to hand over its keyspaces` } : { result }
+        })
     const isPlanned = ({ maps, drained, health }: Layout): boolean =>
       [...maps.values()].every((map) => replaceNodes(map, cluster.voters, [], drained, health) === undefined)
-    return { layout: await cluster.arrived(() => true, isPlanned), handover }
+    return { layout: await cluster.arrived('drain', () => true, isPlanned), handover }
   })
   const kept = partitionsOf(layout).filter(({ members }) => members.includes(node)).length
   const { kept: keptKeyspaces = [], weakened = [] } = handover ?? {}
@@ -174,8 +188,6 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
   }
   for (const { warning } of weakened) sayWarning(context, warning)
 }
-
-const HANDOVER_POLL_MS = 300
 
 /**
  * Throws `unsupported` if the cluster has leaderless or primary-replica keyspaces. It is for draining on older Dure
@@ -194,7 +206,12 @@ async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: 
 async function undoDrain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
   await withMovingCluster(context, options, 'member drain', async (cluster) => {
     await cluster.members.undoDrain(node, { timeoutMs: options.timeoutMs })
-    await setDrained(cluster, node, false)
+    await setDrained(cluster, node, false).catch(
+      throwAfterChange(
+        (reason) =>
+          `node ${node} may store replicas again, but no partitions yet: ${reason}. Repeat the command`,
+      ),
+    )
   })
   if (options.json) return writeJson(context, { node, drained: false })
   sayDone(context, `node ${node} may store data again; dure keyspace rebalance gives it partitions`)

@@ -1,4 +1,3 @@
-import { sleep } from '../../blocks/core/block-context.ts'
 import type { MembersClient } from '../../cluster/client/members-client.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import type { Cluster } from '../../cluster/client/partitions/move-partitions.ts'
@@ -7,14 +6,12 @@ import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
 import { latestStatus } from '../cluster/remote-overview.ts'
-import { type CommandContext, say, withStore } from '../command-context.ts'
+import { type CommandContext, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { untilFinished } from '../until-finished.ts'
 import { withMembers } from '../with-members.ts'
 
-const POLL_MS = 200
-const REPORT_INTERVAL_MS = 10_000
 /**
  * How long to wait for a partition to elect a leader, which it needs in order to move. This is far longer than a normal
  * election takes.
@@ -32,6 +29,7 @@ export interface MovingCluster extends Cluster {
    * without a leader for `LEADERLESS_MS_MAX`.
    */
   arrived(
+    change: 'split' | 'move' | 'drain',
     isChosen: (partition: Partition) => boolean,
     isPlanned?: (layout: Layout) => boolean,
   ): Promise<Layout>
@@ -73,30 +71,23 @@ export function withMovingCluster<Result>(
         else if (performance.now() - leaderlessSinceMs.get(id)! > LEADERLESS_MS_MAX) {
           throw new DureError(
             'unavailable',
-            `partition ${id} has had no leader for ${LEADERLESS_MS_MAX / 1_000} s, so it cannot move: start its nodes, or run dure keyspace recover. Other moves continue`,
+            `partition ${id} has had no leader for ${LEADERLESS_MS_MAX / 1_000} s, so it cannot move: start its nodes, or run dure keyspace recover`,
           )
         }
         const isLed = leader === wanted[0] || (leader !== null && notLeading.includes(wanted[0]!))
         return isLed && nodes.toSorted().join() === wanted.toSorted().join()
       }
-      const arrived: MovingCluster['arrived'] = async (isChosen, isPlanned = () => true) => {
-        for (let toldMs = performance.now(); ; await sleep(nodeTime, POLL_MS, call.signal)) {
+      const arrived: MovingCluster['arrived'] = (change, isChosen, isPlanned = () => true) =>
+        untilFinished<Layout>(context, change, async () => {
           const layout = await readLayout(store, call)
           const chosen = partitionsOf(layout).filter(isChosen)
           // A preferred leader can fail or become slow during the move, and is then not given the leadership.
           const { unreachable, slow = [] } = await members.status<NodeStatus>({ timeoutMs })
           const areThere = await Promise.all(chosen.map((each) => isThere(each, [...unreachable, ...slow])))
           const left = chosen.filter((_, i) => !areThere[i]).map(({ id }) => id)
-          if (left.length === 0 && isPlanned(layout)) return layout
-          if (performance.now() - toldMs < REPORT_INTERVAL_MS) continue
-          toldMs = performance.now()
-          const awaited = left.length === 0 ? 'the leader of the cluster' : `partition ${left.join(', ')}`
-          say(
-            context,
-            context.styles.stderr('quiet', `waiting for ${awaited}; the move continues after Ctrl-C`),
-          )
-        }
-      }
+          if (left.length > 0) return { awaited: `partition ${left.join(', ')}` }
+          return isPlanned(layout) ? { result: layout } : { awaited: 'the leader of the cluster' }
+        })
       return run({ store, members, voters: voters.toSorted((a, b) => a - b), call, requireUp, arrived })
     }),
   )

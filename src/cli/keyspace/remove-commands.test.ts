@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -55,4 +56,22 @@ test('a linked keyspace is refused', async () => {
     expect((await run(action, 'carts', '--yes')).stderr).toContain('dure link remove')
   await expect(new Dure(store).deleteKeyspace('carts')).rejects.toMatchObject({ code: 'invalid' })
   expect(await keys()).toContain('carts\x000')
+})
+
+test('a delete that fails halfway says that keys were removed', async () => {
+  const { run, keys } = await filled(250)
+  const { commit } = ReferenceStore.prototype
+  const spy = vi.spyOn(ReferenceStore.prototype, 'commit')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementationOnce(commit)
+  spy.mockRejectedValue(
+    new DureError('timeout', 'no majority responded in time: nothing was changed; try again'),
+  )
+  const { code, stderr } = await run('delete', 'carts', '--yes', '--json')
+  expect([code, (await keys()).length]).toEqual([3, 151])
+  expect(JSON.parse(stderr).error).toMatchObject({
+    outcome: 'unknown',
+    message:
+      'only a part of the keyspace carts was removed: no majority responded in time. Repeat the call to finish',
+  })
 })

@@ -3,6 +3,7 @@ import { Argument, type Command } from 'commander'
 import { addressOf, NODE_NUMBER_MAX } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import type { MemberStatus, NodeStatus } from '../../cluster/wire/node-status.ts'
+import { throwAfterChange } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
@@ -164,9 +165,9 @@ async function add(
   if (!nodes.some((known) => known.node === node)) await requireFreePorts([{ node, peer, http }])
   const status = await withMembers(context, options, 'member add', async (members) => {
     await members.add({ node, peerAddress: peer, httpAddress: http }, { timeoutMs: options.timeoutMs })
-    return members.status<NodeStatus>({ timeoutMs: options.timeoutMs })
+    return members.status<NodeStatus>({ timeoutMs: options.timeoutMs }).catch(explainNotStarted(node))
   })
-  await askSupervisor(directory, { command: 'add', node })
+  await askSupervisor(directory, { command: 'add', node }).catch(explainNotStarted(node))
   // Adding an existing member is not an error, so the node may already be a voter.
   const role = status.members.find(({ node_id }) => node_id === node)?.role ?? 'learner'
   const { stderr } = context.styles
@@ -174,6 +175,11 @@ async function add(
   say(context, `node ${node} ${stderr('good', `is a ${role}`)}, and runs at http://${http}`)
   if (role === 'learner') say(context, stderr('quiet', `to make it a voter: dure member promote ${node}`))
 }
+
+const explainNotStarted = (node: number) =>
+  throwAfterChange(
+    (reason) => `node ${node} was added as a member, but is not started: ${reason}. Repeat the command`,
+  )
 
 /** Adds a member to a remote cluster, and prints the command with which the operator starts it. */
 async function addElsewhere(
@@ -191,7 +197,7 @@ async function addElsewhere(
   const status = await withMembers(context, options, 'member add', async (members) => {
     const http = httpAddress === undefined ? {} : { httpAddress }
     await members.add({ node, peerAddress, ...http }, { timeoutMs: options.timeoutMs })
-    return members.status<NodeStatus>({ timeoutMs: options.timeoutMs })
+    return members.status<NodeStatus>({ timeoutMs: options.timeoutMs }).catch(explainNotStarted(node))
   })
   const others = status.members.filter(({ node_id, peer_address }) => node_id !== node && peer_address !== '')
   const members = [

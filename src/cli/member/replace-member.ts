@@ -1,3 +1,4 @@
+import { reasonOf } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 export interface Replacement {
@@ -73,7 +74,7 @@ interface HalfDone {
 function halfDone({ dead, node }: Replacement, error: unknown, { done, open, left }: HalfDone): unknown {
   if (!(error instanceof DureError)) return error
   const { code, outcome, retryable, retryAfterMs } = error
-  const reason = error.message.replace(/\. Nothing was changed$/, '')
+  const reason = reasonOf(error)
   return new DureError(
     code,
     `asked to replace node ${dead} by node ${node}: ${done}, but ${open} was not completed (${reason}). What is left to do: ${left}`,

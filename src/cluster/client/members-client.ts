@@ -1,3 +1,4 @@
+import { afterChange, throwAfterChange } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import {
@@ -5,6 +6,7 @@ import {
   type Drain,
   MAINTENANCE_NAME,
   type Removal,
+  STILL_HANDING_OVER,
 } from '../../ports/cluster/node-removal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { KeyspaceRequest, MemberRequest, Request } from '../wire/envelope/envelope.ts'
@@ -68,6 +70,8 @@ export interface MemberToAdd {
 export class MembersClient {
   readonly #dependencies: CallDependencies
   readonly #onClose: () => Promise<void>
+  /** The members whose handover this client has seen running. */
+  readonly #handingOver = new Set<number>()
 
   constructor(runtime: Runtime, transport: Transport, onClose: () => Promise<void> = async () => {}) {
     this.#dependencies = { runtime, transport, isClosed: false }
@@ -99,8 +103,24 @@ export class MembersClient {
    */
   async remove(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<Removal> {
     const { timeoutMs = REMOVE_TIMEOUT_MS } = options ?? {}
-    await this.#change({ ...of(nodeId(node), options), change: 'remove' }, { timeoutMs })
-    return (await this.#departure<Removal>('report', node, { timeoutMs })) ?? { lost: null, weakened: [] }
+    try {
+      await this.#change({ ...of(nodeId(node), options), change: 'remove' }, { timeoutMs })
+    } catch (error) {
+      // An error that reports the handover's progress already says that it continues.
+      if (!this.#handingOver.has(node) || String(error).includes(STILL_HANDING_OVER)) throw error
+      throw afterChange(
+        error,
+        (reason) =>
+          `${reason}. Node ${node} has begun to hand over its data, which continues: repeat the removal, or cancel it with dure member drain ${node} --undo`,
+      )
+    }
+    const removal = await this.#departure<Removal>('report', node, { timeoutMs }).catch(
+      throwAfterChange(
+        (reason) =>
+          `node ${node} is removed, but the report of lost data could not be read: ${reason}. Repeat the removal to get it`,
+      ),
+    )
+    return removal ?? { lost: null, weakened: [] }
   }
 
   /**
@@ -114,6 +134,7 @@ export class MembersClient {
   /** Lets a drained member store replicas again, or cancels a removal that is still handing over. */
   async undoDrain(node: number, options?: MemberCallOptions): Promise<void> {
     await this.#departure('undo', node, options)
+    this.#handingOver.delete(node)
   }
 
   /** Suspends or resumes self-healing in the whole cluster. Throws `unsupported` if the node is too old for it. */
@@ -207,8 +228,15 @@ export class MembersClient {
         options.timeoutMs ?? TIMEOUT_MS,
         settle(resolve, reject),
       )
+      const noteHandover = (): void => {
+        if (call.problem?.includes(STILL_HANDING_OVER)) this.#handingOver.add(request.node)
+      }
+      call.onEnd(noteHandover)
       call.send(
-        () => ({ kind: 'member', ...request }),
+        () => {
+          noteHandover()
+          return { kind: 'member', ...request }
+        },
         (response) =>
           response.status === 'done' ? call.succeed(undefined) : call.fail(unexpected(response)),
       )

@@ -1,3 +1,4 @@
+import { reasonOf } from '../../../foundation/after-change.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { groupId } from '../../../foundation/ids.ts'
@@ -177,7 +178,7 @@ async function untilServing(
     }
   } catch (cause) {
     if (!(cause instanceof DureError)) throw cause
-    const message = `the recovery of ${name} has begun, and continues in the background, but ${cause.message}`
+    const message = `the recovery of ${name} has begun, and continues in the background, but ${reasonOf(cause)}`
     throw new DureError(cause.code, message, { outcome: 'unknown', cause })
   }
 }

@@ -1,3 +1,4 @@
+import { afterChange } from '../../../foundation/after-change.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { groupsOfMap } from '../../../protocols/partitions/deleted-partitions.ts'
@@ -73,7 +74,7 @@ export async function splitAndWait(
     } catch (cause) {
       if (!(cause instanceof DureError)) throw cause
       if (cause.retryable) continue
-      throw new DureError(cause.code, `${cause.message}; ${unfinished}`, { outcome: 'unknown', cause })
+      throw afterChange(cause, (reason) => `${reason}; ${unfinished}`)
     }
     if (isSplitDone(layout, name, split)) return split
   }
