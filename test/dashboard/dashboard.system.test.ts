@@ -144,6 +144,24 @@ describe.runIf(requireChromium())('in a browser', () => {
     await page.locator('.replicas').waitFor({ state: 'detached' })
   })
 
+  test('the banner names a node that is catching up, and a list says how far each replica is behind', async () => {
+    onTestFinished(() => void Object.assign(fake, { keyspaces: undefined, catchingUp: [] }))
+    await page.goto(url)
+    const replica = { node: 3, behind: 4_253, unit: 'entries', stalled_seconds: 0 } as const
+    fake.keyspaces = [keyspaceInState('carts', 'under-replicated', { replicas: 2 })]
+    fake.catchingUp = [
+      { ...replica, keyspace: '+system', snapshot_bytes: 12 << 20 },
+      { ...replica, keyspace: 'carts', unit: 'keys', stalled_seconds: 45 },
+    ]
+    await page.locator('.verdict.going-on', { hasText: 'Node 3 is catching up' }).waitFor()
+    expect(await page.locator('.replicas li').allTextContents()).toEqual([
+      expect.stringMatching(/Main log.*catching up.*4\s253 entries behind.*12\.0 MiB of a snapshot/),
+      expect.stringMatching(/carts.*stalled.*about 4\s253 keys behind.*No progress for 45 s/),
+    ])
+    Object.assign(fake, { keyspaces: undefined, catchingUp: [] })
+    await page.locator('.replicas').waitFor({ state: 'detached' })
+  })
+
   test('a value is shown as it changes, and written only in place of the version that was read', async () => {
     const accounts = new Dure(store).keyspace<string>('accounts')
     const markup = '<img src=x onerror=alert(1)>'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { KeyspaceStatus, PartitionsStatus } from '../../src/cluster/wire/node-status.ts'
+import type { KeyspaceStatus, LaggingReplica, PartitionsStatus } from '../../src/cluster/wire/node-status.ts'
 import type { ClusterAction } from '../../src/dashboard/action.ts'
 import type { ObservedNode } from '../../src/server/observer/cluster-observer.ts'
 import type { ProcessState } from '../../src/server/observer/dashboard-state.ts'
@@ -25,6 +25,7 @@ export class FakeNodes {
   lastIndex: number | undefined
   partitions: PartitionsStatus | undefined
   keyspaces: readonly KeyspaceStatus[] | undefined
+  catchingUp: readonly LaggingReplica[] = []
   readonly #lives = new Map<number, ProcessState>([1, 2, 3].map((node) => [node, 'running']))
   readonly #servers = [1, 2, 3].map((node) => serverOf(node, this))
 
@@ -63,7 +64,10 @@ const serverOf = (node: number, fake: FakeNodes): Server =>
     response.end(JSON.stringify(body ?? {}))
   })
 
-const statusOf = (node: number, { lastIndex = Date.now(), partitions, keyspaces }: FakeNodes) => ({
+const statusOf = (
+  node: number,
+  { lastIndex = Date.now(), partitions, keyspaces, catchingUp }: FakeNodes,
+) => ({
   node_id: node,
   cluster_id: 'fake',
   applied_index: 9,
@@ -72,6 +76,7 @@ const statusOf = (node: number, { lastIndex = Date.now(), partitions, keyspaces 
   version: '1.0.0',
   partitions,
   keyspaces,
+  catching_up: catchingUp,
   members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
 })
 

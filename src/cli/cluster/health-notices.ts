@@ -1,10 +1,11 @@
-import { keyspacesOf, type NodeStatus } from '../../cluster/wire/node-status.ts'
+import { byNode, describePlaces, isOnlyCatchingUp } from '../../cluster/wire/catching-up.ts'
+import { keyspacesOf, type LaggingReplica, type NodeStatus } from '../../cluster/wire/node-status.ts'
 import { SELF_HEALING_VERSION } from '../../cluster/wire/protocol-version.ts'
 import { namedList } from '../../foundation/text/counted.ts'
 import type { Cell } from '../../terminal/table.ts'
 
 /** The lines of `dure status` about self-healing and keyspaces. The worst come last, nearest to the prompt. */
-export function healthNotices(status: NodeStatus): Cell[] {
+export function healthNotices(status: NodeStatus, lagging: readonly LaggingReplica[]): Cell[] {
   const warnings = status.members
     .filter(({ dead }) => dead)
     .map(({ node_id: node, down }) =>
@@ -20,8 +21,13 @@ export function healthNotices(status: NodeStatus): Cell[] {
     )
   warnings.push(...zoneWarnings(status))
   const outages: string[] = []
-  for (const { state, warning } of keyspacesOf(status)) {
-    if (warning === null) continue
+  for (const [node, replicas] of byNode(lagging)) {
+    const advice = 'stop no other node until dure status --strict succeeds'
+    warnings.push(`node ${node} is catching up in ${describePlaces(replicas)}: ${advice}`)
+  }
+  for (const keyspace of keyspacesOf(status)) {
+    const { state, warning } = keyspace
+    if (warning === null || isOnlyCatchingUp(keyspace, lagging)) continue
     if (state === 'unavailable') outages.push(warning)
     else warnings.push(warning)
   }

@@ -169,3 +169,17 @@ test('a learner does not count towards the majority', () => {
   const nodes = [{ ...running(1, '0.6.0'), status }, ...[2, 3, 4].map((node) => dead(node, null))]
   expect(overviewSummary(nodes)).toBe('no leader: 1 of 4 nodes answer, 2 voters are needed')
 })
+
+test('--strict fails while a node is catching up, also if the leader runs an older release', () => {
+  const older = { node_id: 1, commit_index: 5_000, applied_index: 5_000 }
+  const codeWith = (third: object, leader: object = {}) => {
+    const follower = leading({ ...older, node_id: 3, state: 'follower', ...third })
+    return statusExitCode([leading({ ...older, ...leader }), follower], { strict: true })
+  }
+  const catching_up = [{ node: 3, keyspace: '+system', behind: 12, unit: 'entries', stalled_seconds: 0 }]
+  expect(codeWith({ catching_up })).toBe(1)
+  expect(codeWith({ catching_up }, { members: [{ node_id: 3, role: 'learner' }] })).toBe(0)
+  // A node that measures its lag may be many entries behind under load. For an older one, only the count is known.
+  expect(codeWith({ applied_index: 9, catching_up: [] })).toBe(0)
+  expect(codeWith({ applied_index: 9 })).toBe(1)
+})

@@ -1,11 +1,12 @@
 import type { NodeAddress } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import type { ProcessInfo, ProcessState } from '../../cluster/supervisor/control-protocol.ts'
-import { byNode, catchingUpOf, SYSTEM_KEYSPACE } from '../../cluster/wire/catching-up.ts'
+import { catchingUpOf, SYSTEM_KEYSPACE } from '../../cluster/wire/catching-up.ts'
 import {
   authoritativeStatus,
   isOneSided,
   isPartitioned,
+  type LaggingReplica,
   type NodeStatus,
   warningsOf,
 } from '../../cluster/wire/node-status.ts'
@@ -143,11 +144,9 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   const status = clusterStatus(nodes)
   // One side of a network partition cannot tell whether a keyspace is unavailable. The table of what works covers all sides.
   if (status !== undefined)
-    notices.push(...healthNotices(isOneSided(statuses) ? { ...status, keyspaces: [] } : status))
-  for (const node of nodesCatchingUp(nodes)) {
-    const text = `node ${node} is catching up: stop no other node until dure status --strict succeeds`
-    notices.push({ text, tone: 'warn' })
-  }
+    notices.push(
+      ...healthNotices(isOneSided(statuses) ? { ...status, keyspaces: [] } : status, neededLagging(nodes)),
+    )
   if (isPartitioned(statuses)) {
     const text =
       'running nodes cannot reach each other: check the network, or undo dure partition with dure heal'
@@ -158,13 +157,12 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   return notices
 }
 
-/** The nodes that the cluster depends on, and that are catching up. No quorum depends on a learner's main log. */
-export function nodesCatchingUp(nodes: readonly NodeOverview[]): number[] {
+/** The replicas that the cluster depends on, and that are catching up. No quorum depends on a learner's main log. */
+export function neededLagging(nodes: readonly NodeOverview[]): LaggingReplica[] {
   const learners = learnersOf(nodes)
-  const lagging = catchingUpOf(nodes.flatMap(({ status }) => status ?? [])).filter(
+  return catchingUpOf(nodes.flatMap(({ status }) => status ?? [])).filter(
     ({ node, keyspace }) => keyspace !== SYSTEM_KEYSPACE || !learners.has(node),
   )
-  return byNode(lagging).map(([node]) => node)
 }
 
 /** The partitions for which some replica knows no leader, and which no responding node leads. */

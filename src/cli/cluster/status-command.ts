@@ -16,7 +16,7 @@ import {
   clusterStatus,
   learnersOf,
   type NodeOverview,
-  nodesCatchingUp,
+  neededLagging,
   observeNodes,
   overviewColumns,
   overviewNotices,
@@ -109,7 +109,7 @@ export function statusExitCode(
   const lacksLeader = servingLeader(nodes) === undefined || partitionsWithoutLeader(nodes).length > 0
   if (lacksLeader || keyspaces.some(({ state }) => state === 'unavailable')) return exitCodes.unavailable
   // A leader of an older release counts a replica that is catching up as complete.
-  const isWeakened = keyspaces.some(({ warning }) => warning !== null) || nodesCatchingUp(nodes).length > 0
+  const isWeakened = keyspaces.some(({ warning }) => warning !== null) || neededLagging(nodes).length > 0
   return strict && isWeakened ? exitCodes.no : exitCodes.fine
 }
 

@@ -1,6 +1,6 @@
 import { groupBy } from '../../foundation/collections/group-by.ts'
 import { counted, namedList } from '../../foundation/text/counted.ts'
-import type { LaggingReplica, NodeStatus } from './node-status.ts'
+import type { KeyspaceStatus, LaggingReplica, NodeStatus } from './node-status.ts'
 
 /** The name under which the status lists the system group. */
 export const SYSTEM_KEYSPACE = '+system'
@@ -79,3 +79,12 @@ export const byNode = (replicas: readonly LaggingReplica[]): [number, LaggingRep
 
 /** A replica that has made no progress for this long is shown as stalled. */
 export const STALLED_SECONDS = 30
+
+/** Whether the replicas that are catching up explain all that a keyspace lacks, so that it needs no line of its own. */
+export function isOnlyCatchingUp(keyspace: KeyspaceStatus, lagging: readonly LaggingReplica[]): boolean {
+  const { name, state, rebuild, replicas, configured_replicas } = keyspace
+  const count = lagging.filter((each) => each.keyspace === name).length
+  return (
+    state === 'under-replicated' && rebuild === null && count > 0 && replicas + count >= configured_replicas
+  )
+}

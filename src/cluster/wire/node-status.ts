@@ -46,7 +46,7 @@ export interface NodeStatus {
   readonly maintenance?: boolean
   /** The outages that this node foresees; absent if there are none. They change no other field. */
   readonly warnings?: readonly NodeWarning[]
-  /** The replicas of this node and of other live nodes that are catching up. Older releases omit it. */
+  /** The replicas of this node and of other nodes that are catching up. Older releases omit it. */
   readonly catching_up?: readonly LaggingReplica[]
 }
 

@@ -27,7 +27,7 @@ export class SimulatedTestCluster implements TestCluster {
   constructor(
     nodeCount: number,
     seed: number = Math.floor(Math.random() * 2 ** 31),
-    options: Pick<ClusterPlan, 'zones' | 'deadAfterMs' | 'observe'> = {},
+    options: Partial<Pick<ClusterPlan, 'zones' | 'deadAfterMs' | 'observe' | 'storage'>> = {},
   ) {
     this.seed = seed
     this.#world = new Simulation({ seed, replay: `testCluster({ simulated: true, seed: ${seed} })` })

@@ -51,7 +51,7 @@ export const statusRoutes: readonly NodeRoute[] = [
     ...monitoring,
     operationId: 'getReadiness',
     path: '/readyz',
-    summary: 'Readiness check: a leader is known and the node has caught up.',
+    summary: 'Readiness check: a leader is known and the node has caught up in every keyspace.',
     permission: 'none',
     response: z.object({ ready: z.literal(true) }),
     responses: {

@@ -142,7 +142,7 @@ export const nodeStatus = z.object({
   catching_up: z
     .array(laggingReplica)
     .optional()
-    .meta({ description: 'The replicas of this node and of other live nodes that are catching up.' }),
+    .meta({ description: 'The replicas of this node and of other nodes that are catching up.' }),
 }) satisfies z.ZodType<NodeStatus>
 
 export const members = z.object({

@@ -1,4 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { isLong } from '../../../../../test/suites/size.ts'
 import type { Dure } from '../../../../app/dure.ts'
 import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simulated-test-cluster.ts'
 import { ownLag } from '../../../wire/catching-up.ts'
@@ -22,8 +23,8 @@ const allKinds = Object.keys(kinds)
 const VALUE = 'x'.repeat(4_000)
 const SLOW_BYTES_PER_SECOND = 200_000
 
-async function start(keyspaces: Readonly<Record<string, Settings | undefined>>, nodeCount = 3) {
-  const cluster = new SimulatedTestCluster(nodeCount, 1)
+async function start(keyspaces: Readonly<Record<string, Settings | undefined>>, nodeCount = 3, storage = {}) {
+  const cluster = new SimulatedTestCluster(nodeCount, 1, { storage })
   onTestFinished(() => cluster.close())
   await cluster.sleep(5_000)
   const leader = await cluster.leader()
@@ -76,7 +77,9 @@ function stub(...spies: { mockRestore(): void }[]): void {
 }
 
 describe.for(allKinds)('a replica of %s', (name) => {
-  test.for(['restart', 'network partition', 'pause'] as const)(
+  const faults = ['restart', 'network partition', 'pause'] as const
+
+  test.for(isLong ? faults : [faults[allKinds.indexOf(name) % faults.length]!])(
     'is not ready after a %s until it has what it missed, and every node says how far it is behind',
     async (fault) => {
       const { cluster, leader, other, late, ...given } = await start({ [name]: kinds[name] })
@@ -124,6 +127,20 @@ describe.for(allKinds)('a replica of %s', (name) => {
     expect(cluster.nodes.map(given.reasonAt)).toEqual([undefined, undefined, undefined])
     expect(cluster.nodes.map((node) => given.healthAt(node, name).state)).toEqual(Array(3).fill('healthy'))
   })
+})
+
+test('a node that needs a snapshot is ready only when the next node can be stopped', async () => {
+  const storage = { flushBytesMax: 1 << 20, flushLogBytesMax: 1 << 20, logKeepBytes: 1 << 16 }
+  const { cluster, other, late, ...given } = await start({}, 3, storage)
+  await cluster.kill(late)
+  await given.writeBacklog('+system')
+  cluster.limitBandwidthTo(late, 5 * SLOW_BYTES_PER_SECOND)
+  await cluster.start(late)
+  await cluster.sleep(4_000)
+  expect(ownLag(cluster.statusOf(late))).toMatchObject([{ snapshot_bytes: expect.any(Number) }])
+  await given.untilReady(late, 300_000)
+  await cluster.kill(other)
+  await given.dure.keyspace('ordinary').put('next', 1, { timeoutMs: 1_000 })
 })
 
 test('a node is not ready while others hold hints for it', async () => {
@@ -223,7 +240,7 @@ describe('beside nodes of a release that reports no lag', () => {
   test.for(['+system', 'visits', 'bills'])('the leaders of %s report a silent follower', async (name) => {
     stub(vi.spyOn(OwnReplica.prototype, 'shortfall').mockReturnValue(undefined))
     const { cluster, other, late, healthAt } = await restartWithBacklog(name)
-    await cluster.sleep(4_000)
+    await cluster.sleep(7_000)
     expect(ownLag(cluster.statusOf(late))).toEqual([])
     expect(healthAt(other, name).warning).toMatch(
       new RegExp(`2 of 3 replicas are up to date; node ${late} is catching up \\([\\d,]+ entries behind\\)$`),

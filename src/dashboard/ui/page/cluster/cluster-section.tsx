@@ -45,8 +45,8 @@ function Cluster() {
       {moments.value.length > 0 && <Nodes />}
       {/* Below the nodes, so that their buttons do not move when these appear. */}
       <Warnings />
-      <AccessTable />
       <CatchingUp />
+      <AccessTable />
       <Replicas />
       {isWhole && <Lanes />}
     </>

@@ -1,4 +1,5 @@
-import type { KeyspaceStatus, LaggingReplica } from '../../../../cluster/wire/node-status.ts'
+import { isOnlyCatchingUp } from '../../../../cluster/wire/catching-up.ts'
+import type { KeyspaceStatus } from '../../../../cluster/wire/node-status.ts'
 import { messages } from '../language.tsx'
 import { Badge } from '../shell/parts.tsx'
 import { condition, health, lostSince } from '../state.ts'
@@ -28,13 +29,6 @@ export function Replicas() {
     </section>
   )
 }
-
-/** Whether `CatchingUp` already says all that is wrong with a keyspace. */
-const isOnlyCatchingUp = (keyspace: KeyspaceStatus, lagging: readonly LaggingReplica[]): boolean =>
-  keyspace.state === 'under-replicated' &&
-  keyspace.rebuild === null &&
-  keyspace.replicas + lagging.filter((each) => each.keyspace === keyspace.name).length >=
-    keyspace.configured_replicas
 
 function Remedy({ name, kind, state, rebuild }: KeyspaceStatus) {
   const text = messages.value.replicas

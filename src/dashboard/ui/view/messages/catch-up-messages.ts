@@ -1,17 +1,22 @@
-import { formatBehind } from '../../../../cluster/wire/catching-up.ts'
 import type { LaggingReplica } from '../../../../cluster/wire/node-status.ts'
-import { counted, formatCount } from '../../../../foundation/text/counted.ts'
+import { formatCount } from '../../common/scale.ts'
 import { sectionMessages } from './section-messages.ts'
+
+const counted = (count: number, one: string, several: string): string =>
+  `${formatCount(count)} ${count === 1 ? one : several}`
 
 export const catchUpMessages = sectionMessages(
   {
     title: 'Replicas that are catching up',
     node: (node: number) => `Node ${node}`,
     mainLog: 'Main log',
-    partitions: (count: number) => counted(count, 'partition'),
+    partitions: (count: number) => counted(count, 'partition', 'partitions'),
     state: 'catching up',
     stalled: 'stalled',
-    behind: (count: number, unit: LaggingReplica['unit']) => `${formatBehind(count, unit)} behind`,
+    behind: (count: number, unit: LaggingReplica['unit']) =>
+      unit === 'entries'
+        ? `${counted(count, 'entry', 'entries')} behind`
+        : `about ${counted(count, 'key', 'keys')} behind`,
     unknown: 'Checking what it has missed',
     snapshot: (size: string) => `${size} of a snapshot received`,
     noProgress: (seconds: number) => `No progress for ${formatCount(seconds)} s: check its network and disk`,
