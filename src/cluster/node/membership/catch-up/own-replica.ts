@@ -4,7 +4,7 @@ import { BEHIND_MS, Lag } from './lag.ts'
 const ASK_AFTER_MS = 1_500
 const ASK_INTERVAL_MS = 1_000
 /** A group that has shown no sign of life for this long has no working leader, so there is nothing to catch up with. */
-export const LIFELESS_MS = 10_000
+const LIFELESS_MS = 10_000
 
 /** What a node can see of its replica without sending a message. */
 export interface ReplicaView {

@@ -7,7 +7,6 @@ import { SLOTS_PER_GROUP } from '../../../../protocols/quorum/slot-checksums.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 import type { RebuildThrottle } from '../../options/rebuild-throttle.ts'
-import type { Exchanged } from './missed-writes.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 import { absentReplicaRow, headOf, headRow } from './replica-codec.ts'
@@ -65,6 +64,13 @@ export class Differences {
 
 /** Receives the differences that anti-entropy with another node found, or undefined if that node stopped responding. */
 export type Compared = (differences: Differences | undefined) => void
+
+/** The rows that anti-entropy has moved in each direction, and the share of the differing slots that this has covered. */
+export interface Exchanged {
+  readonly pulled: number
+  readonly pushed: number
+  readonly fraction: number
+}
 
 interface Run {
   readonly other: NodeId

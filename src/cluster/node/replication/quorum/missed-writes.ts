@@ -2,6 +2,7 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
+import type { Exchanged } from './anti-entropy.ts'
 import type { Handoffs } from './handoffs.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
@@ -33,13 +34,6 @@ export interface MissedKeys {
   readonly keyspace: string
   readonly count: number
   readonly progressMs: number
-}
-
-/** The rows that anti-entropy has moved in each direction, and the share of the differing slots that this has covered. */
-export interface Exchanged {
-  readonly pulled: number
-  readonly pushed: number
-  readonly fraction: number
 }
 
 /** The repairs of one keyspace with one peer. */

@@ -1,9 +1,9 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
-import { type AntiEntropy, type ComparedKeyspace, Differences } from './anti-entropy.ts'
+import { type AntiEntropy, type ComparedKeyspace, Differences, type Exchanged } from './anti-entropy.ts'
 import type { Handoffs } from './handoffs.ts'
-import type { Exchanged, MissedWrites } from './missed-writes.ts'
+import type { MissedWrites } from './missed-writes.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 
