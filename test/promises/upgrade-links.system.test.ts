@@ -16,8 +16,14 @@ const tagVersion = async ({ dure }: Region, key: string) =>
 async function upgrade(region: UpgradedRegion, node: number): Promise<void> {
   const { name, cluster } = region
   await cluster.stop(node)
-  if (name === 'eu' && node === cluster.nodes[0])
-    return catchUpBySnapshot(region, node, () => region.startUpgraded(node))
+  if (name === 'eu' && node === cluster.nodes[0]) {
+    return catchUpBySnapshot(region, node, async () => {
+      const { commit_index } = await cluster.status(await cluster.leader())
+      await region.startUpgraded(node)
+      // An upgraded node is ready only when it has caught up, even under an old leader.
+      expect((await cluster.status(node)).applied_index).toBeGreaterThanOrEqual(commit_index)
+    })
+  }
   if (name === 'eu' && node === cluster.nodes.at(-1)) {
     await catchUpBySnapshot(region, node, () => region.start(node))
     await cluster.stop(node)
