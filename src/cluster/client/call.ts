@@ -4,6 +4,7 @@ import type { Logger } from '../../foundation/logger.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
 import { isOutage, withLostMajority } from '../wire/lost-majority.ts'
+import { ATTEMPT_MS_MAX, type AttemptTimeout } from './attempt-timeout.ts'
 import type { Route, Transport } from './transport.ts'
 
 export type Done<Value> = (error: DureError | undefined, value: Value | undefined) => void
@@ -13,14 +14,11 @@ export interface CallDependencies {
   readonly runtime: Runtime
   transport: Transport
   isClosed: boolean
+  /** Absent in a client that reads no pages. */
+  readonly attemptTimeout?: AttemptTimeout
   readonly logger?: Logger | undefined
 }
 
-/**
- * Timeout of a call's first attempt, after which the client tries another node. The timeout doubles with each attempt
- * that gets no response.
- */
-export const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 
 /**
@@ -100,16 +98,22 @@ export class Call<Value> {
    * an error that is not retried fails the call.
    */
   send(makeRequest: () => Request, onResponse: (response: Response) => void): void {
-    const { runtime, transport, isClosed } = this.#dependencies
+    const { runtime, transport, isClosed, attemptTimeout } = this.#dependencies
     if (isClosed) return this.fail(this.#error('closed', 'the client was closed'))
-    const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
+    const sentAtMs = runtime.clock.monotonicMs()
+    const leftMs = this.#deadlineMs - sentAtMs
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
     // If the call cannot be retried after a timeout, let this attempt use all the time until the deadline.
     const attemptMs = this.#repeatsUnknown
-      ? backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, this.#unanswered)
+      ? backoffMs(
+          { firstMs: attemptTimeout?.firstMs(sentAtMs) ?? ATTEMPT_MS_MAX, maxMs: leftMs },
+          this.#unanswered,
+        )
       : leftMs
     this.#attempts++
     const onAttemptEnd = (response: Response): void => {
+      if (response.status === 'rows')
+        attemptTimeout?.pageArrived(response, sentAtMs, runtime.clock.monotonicMs())
       if (response.status !== 'error') return onResponse(response)
       if (response.outcome === 'unknown') this.#isUnknown = true
       if (response.code === 'timeout') this.#unanswered++

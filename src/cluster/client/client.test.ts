@@ -162,3 +162,28 @@ test('more writes than a session remembers wait in line, each until its own dead
   transport.respond(lost('failed'))
   expect(ended).toHaveLength(2 * queued + 1)
 })
+
+test('after a large page has arrived slowly, calls wait longer before they retry, for half a minute', () => {
+  const request = {
+    kind: 'range',
+    from: utf8('a'),
+    to: undefined,
+    limit: 1,
+    consistency: 'strong',
+    snapshot: 0,
+  } as const
+  const firstAttemptMs = (sizeBytes: number, delayMs: number): number => {
+    client.page(request, 5_000, () => {})
+    const { timeoutMs } = transport.waiting[0]!
+    passMs(delayMs)
+    const row = { key: utf8('a'), value: new Uint8Array(sizeBytes), version: versionFromNumber(1) }
+    transport.respond({ status: 'rows', rows: [row], next: undefined, snapshot: 0 })
+    return Math.round(timeoutMs / 100) * 100
+  }
+  expect(firstAttemptMs(100, 900)).toBe(1_000)
+  expect(firstAttemptMs(500_000, 100)).toBe(1_000)
+  expect(firstAttemptMs(500_000, 900)).toBe(1_000)
+  expect(firstAttemptMs(100, 0)).toBe(3_600)
+  passMs(31_000)
+  expect(firstAttemptMs(100, 0)).toBe(1_000)
+})

@@ -33,7 +33,8 @@ import type {
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import type { NodeStatus } from '../wire/node-status.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
-import { ATTEMPT_MS_MAX, Call, type CallDependencies, type Done, unexpected } from './call.ts'
+import { ATTEMPT_MS_MAX, AttemptTimeout } from './attempt-timeout.ts'
+import { Call, type CallDependencies, type Done, unexpected } from './call.ts'
 import { claimWrite } from './claim-call.ts'
 import { type CommittedResult, completeWrite } from './complete-write.ts'
 import { contextOf } from './consistency-requirements.ts'
@@ -91,7 +92,13 @@ export class Client {
   constructor(runtime: Runtime, transport: Transport, group = FIRST_GROUP, logger?: Logger) {
     this.#group = group
     const expiring = group === FIRST_GROUP ? new ExpiringWrites(runtime.clock, transport) : transport
-    this.#dependencies = { runtime, transport: expiring, isClosed: false, logger }
+    this.#dependencies = {
+      runtime,
+      transport: expiring,
+      isClosed: false,
+      attemptTimeout: new AttemptTimeout(),
+      logger,
+    }
     this.#writes = new SessionWrites(this.#dependencies)
     this.leases = new LeaseCalls(this.#dependencies, this.#writes)
     this.renewer = new LeaseRenewer(this.#dependencies)

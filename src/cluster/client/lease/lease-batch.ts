@@ -1,7 +1,8 @@
 import { mark } from '../../../foundation/marks.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
-import { ATTEMPT_MS_MAX, Call, type CallDependencies, unexpected } from '../call.ts'
+import { ATTEMPT_MS_MAX } from '../attempt-timeout.ts'
+import { Call, type CallDependencies, unexpected } from '../call.ts'
 import { aliveUntil, leaseDoubtful, leaseExpired, type RenewedLease } from './renewed-lease.ts'
 
 /** Maximum leases renewed by one keep-alive command, which limits the time that it occupies the state machine. */
@@ -59,7 +60,9 @@ export class LeaseBatch {
     const leases = [...this.#leases]
     this.#isSending = true
     const leftMs = Math.min(...leases.map(({ aliveUntilMs }) => aliveUntilMs)) - sentMs
-    const timeoutMs = Math.min(ATTEMPT_MS_MAX, Math.max(ATTEMPT_MS_MIN, leftMs / 3))
+    const { attemptTimeout, runtime } = this.#dependencies
+    const attemptMs = attemptTimeout?.firstMs(runtime.clock.monotonicMs()) ?? ATTEMPT_MS_MAX
+    const timeoutMs = Math.min(attemptMs, Math.max(ATTEMPT_MS_MIN, leftMs / 3))
     const call = new Call<readonly boolean[]>(this.#dependencies, timeoutMs, (_, kept) => {
       this.#isSending = false
       if (this.#leases.size === 0) return
