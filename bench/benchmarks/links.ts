@@ -1,9 +1,8 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { open } from '../../src/app/open.ts'
+import { Keyspace } from '../../src/blocks/keyspace/keyspace.ts'
 import { listLinks } from '../../src/blocks/link/inspect.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { startDelayingProxy } from '../load/delaying-proxy.ts'
@@ -50,20 +49,21 @@ async function measureScans(regions: Regions, { mode, progress }: Settings): Pro
   const keys = SIZES[mode].syncKeys
   progress(`storing ${formatNumber(keys)} keys`)
   await fill(eu, keys)
-  const compareAll = async (): Promise<void> => {
+  const compareAll = async (step: string): Promise<Step> => {
     await link('create', regions)
-    await caughtUp(regions, keys)
+    return measure(regions, { step, keys }, () => caughtUp(regions, keys))
   }
   progress('first sync')
-  const first = await measure(regions, { step: 'first sync', keys }, compareAll)
+  const first = await compareAll('first sync')
   let arrived = 0
   for await (const _ of us.items.list(CALL)) arrived++
   if (arrived !== keys) throw new Error(`the link reported no lag after ${arrived} of ${keys} keys`)
+  if (first.bytes < keys) throw new Error(`the link avoided the proxies, which carried ${first.bytes} bytes`)
 
   progress('rescan')
   await link('remove', regions)
   await pause(SETTLE_MS)
-  const rescan = await measure(regions, { step: 'rescan of all keys, by a new link', keys }, compareAll)
+  const rescan = await compareAll('rescan of all keys, by a new link')
 
   progress('pause')
   await link('pause', regions)
@@ -120,21 +120,23 @@ async function startRegion(name: string, settings: Settings, cleanup: AsyncDispo
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
   const args = ['--log-level', 'warn']
   const cluster = cleanup.use(
-    await ProcessCluster.start({ nodeCount: 1, clusterId: name, directory, allowFaults: false, args }),
+    await ProcessCluster.prepare({ nodeCount: 1, clusterId: name, directory, allowFaults: false, args }),
   )
   const proxy = cleanup.use(await startDelayingProxy(cluster.addresses[0]!, ROUND_TRIP_MS))
-  const dure = cleanup.use(await open({ connect: cluster.addresses }))
-  return { name, cluster, proxy, dure, items: dure.keyspace(KEYSPACE) }
+  // Clients move to the address that a node announces, so that must be the proxy's. Only a pinned client avoids it.
+  args.push('--members', `1=${proxy.address}`, '--listen', cluster.addresses[0]!)
+  await cluster.start(1)
+  await cluster.leader()
+  const store = cleanup.use(await cluster.connect(1))
+  return { name, cluster, proxy, store, items: new Keyspace(store, KEYSPACE) }
 }
 
-/** The link gets the addresses of the proxies. The command itself connects directly, as it would from within a region. */
 async function link(action: string, regions: Regions): Promise<void> {
   const pair = regions.map(({ name, proxy }) => `${name}=${proxy.address}`)
   const { code, stderr } = await runInProcess(['link', action, ...pair, '--keyspace', KEYSPACE], {
-    connect({ addresses }) {
-      const { cluster } = regions.find(({ proxy }) => addresses.includes(proxy.address))!
-      return connectRemote({ addresses: cluster.addresses })
-    },
+    // The command connects without the delay, which is only between the clusters.
+    connect: ({ addresses }) =>
+      regions.find(({ proxy }) => addresses.includes(proxy.address))!.cluster.connect(1),
   })
   if (code !== 0) throw new Error(`dure link ${action} failed: ${stderr}`)
 }
@@ -153,15 +155,15 @@ async function fill({ items }: Region, keys: number): Promise<void> {
   await Promise.all(Array.from({ length: WRITERS }, write))
 }
 
-async function turnFeedOver({ dure }: Region): Promise<void> {
-  for (let i = 0; i < 70; i++) await dure.keyspace('documents').put('draft', 'x'.repeat(500_000), CALL)
+async function turnFeedOver({ store }: Region): Promise<void> {
+  for (let i = 0; i < 70; i++) await new Keyspace(store, 'documents').put('draft', 'x'.repeat(500_000), CALL)
 }
 
 /** Waits until `eu` has compared all keys, and both clusters have since reported no lag. */
 async function caughtUp([eu, us]: Regions, keys: number): Promise<void> {
   const startMs = Date.now()
-  const isDone = async ({ dure }: Region, copiedMin: number): Promise<boolean> => {
-    const state = (await listLinks(dure.store, CALL))[0]?.state
+  const isDone = async ({ store }: Region, copiedMin: number): Promise<boolean> => {
+    const state = (await listLinks(store, CALL))[0]?.state
     if (state === undefined || state.notedMs < startMs) return false
     return state.copied >= copiedMin && state.waitingSinceMs === undefined
   }
