@@ -71,7 +71,7 @@ export class ChangeReader {
     return this.#failure
   }
 
-  /** Reads until the signal aborts or the watch fails. After a failure, call it again. */
+  /** Reads until the signal aborts or the watch ends. Call it again to continue. */
   async read(onOpened: () => void): Promise<void> {
     const { context, prefix, signal } = this.#options
     try {
@@ -89,7 +89,8 @@ export class ChangeReader {
       this.#isPositionLost ||= isLost
       const waitingSinceMs = this.#failure.waitingSinceMs ?? this.#notBeforeMs
       this.#failure = { waitingSinceMs, problem: isLost ? undefined : errorText(error) }
-      throw error
+      // Compaction needs no backoff, during which new writes would be left to the scan.
+      if (!hasCode(error, 'compacted')) throw error
     } finally {
       this.#watch = undefined
       this.#openedMs = undefined

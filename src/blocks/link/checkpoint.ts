@@ -1,3 +1,4 @@
+import { assert } from '../../foundation/assert.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
@@ -12,7 +13,7 @@ export interface Scan {
   readonly to?: string | undefined
   /** Rows up to this version have been handled. */
   readonly afterVersion: number
-  /** The watch delivers the rows after this version. Undefined until it has delivered a change. */
+  /** The watch delivers the rows after this version. If unknown, the watch's first change sets it. */
   readonly lastVersion?: number | undefined
   /** No row of the scan has waited since before this time. */
   readonly sinceMs: number
@@ -21,7 +22,7 @@ export interface Scan {
 /** A position in the change feed. */
 export interface FeedPosition {
   readonly cursor: Cursor
-  /** All changes up to this version are before the cursor. Unlike the cursor, it outlasts the feed's retention. */
+  /** No change up to this version still has to be read. Unlike the cursor, it outlasts the feed's retention. */
   readonly version: number
   /** No change after the cursor is older than this time. Unknown for a position that 0.7.0 or earlier has stored. */
   readonly notBeforeMs?: number | undefined
@@ -61,18 +62,20 @@ export async function loadCheckpoint(
 
 /**
  * Stores a checkpoint. Releases up to 0.7.0 read only the cursor in `positionKey`, and assume that everything before it
- * is handled, so that row does not advance while a scan is unfinished.
+ * is handled, so that row does not advance while a scan is unfinished. Returns the version of the commit.
  */
 export async function storeCheckpoint(
   store: KeyValueStore,
   positionKey: Uint8Array,
   checkpoint: Checkpoint,
   options: CallOptions,
-): Promise<void> {
+): Promise<number> {
   const operations: Operation[] = [
     { kind: 'put', key: checkpointKey(positionKey), value: utf8(JSON.stringify(checkpoint)) },
   ]
   if (checkpoint.scans.length === 0)
     operations.push({ kind: 'put', key: positionKey, value: utf8(checkpoint.cursor) })
-  await store.commit({ operations }, options)
+  const result = await store.commit({ operations }, options)
+  assert(result.committed, 'a commit without comparisons is applied')
+  return result.version
 }

@@ -54,11 +54,12 @@ export async function followKeys(options: FollowOptions): Promise<void> {
     const stored = await loadCheckpoint(store, positionKey, { signal }, logMalformed(context, where))
     if (stored !== undefined) return stored
     const cursor = await store.cursor({ signal })
-    const scans = [{ from: '', afterVersion: 0, sinceMs: startedMs }]
-    const first = { cursor, version: 0, notBeforeMs: startedMs, startedMs, scans }
+    const position = { cursor, version: 0, notBeforeMs: startedMs, startedMs }
+    const scan = { from: '', afterVersion: 0, sinceMs: startedMs }
     // It is stored before any key is handled, so that the lag survives a restart even if no key succeeds.
-    await storeCheckpoint(store, positionKey, first, { signal })
-    return first
+    const version = await storeCheckpoint(store, positionKey, { ...position, scans: [scan] }, { signal })
+    // That commit follows the cursor, so its version divides the rows between the scan and the watch.
+    return { ...position, version, scans: [{ ...scan, lastVersion: version }] }
   })
   if (checkpoint !== undefined) await new Follower(options, checkpoint).run()
 }

@@ -1,32 +1,45 @@
 import { isNewer } from '../../ports/key-value/link-tags.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { Replacement, TaggedRow, TaggedRows } from './tagged-row.ts'
 
 /** No further batch is read while the values of the batches in flight total this much. */
 const HELD_BYTES_MAX = 8 << 20
-/** A commit is split at this size, so that it crosses a slow network within its timeout. */
-const COMMIT_BYTES_MAX = 256 << 10
+/** A commit is split at this size, so that it does not occupy a slow network for long. */
+const COMMIT_BYTES_MAX = 64 << 10
 
 type Source = Pick<Replacement, 'key' | 'by'>
 
-/** Copies batches of keys to another cluster, unless it has newer values. A batch takes two round trips. */
+interface KeyCopierOptions {
+  readonly local: TaggedRows
+  readonly remote: TaggedRows
+  readonly clock: BlockRuntime['clock']
+  readonly signal: AbortSignal
+}
+
+/** Copies batches of keys to another cluster, unless it has newer values. A batch of small values takes two round trips. */
 export class KeyCopier {
   readonly #local: TaggedRows
   readonly #remote: TaggedRows
+  readonly #clock: BlockRuntime['clock']
   readonly #signal: AbortSignal
   #heldBytes = 0
   #onReleased: (() => void) | undefined
   #lastRead: Promise<unknown> = Promise.resolve()
 
-  constructor(sides: { readonly local: TaggedRows; readonly remote: TaggedRows }, signal: AbortSignal) {
-    this.#local = sides.local
-    this.#remote = sides.remote
+  constructor({ local, remote, clock, signal }: KeyCopierOptions) {
+    this.#local = local
+    this.#remote = remote
+    this.#clock = clock
     this.#signal = signal
   }
 
-  async copy(keys: readonly Uint8Array[]): Promise<void> {
+  /** Returns the latencies of its requests to the other cluster, in milliseconds. */
+  async copy(keys: readonly Uint8Array[]): Promise<number[]> {
     const rows = await this.#readLocal(keys)
     try {
-      await this.#send(rows.flatMap((by, at) => (by.tag === undefined ? [] : [{ key: keys[at]!, by }])))
+      return await this.#send(
+        rows.flatMap((by, at) => (by.tag === undefined ? [] : [{ key: keys[at]!, by }])),
+      )
     } finally {
       this.#heldBytes -= sizeOf(rows)
       this.#onReleased?.()
@@ -52,21 +65,29 @@ export class KeyCopier {
     return reading
   }
 
-  async #send(sources: readonly Source[]): Promise<void> {
+  async #send(sources: readonly Source[]): Promise<number[]> {
+    const latenciesMs: number[] = []
+    const timed = async <Result>(request: Promise<Result>): Promise<Result> => {
+      const sentMs = this.#clock.monotonicMs()
+      const result = await request
+      latenciesMs.push(this.#clock.monotonicMs() - sentMs)
+      return result
+    }
     for (let left = sources, isFirst = true; left.length > 0; isFirst = false) {
       const keys = left.map(({ key }) => key)
       // A conflict may mean that the other cluster has a row without a tag, which then needs one.
-      const others = await (isFirst ? this.#remote.readTags(keys) : this.#remote.tag(keys))
+      const others = await (isFirst ? timed(this.#remote.readTags(keys)) : this.#remote.tag(keys))
       const newer = left
         .map((source, at) => ({ ...source, row: others[at]! }))
         .filter(({ by, row }) => isNewer(by.tag!, row.tag))
       const conflicts: Replacement[] = []
       for (const commit of splitIntoCommits(newer)) {
         this.#signal.throwIfAborted()
-        conflicts.push(...(await this.#remote.replaceMany(commit)))
+        conflicts.push(...(await timed(this.#remote.replaceMany(commit))))
       }
       left = conflicts
     }
+    return latenciesMs
   }
 }
 

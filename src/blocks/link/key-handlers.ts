@@ -5,12 +5,16 @@ import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { combineBacklogs } from './backlog.ts'
+import { BatchWindow } from './batch-window.ts'
 import { keyFromText } from './key-text.ts'
 import type { Backlog } from './link-progress.ts'
 import { BATCH_KEYS_MAX } from './tagged-row.ts'
 
-/** Processes distinct keys. It may be called more than once for a change, and concurrently for several batches. */
-export type HandleKeys = (keys: readonly Uint8Array[]) => Promise<unknown>
+/**
+ * Processes distinct keys. It may be called more than once for a change, and concurrently for several batches. It
+ * returns the latencies of its requests to another cluster, in milliseconds.
+ */
+export type HandleKeys = (keys: readonly Uint8Array[]) => Promise<readonly number[]>
 
 interface KeyHandlerOptions {
   readonly context: BlockContext
@@ -22,16 +26,12 @@ interface KeyHandlerOptions {
   readonly handle: HandleKeys
 }
 
-/**
- * Bounds on the number of batches in flight. A long round trip needs many, and a slow network few, so the number grows
- * with each quick batch, and halves with each slow or failed one.
- */
-const WINDOW = { first: 4, max: 32 }
-const SLOW_BATCH_MS = 2_000
 /** Bounds the memory of the pending keys. It is enough for about 70,000 short keys. */
 const PENDING_BYTES_MAX = 16 << 20
 /** The approximate memory of a pending key, apart from its text. */
 const PENDING_OVERHEAD_BYTES = 200
+/** A change that has waited this long belongs to a backlog. */
+const DELAYED_MS = 1_000
 const BAD_KEY_RETRY_MS = 2_000
 
 /** A change that waits for an attempt, or is in flight. */
@@ -58,11 +58,13 @@ export class KeyHandlers {
   readonly #pending = new Set<Pending>()
   #pendingBytes = 0
   #sequence = 0
+  // Each queue has a window's worth of batches, so that new writes wait neither for a backlog nor for retries.
   readonly #fresh: Queue = { waiting: new Map(), batches: new Set() }
+  readonly #delayed: Queue = { waiting: new Map(), batches: new Set() }
   readonly #failed: Queue = { waiting: new Map(), batches: new Set() }
   /** A key is in one batch at a time, because two commits of it would conflict. */
   readonly #keysInFlight = new Set<string>()
-  #window = WINDOW.first
+  readonly #window = new BatchWindow()
   /** The number of batches of failed keys that may start without waiting for `#retryTimer`. */
   #retriesAllowed = 0
   /** It shrinks while retries fail, which separates a key that always fails from the others of its batch. */
@@ -81,7 +83,7 @@ export class KeyHandlers {
 
   /** Whether enough keys wait for their first attempt to fill the window twice. */
   get isBusy(): boolean {
-    return this.#fresh.waiting.size >= 2 * this.#window * BATCH_KEYS_MAX
+    return this.#fresh.waiting.size + this.#delayed.waiting.size >= 2 * this.#window.size * BATCH_KEYS_MAX
   }
 
   get backlog(): Backlog {
@@ -126,24 +128,34 @@ export class KeyHandlers {
   async close(): Promise<void> {
     this.#startTimer?.cancel()
     this.#retryTimer?.cancel()
-    await Promise.all([...this.#fresh.batches, ...this.#failed.batches])
+    await Promise.all([...this.#fresh.batches, ...this.#delayed.batches, ...this.#failed.batches])
   }
 
   #waitingOf(key: string): Pending | undefined {
-    return this.#fresh.waiting.get(key) ?? this.#failed.waiting.get(key)
+    return this.#fresh.waiting.get(key) ?? this.#delayed.waiting.get(key) ?? this.#failed.waiting.get(key)
   }
 
   #startBatches(): void {
     if (this.#options.signal.aborted) return
-    while (this.#startBatch(this.#fresh, BATCH_KEYS_MAX));
+    this.#moveDelayedKeys()
+    for (const queue of [this.#fresh, this.#delayed]) while (this.#startBatch(queue, BATCH_KEYS_MAX));
     while (this.#retriesAllowed > 0 && this.#startBatch(this.#failed, this.#retryKeysMax))
       this.#retriesAllowed--
     if (this.#failed.waiting.size === 0) this.#retriesAllowed = 0
   }
 
+  #moveDelayedKeys(): void {
+    const nowMs = this.#options.context.runtime.clock.wallMs()
+    for (const [key, pending] of this.#fresh.waiting) {
+      if (nowMs - pending.waitingSinceMs < DELAYED_MS) return
+      this.#fresh.waiting.delete(key)
+      this.#delayed.waiting.set(key, pending)
+    }
+  }
+
   /** Returns false if the window is full, or no key can start. */
   #startBatch({ waiting, batches }: Queue, keysMax: number): boolean {
-    if (batches.size >= this.#window) return false
+    if (batches.size >= this.#window.size) return false
     const batch: Pending[] = []
     for (const [key, pending] of waiting) {
       if (this.#keysInFlight.has(key)) continue
@@ -162,10 +174,9 @@ export class KeyHandlers {
 
   /** Never rejects. */
   async #attempt(batch: readonly Pending[]): Promise<void> {
-    const { context, handle, signal } = this.#options
-    const startedMs = context.runtime.clock.monotonicMs()
+    const { handle, signal } = this.#options
     try {
-      await handle(batch.map(({ key }) => keyFromText(key)))
+      this.#window.succeeded(await handle(batch.map(({ key }) => keyFromText(key))))
     } catch (error) {
       if (signal.aborted) return
       if (!isBadKey(error) || batch.length === 1) return this.#batchFailed(batch, error)
@@ -173,7 +184,6 @@ export class KeyHandlers {
       await Promise.all(batch.map((pending) => this.#attempt([pending])))
       return
     }
-    this.#resizeWindow(context.runtime.clock.monotonicMs() - startedMs < SLOW_BATCH_MS)
     this.#batchSucceeded(batch)
   }
 
@@ -193,16 +203,17 @@ export class KeyHandlers {
     const { context, task } = this.#options
     if (isBadKey(error)) this.#logBadKey(batch[0]!.key, error)
     else {
-      this.#resizeWindow(false)
+      this.#window.failed()
       if (isRetry(batch)) this.#retryKeysMax = Math.ceil(this.#retryKeysMax / 2)
     }
     const problem = errorText(error)
     for (const pending of batch) {
       const { key } = pending
       // The retry also covers a change that arrived during this attempt.
-      const newer = this.#fresh.waiting.get(key)
+      const newer = this.#waitingOf(key)
       if (newer !== undefined) this.#remove(newer)
       this.#fresh.waiting.delete(key)
+      this.#delayed.waiting.delete(key)
       this.#keysInFlight.delete(key)
       pending.waitingSinceMs = Math.min(pending.waitingSinceMs, (newer ?? pending).waitingSinceMs)
       pending.problem = problem
@@ -217,10 +228,6 @@ export class KeyHandlers {
         this.#startBatches()
       },
     )
-  }
-
-  #resizeWindow(isQuick: boolean): void {
-    this.#window = isQuick ? Math.min(this.#window + 1, WINDOW.max) : Math.ceil(this.#window / 2)
   }
 
   #remove(pending: Pending): void {

@@ -71,10 +71,9 @@ export async function tagUnstampedRows(options: TagOptions): Promise<void> {
     onBacklog,
     createHandler: () => async (keys: readonly Uint8Array[]) => {
       for (const key of keys) if (key.length > keyBytesMax) await refuseIfExists(from, key)
-      await local.tag(
-        keys.filter((key) => key.length <= keyBytesMax),
-        { isReported: true },
-      )
+      const taggable = keys.filter((key) => key.length <= keyBytesMax)
+      await local.tag(taggable, { isReported: true })
+      return []
     },
     async *deletedKeys(range: Pick<Scan, 'from' | 'to'>) {
       const prefix = tagPrefix(from.keyspace)
@@ -127,12 +126,13 @@ export function sendChanges(options: LinkOptions, untagged = (): Backlog => NO_B
     positionKey: linkPositionKey({ keyspace, other: to.name, generation }),
     originOf: (value) => originOf(decodeTag(value), from.name),
     createHandler() {
-      const copier = new KeyCopier({ local, remote }, signal)
+      const copier = new KeyCopier({ local, remote, clock: runtime.clock, signal })
       return async (keys) => {
         const ordinary = keys.filter((key) => !equalBytes(key, LONG_KEY))
         if (ordinary.length < keys.length) await reportLongKey(from, local)
-        if (ordinary.length > 0) await copier.copy(ordinary)
+        const latenciesMs = ordinary.length > 0 ? await copier.copy(ordinary) : []
         copied += ordinary.length
+        return latenciesMs
       }
     },
     onBacklog(unsent) {

@@ -22,6 +22,21 @@ test('a first sync is sent in batches, and a new write does not wait for it', ()
     expect(link.traffic.requests).toBeLessThan(250)
   }))
 
+test('a new write does not wait for a backlog of changes', () =>
+  withSimulatedLink(async (link) => {
+    await link.create()
+    link.start()
+    await link.caughtUp()
+    Object.assign(link.path, { roundTripMs: 70, bytesPerSecond: 100_000 })
+    await fill(link.eu, 2_000, { value: 'x'.repeat(1_000) })
+    await link.sleep(2_000)
+    expect(await link.arrivalMs('new')).toBeLessThan(4_000)
+    expect(await countOf(link.us)).toBeLessThan(1_000)
+    await link.caughtUp()
+    expect(await countOf(link.us)).toBe(2_001)
+    expect(link.traffic.requests).toBeLessThan(150)
+  }))
+
 test('rows that both clusters had before the link are merged in batches', () =>
   withSimulatedLink(async (link) => {
     await fill(link.eu, 1_000, { value: 'eu' })
@@ -90,20 +105,33 @@ test('after a pause that outlasts the feed, only the missed keys are compared, a
     expect(link.progress?.copied).toBe(3)
   }))
 
+test('a link that has never seen a change does not compare all keys again when the feed drops its position', () =>
+  withSimulatedLink(async (link) => {
+    await link.create()
+    await fill(link.eu, 300)
+    const stop = link.start()
+    await link.caughtUp()
+    await stop()
+    await link.turnFeedOver()
+    link.start()
+    await link.caughtUp()
+    expect([await countOf(link.us), link.progress?.copied]).toEqual([300, 0])
+  }))
+
 test('a scan resumes after a restart, and an earlier release finds no position until it has ended', () =>
   withSimulatedLink(async (link) => {
     await link.create()
-    await fill(link.eu, 10_000)
-    link.path.roundTripMs = 1_100
+    await fill(link.eu, 5_000)
+    Object.assign(link.path, { roundTripMs: 70, bytesPerSecond: 20_000 })
     const stop = link.start()
     await link.until(() => (link.progress?.copied ?? 0) > 3_000, 600_000)
     await stop()
     expect((await link.eu.store.get(positionKey)).exists).toBe(false)
-    link.path.roundTripMs = 0
+    link.path.bytesPerSecond = Number.POSITIVE_INFINITY
     link.start()
     await link.caughtUp()
-    expect(await countOf(link.us)).toBe(10_000)
-    expect(link.progress?.copied).toBeLessThan(8_500)
+    expect(await countOf(link.us)).toBe(5_000)
+    expect(link.progress?.copied).toBeLessThanOrEqual(3_000)
     expect((await link.eu.store.get(positionKey)).exists).toBe(true)
   }))
 
@@ -167,13 +195,17 @@ test('changes beyond the memory limit are left to a scan, and all arrive after t
     expect(await countOf(link.us)).toBe(16_001)
   }))
 
-test('a slow path carries each value about once', () =>
+test('a slow path carries each value about once, and a new write does not queue behind them', () =>
   withSimulatedLink(async (link) => {
     await fill(link.eu, 1_000, { value: 'x'.repeat(10_000) })
     await link.create()
     Object.assign(link.path, { roundTripMs: 70, bytesPerSecond: 100_000 })
     link.start()
+    for (let i = 0; i < 10; i++) {
+      await link.sleep(2_000)
+      expect(await link.arrivalMs(`new-${i}`)).toBeLessThan(5_000)
+    }
     await link.caughtUp()
-    expect(await countOf(link.us)).toBe(1_000)
+    expect(await countOf(link.us)).toBe(1_010)
     expect(link.traffic.bytes).toBeLessThan(12_000_000)
   }))
