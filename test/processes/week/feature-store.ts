@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { type Ran, runInProcess } from '../../../src/cli/testing/run-in-process.ts'
@@ -12,13 +13,18 @@ import { addressesOf, type NodeAddress } from '../../../src/cluster/local/layout
 import { askSupervisor } from '../../../src/cluster/supervisor/control-client.ts'
 import type { NodeStatus } from '../../../src/cluster/wire/node-status.ts'
 import { open } from '../../../src/entries/index.ts'
+import { SlowPath } from '../slow-path.ts'
 import type { Feature } from './features.ts'
+
+const WRITE_PAUSE_MS = 50
+const WRITE_TIMEOUT_MS = 30_000
 
 /** A local cluster, operated through the command line with its default timeouts. */
 export class FeatureStore implements AsyncDisposable {
   readonly #cluster: TestCluster
   readonly #files = mkdtempSync(join(tmpdir(), 'dure-week-'))
   readonly #backup = join(this.#files, 'week.dure')
+  #path: SlowPath | undefined
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster
@@ -74,6 +80,26 @@ export class FeatureStore implements AsyncDisposable {
     await this.#cluster.up()
   }
 
+  /** Stops the cluster, and starts it so that the other nodes reach `node` through a path that can be slowed down. */
+  async restartWithPathTo(node: number): Promise<SlowPath> {
+    await this.#cluster.stop()
+    this.#path = await SlowPath.to(this.#addresses.find((each) => each.node === node)!.peer)
+    this.#cluster.environment.NODE_OPTIONS = this.#path.nodeOptions
+    await this.#cluster.up()
+    return this.#path
+  }
+
+  /** Does `work` while an application writes to an ordinary keyspace. Fails if one of its writes fails. */
+  async whileWriting(work: () => Promise<unknown>): Promise<void> {
+    await using dure = await open({ connect: this.#addresses.map(({ peer }) => peer) })
+    let isDone = false
+    const write = async () => {
+      for (let count = 0; !isDone; await sleep(WRITE_PAUSE_MS))
+        await dure.keyspace('pulse').put('count', ++count, { timeoutMs: WRITE_TIMEOUT_MS })
+    }
+    await Promise.all([write(), work().finally(() => (isDone = true))])
+  }
+
   async backUp(): Promise<void> {
     await this.run('backup', this.#backup)
   }
@@ -116,6 +142,7 @@ export class FeatureStore implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#cluster.dispose()
+    this.#path?.[Symbol.dispose]()
     rmSync(this.#files, { recursive: true })
   }
 

@@ -9,6 +9,8 @@ import { Usage } from './usage.ts'
 /** A multiple of ten. */
 const KEYS = Number(process.env.DURE_WEEK_KEYS ?? (isLong ? 1_000_000 : 2_000))
 const NODES = isLong ? 5 : 3
+/** A tenth of the keys takes about 20 seconds in the long suite. */
+const SLOW_BYTES_PER_SECOND = Math.max(KEYS, 100_000)
 const HOUR_MS = 60 * 60_000
 const PATIENT = { timeout: 120_000 + KEYS / 2, interval: 250 + KEYS / 200 }
 
@@ -83,6 +85,18 @@ test.for(weeks)('every key survives a week of operations: %s', { timeout: HOUR_M
 
   await step('remove a node', async () => {
     expect(await store.run('member', 'remove', await busiestNode(store))).toMatchObject({ lost: [] })
+  })
+
+  await step('restart one by one during a load, over a slow path', async () => {
+    const node = await busiestNode(store)
+    const path = await store.restartWithPathTo(node)
+    await vi.waitFor(() => store.run('status', '--strict'), PATIENT)
+    await store.run('kill', node)
+    await load([8])
+    path.bytesPerSecond = SLOW_BYTES_PER_SECOND
+    await store.run('start', node)
+    await store.whileWriting(() => Promise.all([store.run('restart', '--rolling'), load([9])]))
+    path.bytesPerSecond = Number.POSITIVE_INFINITY
   })
 
   if (kinds.some(({ hasTombstones }) => hasTombstones))
