@@ -318,6 +318,7 @@ export class EmbeddedNode {
       if (options.foundsCluster) hastenFirstElection(runtime, group)
     }
     this.#partitions.start()
+    this.#catchUp.start()
   }
 
   /**

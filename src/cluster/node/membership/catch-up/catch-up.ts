@@ -46,6 +46,10 @@ export class CatchUp {
 
   constructor(dependencies: CatchUpDependencies) {
     this.#dependencies = dependencies
+  }
+
+  /** Called once the node can serve requests, because the first poll may send one. */
+  start(): void {
     this.#poll()
   }
 
