@@ -1,4 +1,5 @@
 import type { LogIndex, NodeId } from '../../foundation/ids.ts'
+import type { RaftConfig } from './config.ts'
 import type { Entry } from './entry.ts'
 
 /**
@@ -25,7 +26,7 @@ export type CatchUpEvent =
   /** Answers `await-window`. */
   | { readonly type: 'window-open'; readonly nowMs: number; readonly to: NodeId }
 
-/** Only a host that sends `archive` events, or sets `RaftConfig.sharesPaths`, gets these effects. */
+/** Only a host that sends `archive` events, or sets `sharesPaths`, gets these effects. */
 export type CatchUpEffect =
   /** Keep the entries after this index readable when they are compacted. If it is undefined, keep none. */
   | { readonly type: 'retain'; readonly afterIndex: LogIndex | undefined }
@@ -47,4 +48,15 @@ export interface ArchiveLimits {
    */
   readonly snapshotBytes: number
   readonly silentMsMax: number
+}
+
+export interface CatchUpConfig extends RaftConfig {
+  /** Several groups send to the same peers, so the host decides when missed entries may be sent. */
+  readonly sharesPaths?: boolean
+}
+
+/** What a leader has sent to a follower without an acknowledgement, and when it last heard from it. */
+export interface PathState {
+  readonly inflightBytes: number
+  readonly lastHeardMs: number
 }

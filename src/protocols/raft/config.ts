@@ -28,8 +28,6 @@ export interface RaftConfig {
   /** Maximum number of unacknowledged append messages per follower. */
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
-  /** @internal Several groups send to the same peers, so the host decides when missed entries may be sent. */
-  readonly sharesPaths?: boolean
   /** Maximum uncommitted data before a leader rejects proposals as `overloaded`. */
   readonly uncommittedBytesMax: number
   /** A leader steps down if its disk has not finished a write for this long (a hung disk). */

@@ -1,6 +1,6 @@
 import { assert } from '../../foundation/assert.ts'
 import type { LogIndex, NodeId, Term } from '../../foundation/ids.ts'
-import type { CatchUpEffect } from './catch-up-protocol.ts'
+import type { CatchUpConfig, CatchUpEffect } from './catch-up-protocol.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
 import type { Effect, HardState, RefusalReason, Role } from './effect.ts'
@@ -28,7 +28,7 @@ export interface RestoredState {
  * written by only one component, except for term, vote, role and leader, which both `Raft` and `Election` update.
  */
 export class Core {
-  readonly config: RaftConfig
+  readonly config: CatchUpConfig
   readonly id: NodeId
   readonly log: RaftLog
   readonly archive: LogArchive

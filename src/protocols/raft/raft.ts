@@ -3,7 +3,7 @@
 import { assert, unreachable } from '../../foundation/assert.ts'
 import { type LogIndex, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
-import type { ArchiveLimits, CatchUpEffect, CatchUpEvent } from './catch-up-protocol.ts'
+import type { ArchiveLimits, CatchUpEffect, CatchUpEvent, PathState } from './catch-up-protocol.ts'
 import { Compaction } from './compaction.ts'
 import { isJoint } from './confchange/changer.ts'
 import type { RaftConfig } from './config.ts'
@@ -219,8 +219,8 @@ export class Raft {
     return logIndex(this.#core.role === 'leader' ? (this.#tracker.get(member)?.match ?? 0) : 0)
   }
 
-  /** @internal What this leader has sent to a follower without an acknowledgement, and when it last heard from it. */
-  pathTo(follower: NodeId): { readonly inflightBytes: number; readonly lastHeardMs: number } | undefined {
+  /** @internal Undefined unless this node leads that follower. */
+  protected pathTo(follower: NodeId): PathState | undefined {
     const progress = this.#core.role === 'leader' ? this.#tracker.get(follower) : undefined
     if (progress === undefined) return undefined
     const { transfer, inflights, lastHeardMs } = progress
@@ -243,7 +243,7 @@ export class Raft {
   }
 
   /** @internal Like `step`, for a host that takes part in the catch-up of followers. */
-  stepWithCatchUp(event: RaftEvent | CatchUpEvent): readonly (Effect | CatchUpEffect)[] {
+  protected stepWithCatchUp(event: RaftEvent | CatchUpEvent): readonly (Effect | CatchUpEffect)[] {
     const core = this.#core
     core.nowMs = Math.max(core.nowMs, event.nowMs)
     if (!this.#started) {

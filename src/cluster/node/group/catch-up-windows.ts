@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../foundation/ids.ts'
-import type { Raft } from '../../../protocols/raft/raft.ts'
+import type { HostedRaft } from '../../../protocols/raft/hosted-raft.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 
 const WINDOW_BYTES_MIN = 512 << 10
@@ -28,7 +28,7 @@ interface Path {
 export class CatchUpWindows {
   readonly #clock: Clock
   readonly #wake: () => void
-  readonly #groups = new Set<Raft>()
+  readonly #groups = new Set<HostedRaft>()
   readonly #paths = new Map<NodeId, Path>()
 
   constructor(clock: Clock, wake: () => void) {
@@ -36,11 +36,11 @@ export class CatchUpWindows {
     this.#wake = wake
   }
 
-  add(raft: Raft): void {
+  add(raft: HostedRaft): void {
     this.#groups.add(raft)
   }
 
-  remove(raft: Raft): void {
+  remove(raft: HostedRaft): void {
     this.#groups.delete(raft)
   }
 

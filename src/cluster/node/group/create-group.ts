@@ -1,5 +1,5 @@
 import { type QuorumSizes, raftDefaults } from '../../../protocols/raft/config.ts'
-import { Raft } from '../../../protocols/raft/raft.ts'
+import { HostedRaft } from '../../../protocols/raft/hosted-raft.ts'
 import { isSingleProcessDirectory } from '../../storage/identity/directory-kinds.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { MemoryBudget } from '../options/memory-budget.ts'
@@ -92,7 +92,7 @@ export function createGroup(
     lingerMs: config.lingerMs,
     storedClocks: options.storedClocks,
     table: found.table,
-    raft: new Raft(config, found.state),
+    raft: new HostedRaft(config, found.state),
     protocolVersion,
     stateMachine: new StateMachine(found.table, bounds, found.state.log, protocolVersion, partition),
     storage,

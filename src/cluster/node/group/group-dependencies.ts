@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../foundation/ids.ts'
+import type { HostedRaft } from '../../../protocols/raft/hosted-raft.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Command } from '../../wire/command/command.ts'
 import type { DiskGuard } from '../options/disk-guard.ts'
@@ -15,6 +16,7 @@ import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** What the host gives to a Raft group and its components. */
 export interface GroupDependencies extends HousekeepingDependencies {
+  readonly raft: HostedRaft
   readonly log: Log
   readonly heartbeats: CoalescedHeartbeats
   /** Undefined for the system group, whose share of the memory is reserved. */

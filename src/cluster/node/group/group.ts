@@ -6,9 +6,9 @@ import { decodeMembershipChange } from '../../../protocols/raft/confchange/membe
 import type { Effect } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Appointment, RaftEvent } from '../../../protocols/raft/event.ts'
+import type { HostedRaft } from '../../../protocols/raft/hosted-raft.ts'
 import type { Membership, MembershipChange } from '../../../protocols/raft/membership.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
-import type { Raft } from '../../../protocols/raft/raft.ts'
 import { encodeChunk } from '../../storage/table/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
@@ -43,7 +43,7 @@ import { WallClock } from './time/wall-clock.ts'
  */
 export class Group {
   readonly id: GroupId
-  readonly raft: Raft
+  readonly raft: HostedRaft
   readonly table: Table
   readonly stateMachine: StateMachine
   readonly watches: WatchHub

@@ -4,8 +4,8 @@ import type { RaftConfig } from '../config.ts'
 import type { Effect, HardState } from '../effect.ts'
 import type { Entry } from '../entry.ts'
 import type { RaftEvent } from '../event.ts'
+import { HostedRaft } from '../hosted-raft.ts'
 import type { SnapshotMeta } from '../message.ts'
-import { Raft } from '../raft.ts'
 import { SNAPSHOT_CHUNKS, snapshotChunk, type TestTable, tableFromChunks } from './state-machine.ts'
 import { TestArchive } from './test-archive.ts'
 
@@ -72,7 +72,7 @@ export class TestNode {
   readonly id: NodeId
   readonly config: RaftConfig
   readonly disk: TestDisk
-  raft: Raft
+  raft: HostedRaft
   archive = new TestArchive()
   isUp = true
   /** The in-memory state machine. It includes applied entries that may not have been flushed to disk. */
@@ -174,8 +174,8 @@ export class TestNode {
     this.#opened.delete(to)
   }
 
-  #restore(): Raft {
+  #restore(): HostedRaft {
     const { hardState, base, entries, table } = this.disk
-    return new Raft(this.config, { hardState, log: { base, entries: [...entries] }, applied: table })
+    return new HostedRaft(this.config, { hardState, log: { base, entries: [...entries] }, applied: table })
   }
 }

@@ -30,7 +30,7 @@ export class Progress {
   isRebuilding = false
   /** The first index of the archived entries that the host is reading for this member. */
   readingFrom: number | undefined
-  /** The state of the request for room on the path to this member; see `RaftConfig.sharesPaths`. */
+  /** The state of the request for room on the path to this member; see `CatchUpConfig.sharesPaths`. */
   window: 'unasked' | 'awaited' | 'open' = 'unasked'
   /** When the last message of this term arrived from the member. */
   lastHeardMs: number
