@@ -35,9 +35,9 @@ test.for(isLong ? [20_000, 200_000] : [16_000, 40_000])(
       const reads = countReads(store)
       outage.isDown = false
       await retry(() => expect(handled.length).toBeGreaterThan(finished + 500), { withinMs: 10_000 })
-      // Each finished event costs one small read, of its done row.
-      expect(reads.calls).toBeLessThan(2 * (finished - recorded))
-      expect(reads.bytes).toBeLessThan(6 * MB)
+      // The crash guard reads a row for each of the new events.
+      expect(reads.calls).toBeLessThan(1_000)
+      expect(reads.bytes).toBeLessThan(15 * MB)
       expect(new Set(handled).size).toBe(handled.length)
     }),
 )

@@ -147,7 +147,7 @@ export class Delivery<Data> {
     const { number } = this.#attempts
     const isInheritedLast = this.#isFirstAttempt && number > 0 && number + 1 >= this.#options.policy.attempts
     this.#isFirstAttempt = false
-    if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
+    if (mayBeDone && (await this.#wasDoneBefore())) return this.#done(false)
     if (this.isUnrecorded) return this.#finish()
     if (this.#notBeforeMs !== undefined) {
       const delayMs = this.#notBeforeMs - this.#context.runtime.clock.wallMs()
@@ -491,6 +491,15 @@ export class Delivery<Data> {
       this.#context.store.get(this.#markDone.key),
     )
     return now !== undefined && now.version !== this.#notDone.version
+  }
+
+  /** Like `#isMarkedDone`, before the first attempt. */
+  async #wasDoneBefore(): Promise<boolean> {
+    if (this.#isReplayed) return this.#isMarkedDone()
+    const { inheritedDone, owned } = this.#slot
+    const isDone = () =>
+      inheritedDone.has(this.#context.store, this.#options.rows, owned.slot, this.#entry.event)
+    return (await this.#retryOrLoseSlot('read the state of an event', isDone)) === true
   }
 
   /**

@@ -11,6 +11,7 @@ import type { Checkpoint } from './storage/checkpoint.ts'
 import type { DoneRows } from './storage/done-rows.ts'
 import type { FailedEvents } from './storage/failed-events.ts'
 import { offsetId } from './storage/group-rows.ts'
+import { InheritedDone } from './storage/inherited-done.ts'
 
 /**
  * The prefix of the queue (lane) name for an event without a key. It is a lone surrogate, so it cannot collide with
@@ -43,6 +44,7 @@ export class Slot {
   readonly owned: OwnedSlot
   readonly failures: FailedEvents
   readonly doneRows: DoneRows
+  readonly inheritedDone = new InheritedDone()
   readonly drain: Drain
   readonly crashGuard: CrashGuard
   /**
