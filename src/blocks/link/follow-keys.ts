@@ -59,7 +59,9 @@ export async function followKeys(options: FollowOptions): Promise<void> {
     // It is stored before any key is handled, so that the lag survives a restart even if no key succeeds.
     const version = await storeCheckpoint(store, positionKey, { ...position, scans: [scan] }, { signal })
     // That commit follows the cursor, so its version divides the rows between the scan and the watch.
-    return { ...position, version, scans: [{ ...scan, lastVersion: version }] }
+    const first = { ...position, version, scans: [{ ...scan, lastVersion: version }] }
+    await storeCheckpoint(store, positionKey, first, { signal })
+    return first
   })
   if (checkpoint !== undefined) await new Follower(options, checkpoint).run()
 }

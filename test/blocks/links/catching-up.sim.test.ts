@@ -118,6 +118,21 @@ test('a link that has never seen a change does not compare all keys again when t
     expect([await countOf(link.us), link.progress?.copied]).toEqual([300, 0])
   }))
 
+test('a first sync that is paused until the feed drops its position compares each key once', () =>
+  withSimulatedLink(async (link) => {
+    await link.create()
+    await fill(link.eu, 3_000)
+    link.path.isCut = true
+    const stop = link.start()
+    await link.sleep(3_000)
+    await stop()
+    await link.turnFeedOver()
+    link.path.isCut = false
+    link.start()
+    await link.caughtUp()
+    expect([await countOf(link.us), link.progress?.copied]).toEqual([3_000, 3_000])
+  }))
+
 test('a scan resumes after a restart, and an earlier release finds no position until it has ended', () =>
   withSimulatedLink(async (link) => {
     await link.create()
