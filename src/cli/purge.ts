@@ -7,6 +7,7 @@ import { printable } from '../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from './command-context.ts'
 import { confirmRemoval } from './confirm-removal.ts'
 import { exitCodes } from './exit-code.ts'
+import { inSteps } from './in-steps.ts'
 import type { GlobalOptions } from './options.ts'
 
 const SHOWN_MAX = 20
@@ -31,9 +32,9 @@ export async function purge(
   const purged = await withStore(context, options, `${kind} purge`, async (store) => {
     const dure = new Dure(store)
     const call = { timeoutMs, signal: context.shell.interrupted }
-    if (key === undefined) return dure.queue(name).purge({ olderThanMs: olderThanMs!, ...call })
-    if (kind === 'queue') return dure.queue(name).purge({ key, olderThanMs, ...call })
-    return dure.saga(name, () => undefined).purge({ key, ...call })
+    if (key === undefined) return inSteps(dure.queue(name).purge({ olderThanMs: olderThanMs!, ...call }))
+    if (kind === 'queue') return inSteps(dure.queue(name).purge({ key, olderThanMs, ...call }))
+    return inSteps(dure.saga(name, () => undefined).purge({ key, ...call }))
   })
   const { jobs, kept } = purged
   if (kept.length > 0) context.exitCode = exitCodes.no

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { clearCache, deleteCached, invalidateTags } from '../../blocks/cache/admin.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 
@@ -38,7 +39,7 @@ export function addCacheCommands(program: Command, context: CommandContext): voi
     .action(async (name: string, _own, command: Command) => {
       const options = command.optsWithGlobals<GlobalOptions>()
       const deleted = await withStore(context, options, 'cache clear', (store) =>
-        clearCache(store, name, { timeoutMs: options.timeoutMs }),
+        inSteps(clearCache(store, name, { timeoutMs: options.timeoutMs })),
       )
       await report(options, name, deleted)
     })

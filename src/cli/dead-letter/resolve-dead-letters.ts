@@ -6,6 +6,7 @@ import { internal } from '../../foundation/internal.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 
 /**
@@ -45,7 +46,7 @@ export async function resolveDeadLetters(
       for (const error of refused.values()) refuse(error)
       return replayed.size
     }
-    if (id === undefined && name !== OUTBOX) count += await resolveJobs(undefined)
+    if (id === undefined && name !== OUTBOX) count += await inSteps(resolveJobs(undefined))
     const isSelected = olderThan(dure[internal].context, options.olderThan)
     let isListed = false
     for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
@@ -54,7 +55,7 @@ export async function resolveDeadLetters(
       if (options.name !== undefined && letter.name !== options.name) continue
       if (!isSelected(letter.failedAtMs)) continue
       try {
-        if (await (action === 'discard' ? letter.discard(discarding) : letter.replay(call))) count++
+        if (await inSteps(action === 'discard' ? letter.discard(discarding) : letter.replay(call))) count++
       } catch (error) {
         if (!hasCode(error, 'not-unique') && !hasCode(error, 'invalid')) throw error
         refuse(error as Error)

@@ -9,6 +9,7 @@ import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { sayWarning } from '../removal.ts'
@@ -107,7 +108,7 @@ async function drop(
     await confirmRemoval(context, { name, effect: `deletes ${subject}`, yes: options.yes })
     // Pass no timeout, because dropping a large index takes many commits.
     const rows = new Keyspace(store, keyspace, {}, { store, runtime: nodeTime })
-    await rows.dropIndex(name, { signal: context.shell.interrupted })
+    await inSteps(rows.dropIndex(name, { signal: context.shell.interrupted }))
   })
   if (options.json) await writeJson(context, { keyspace, name, dropped: true })
   else say(context, `dropped ${subject}`)

@@ -17,6 +17,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { pausedLink } from '../../ports/key-value/restore-markers.ts'
 import { type CommandContext, say } from '../command-context.ts'
+import { inSteps } from '../in-steps.ts'
 import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'
 
 /** A new cluster needs a moment to agree on its protocol version. */
@@ -135,7 +136,7 @@ export async function removeLink(context: CommandContext, pair: Pair, options: C
   let existed = false
   for (const [own, other] of bothWays(pair)) {
     const store = await clusters.connect(own)
-    if (await deleteLink(store, { keyspace, other: other.name }, { timeoutMs })) existed = true
+    if (await inSteps(deleteLink(store, { keyspace, other: other.name }, { timeoutMs }))) existed = true
   }
   if (!existed)
     return say(context, `there is no such link of ${keyspace}: check --keyspace and dure link list`)
@@ -201,8 +202,8 @@ async function connectSides(
       restoredVersion: own.link?.restoredVersion,
       otherRestoredVersion: peer.link?.restoredVersion,
     }
-    await writeLink(own, link, options)
-    if (own.link === undefined) await refuseSelfLink(peer, link, options)
+    await inSteps(writeLink(own, link, options))
+    if (own.link === undefined) await inSteps(refuseSelfLink(peer, link, options))
   }
   const { stderr } = context.styles
   const winner = conflicts === 'newest' ? 'the later write' : `the write of ${conflicts.split(':')[1]}`

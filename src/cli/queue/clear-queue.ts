@@ -6,6 +6,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 
 type Options = GlobalOptions & { readonly yes?: boolean }
@@ -18,7 +19,7 @@ export async function clearQueue(context: CommandContext, name: string, options:
     const { waiting, delayed } = await queue.count({ timeoutMs })
     const effect = `cancels all waiting and delayed jobs of ${name}, currently ${formatCount(waiting + delayed)}`
     await confirmRemoval(context, { name, effect, yes })
-    const cancelled = await queue.clear({ timeoutMs })
+    const cancelled = await inSteps(queue.clear({ timeoutMs }))
     if (options.json) await writeJson(context, { name, cancelled })
     say(context, `${counted(cancelled, 'job')} of ${name} cancelled`)
   })
@@ -42,7 +43,7 @@ export async function removeQueue(context: CommandContext, name: string, options
       )
     const effect = `permanently deletes the queue ${name} with its results, idempotency keys, schedules, limits and ${counted(failed, 'dead letter')}`
     await confirmRemoval(context, { name, effect, yes })
-    await queue.remove({ timeoutMs })
+    await inSteps(queue.remove({ timeoutMs }))
     say(context, `queue ${name} was removed`)
   })
 }

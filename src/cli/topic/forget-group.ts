@@ -1,5 +1,6 @@
 import { type CommandContext, say } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
 
@@ -12,7 +13,7 @@ export async function forgetGroup(
 ): Promise<void> {
   const { timeoutMs } = options
   const wasThere = await withTopics(context, options, 'topic forget', ({ dure }) =>
-    dure.topic(topic).forget(group, { timeoutMs }),
+    inSteps(dure.topic(topic).forget(group, { timeoutMs })),
   )
   say(context, wasThere ? `removed the consumer group ${group}` : `${topic} has no consumer group ${group}`)
   if (!wasThere) context.exitCode = exitCodes.no

@@ -2,6 +2,7 @@ import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
 
@@ -15,7 +16,7 @@ export async function removeTopic(
   const effect = `permanently deletes the topic ${name} with its events, consumer groups and dead letters`
   await confirmRemoval(context, { name, effect, yes })
   const existed = await withTopics(context, options, 'topic remove', ({ dure }) =>
-    dure.topic(name).remove({ timeoutMs: options.timeoutMs }),
+    inSteps(dure.topic(name).remove({ timeoutMs: options.timeoutMs })),
   )
   say(context, existed ? `topic ${name} was removed` : `there is no topic called ${name}`)
   if (!existed) context.exitCode = exitCodes.no

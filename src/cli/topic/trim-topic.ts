@@ -3,6 +3,7 @@ import { counted } from '../../foundation/text/counted.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
+import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
 
@@ -31,7 +32,7 @@ export async function trimTopic(
       if (eventStore !== undefined) await confirmRemoval(context, { name, effect, yes })
       const source = eventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
       return {
-        removed: await source.trim({ olderThanMs: olderThan, upTo }),
+        removed: await inSteps(source.trim({ olderThanMs: olderThan, upTo })),
         groups: await topic.groups(),
         eventStore,
       }
