@@ -1,12 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
-import { isTag, type Tag, tagPrefix } from '../../ports/key-value/link-tags.ts'
-import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
-import { parseRow } from '../core/rows/parse-row.ts'
-import { readPages } from '../core/rows/read-pages.ts'
-import { tagsOfDeletedKeys } from './deleted-keys.ts'
 import {
   checkpointKey,
   type Link,
@@ -54,37 +48,6 @@ export async function putLink(
 /** Returns whether the link existed. */
 export async function deleteLink(store: KeyValueStore, id: LinkId, options: CallOptions): Promise<boolean> {
   return (await store.delete(linkKey(id), options)).existed
-}
-
-/** Keeps a new link from replicating the deletions of a keyspace that has no link, such as those of a `clear`. */
-export async function forgetDeletions(
-  store: KeyValueStore,
-  keyspace: string,
-  options: CallOptions,
-): Promise<void> {
-  for await (const tags of tagsOfDeletedKeys(store, keyspace, options))
-    await store.commit({ operations: tags.map(({ key }) => ({ kind: 'delete', key })) }, options)
-}
-
-/**
- * Removes the priority that the preferred cluster of a removed link gave its writes. Otherwise a value from before a
- * new link could win against a later write.
- */
-export async function forgetRanks(
-  store: KeyValueStore,
-  keyspace: string,
-  options: CallOptions,
-): Promise<void> {
-  for await (const rows of readPages(store, prefixRange(tagPrefix(keyspace)), { ...options, limit: 100 })) {
-    const operations = rows.flatMap(({ key, value, version }): Operation[] => {
-      const { rank, of = version, ...tag } = parseRow<Tag>(key, value, isTag)
-      return rank === undefined ? [] : [{ kind: 'put', key, value: utf8(JSON.stringify({ ...tag, of })) }]
-    })
-    if (operations.length === 0) continue
-    const comparisons = rows.map(({ key, version }) => ({ key, version }))
-    if (!(await store.commit({ comparisons, operations }, options)).committed)
-      throw new DureError('comparison-failed', `a link of ${keyspace} was changed meanwhile: run this again`)
-  }
 }
 
 export async function putLinkState(store: KeyValueStore, id: LinkId, state: LinkState): Promise<void> {
