@@ -88,6 +88,7 @@ export class ReplicaScenario {
     await this.#prepare()
     world.keepSampling(() => this.#measureMemory())
     await this.#nodes.stop(3, world.random.pick(['close', 'kill'] as const))
+    const absentSinceMs = this.#arrival === 'new' ? 0 : world.nowMs
     await this.#burst(this.plan.missedBytes)
     await world.sleep(world.draw(1_000, 15_000))
 
@@ -99,7 +100,9 @@ export class ReplicaScenario {
     await this.#startLateNode()
     const replacing = this.#arrival === 'new' ? this.#replaceOldNode() : undefined
     const backlogs = this.#writers.map((writer) => writer.backlogOf(this.#nodes, this.#late))
-    const missed = backlogs.map(({ missing }) => missing)
+    const missed = this.#writers.map(({ writes }) =>
+      writes.filter(({ acknowledgedAtMs }) => acknowledgedAtMs > absentSinceMs),
+    )
     this.#checkReports(backlogs)
 
     const loadEnd = new AbortController()
@@ -181,7 +184,7 @@ export class ReplicaScenario {
     const idleBytes = (IDLE_BYTES_PER_SECOND * (this.#world.nowMs - startMs)) / 1_000
     // A leaderless row can arrive as a hint, and from each of the other replicas.
     if (this.#kind === 'leaderless') return 3 * (sum(missed.map(latestBytesOf)) + newBytes) + idleBytes
-    const logBytes = this.#arrival === 'new' ? 0 : this.plan.missedBytes
+    const logBytes = this.#arrival === 'new' ? 0 : bytesOf(missed.flat())
     const mayNeedSnapshot = this.#arrival === 'new' || logBytes > this.#world.limits.logKeepBytes / 2
     return 1.5 * (Math.max(logBytes, mayNeedSnapshot ? this.#snapshotBytesMax : 0) + newBytes) + idleBytes
   }
