@@ -110,11 +110,13 @@ export class ReplicaScenario {
     const load = Promise.all(this.#writers.map((writer) => writer.keepWriting(rate, loadEnd.signal)))
     await this.#burstDuringSnapshot(backlogs, startMs)
     const isCaughtUp = (): boolean => backlogs.every(({ sinceMs }) => sinceMs > world.nowMs - IN_FLIGHT_MS)
-    const hasCaughtUp = await world.expectWithin(this.#catchUpMsMax, 'the replica catches up', isCaughtUp)
+    // A flooded path has failed already, and would take minutes to simulate.
+    const isFlooded = (): boolean => transferredBytes() > 2 * this.#transferBytesMax(missed, startMs)
+    await world.expectWithin(this.#catchUpMsMax, 'the replica catches up', () => isCaughtUp() || isFlooded())
     const bytesMax = this.#transferBytesMax(missed, startMs)
     world.findings.atMost('bill', 'a replica receives the bytes that it missed', transferredBytes(), bytesMax)
 
-    if (hasCaughtUp) {
+    if (isCaughtUp()) {
       await replacing
       await Promise.all([
         checkSettles(world, 'a node that has caught up is ready', () => this.#isReady),

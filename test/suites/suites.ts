@@ -188,6 +188,14 @@ const larger: readonly Suite[] = [
     isBackground: true,
   },
   {
+    name: 'catch-up',
+    description:
+      'Replicas, links and consumer groups that are far behind on slow paths: ten seeds, and larger backlogs',
+    paths: ['test/catch-up/'],
+    env: { DURE_SEED: '1-10' },
+    isBackground: true,
+  },
+  {
     name: 'behaviour',
     description: "1,000 of the model's scenarios, compared with the previous release",
     paths: ['test/promises/behaviour/'],
