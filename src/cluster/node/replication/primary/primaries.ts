@@ -89,6 +89,7 @@ export class Primaries {
     const asked = this.#byGroup.get(to)
     if (asked !== undefined) asked.serve(request, hops, timeoutMs, open)
     if (to !== 0) return asked !== undefined
+    if (request.kind === 'end-range') return this.#endRange(request, hops, timeoutMs, open)
     let name: string | undefined
     try {
       name = targetKeyspace(request, this.#map)
@@ -155,6 +156,30 @@ export class Primaries {
     if (hops > 0) return this.#finish(open, refusal('not-leader', to, addressOf(to)))
     router.forward(to, groupId(placement.group), request, timeoutMs, open)
     wake()
+  }
+
+  /** The request names no keyspace, so a snapshot that is not on this node may be on the node of any primary. */
+  #endRange(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    const { system, self, router, wake, open: requests } = this.#dependencies
+    const holder = [...this.#replicas.values()].find(({ group }) => group.holdsViewOf(request))
+    holder?.group.serve(request, hops, timeoutMs, open)
+    if (holder !== undefined || hops > 0 || system.holdsViewOf(request)) return holder !== undefined
+    const primaries = new Set(
+      [...this.#map.settings.keys()].map((name) => this.#map.placementOf(name)?.primary),
+    )
+    for (const node of primaries) {
+      // The response does not matter, because an idle snapshot also expires.
+      if (node && node !== self)
+        router.forward(
+          nodeId(node),
+          system.id,
+          request,
+          timeoutMs,
+          requests.add(() => {}, timeoutMs),
+        )
+    }
+    wake()
+    return false
   }
 
   #follow(name: string): void {
