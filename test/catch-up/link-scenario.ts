@@ -25,6 +25,8 @@ const [NEAR, FAR] = [1, 2]
 const KEY_BYTES = 300
 const IDLE_BYTES_PER_SECOND = 2_000
 const NEW_WRITE_MS_MAX = 5_000
+/** A write from before the sender has opened its watch is not new, but a part of the backlog. */
+const SENDER_START_MS = 100
 
 /** A link between two clusters catches up over a slow path, while its keyspace and another one are written. */
 export class LinkScenario {
@@ -107,7 +109,7 @@ export class LinkScenario {
     const missedBefore = old.missing
     const loadEnd = new AbortController()
     const load = Promise.all([
-      this.#news.keepWriting(2 * valueBytes, loadEnd.signal),
+      world.sleep(SENDER_START_MS).then(() => this.#news.keepWriting(2 * valueBytes, loadEnd.signal)),
       this.#otherKeyspace.keepWriting(
         (1_000 * world.limits.stateMachine.feed.bytesMax) / feedMs,
         loadEnd.signal,
