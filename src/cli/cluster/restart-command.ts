@@ -1,16 +1,13 @@
 import type { Command } from 'commander'
 import type { NodeAddress } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
-import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, writeJson } from '../command-context.ts'
-import { NodeHttp } from '../node-http.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { Progress } from '../output/progress.ts'
+import { statusesOf } from './until-caught-up.ts'
 import { untilSafeToStop } from './until-safe-to-stop.ts'
-
-const STATUS_TIMEOUT_MS = 1_000
 
 export function addRestartCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('restart'), [
@@ -29,7 +26,7 @@ async function restart(context: CommandContext, options: GlobalOptions): Promise
   const untilSafe = () =>
     untilSafeToStop({
       nodes: nodes.map(({ node }) => node),
-      statuses: () => statuses(nodes),
+      statuses: () => statusesOf(nodes),
       show: (problem) => progress?.update(() => context.styles.stderr('quiet', problem)),
       runtime: nodeTime,
       signal: context.shell.interrupted,
@@ -54,15 +51,6 @@ async function restart(context: CommandContext, options: GlobalOptions): Promise
   }
 }
 
-async function statuses(nodes: readonly NodeAddress[]): Promise<readonly NodeStatus[]> {
-  const responses = await Promise.all(
-    nodes.map(({ node, http }) =>
-      new NodeHttp(node, http, STATUS_TIMEOUT_MS).status().catch(() => undefined),
-    ),
-  )
-  return responses.filter((status) => status !== undefined)
-}
-
 async function leaderOf(nodes: readonly NodeAddress[]): Promise<number | undefined> {
-  return (await statuses(nodes)).find(({ state }) => state === 'leader')?.node_id
+  return (await statusesOf(nodes)).find(({ state }) => state === 'leader')?.node_id
 }

@@ -9,6 +9,7 @@ import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { NodeHttp } from '../node-http.ts'
 import type { GlobalOptions } from '../options.ts'
 import { renderExamples } from '../output/examples.ts'
+import { untilCaughtUp } from './until-caught-up.ts'
 
 const LEADER_TIMEOUT_MS = 15_000
 const POLL_INTERVAL_MS = 50
@@ -20,6 +21,7 @@ export async function showNodes(
   options: GlobalOptions,
 ): Promise<void> {
   const leader = await waitForLeader(context, nodes)
+  await untilCaughtUp(context, nodes)
   if (options.json) {
     await writeJson(context, { event: 'ready', nodes, leader: leader?.leader_id ?? null })
   }

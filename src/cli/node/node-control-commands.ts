@@ -1,7 +1,9 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import { NODE_NUMBER_MAX } from '../../cluster/local/layout.ts'
+import { readClusterFile } from '../../cluster/local/cluster-file.ts'
+import { addressesOf, NODE_NUMBER_MAX } from '../../cluster/local/layout.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
+import { untilCaughtUp } from '../cluster/until-caught-up.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -38,7 +40,10 @@ async function control(
   node: number,
   options: GlobalOptions,
 ): Promise<void> {
-  const [info] = await askSupervisor(resolve(options.directory), { command, node })
+  const directory = resolve(options.directory)
+  const [info] = await askSupervisor(directory, { command, node })
+  const file = command === 'start' ? readClusterFile(directory) : undefined
+  if (file !== undefined) await untilCaughtUp(context, addressesOf(file))
   if (options.json) return writeJson(context, info)
   const { stderr } = context.styles
   const tone = command === 'kill' ? 'bad' : command === 'pause' ? 'warn' : 'good'
