@@ -55,8 +55,9 @@ export interface CatchUpConfig extends RaftConfig {
   readonly sharesPaths?: boolean
 }
 
-/** What a leader has sent to a follower without an acknowledgement, and when it last heard from it. */
+/** What a leader knows of the path to a follower. */
 export interface PathState {
+  /** What was sent without an acknowledgement. */
   readonly inflightBytes: number
   readonly lastHeardMs: number
 }

@@ -10,6 +10,11 @@ export class HostedRaft extends Raft {
     return super.stepWithCatchUp(event)
   }
 
+  /** Whether a learner may become a voter, because commits would not wait long for it. */
+  override isNearlyCaughtUp(follower: NodeId): boolean {
+    return super.isNearlyCaughtUp(follower)
+  }
+
   override pathTo(follower: NodeId): PathState | undefined {
     return super.pathTo(follower)
   }

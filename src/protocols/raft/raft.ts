@@ -227,6 +227,12 @@ export class Raft {
     return { inflightBytes: transfer?.inflightBytes ?? inflights.sizeBytes, lastHeardMs }
   }
 
+  /** @internal False unless this node leads that follower. */
+  protected isNearlyCaughtUp(follower: NodeId): boolean {
+    const progress = this.#core.role === 'leader' ? this.#tracker.get(follower) : undefined
+    return progress !== undefined && this.#replication.isNearlyCaughtUp(progress)
+  }
+
   /** Returns the term of an entry that is in memory, or of the last compacted entry; undefined for any other index. */
   termAt(index: LogIndex): Term | undefined {
     return this.#core.log.termAt(index)

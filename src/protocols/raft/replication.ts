@@ -15,6 +15,10 @@ const PROBE_BYTES_MAX = 4 << 10
 /** A smaller message of committed entries is the usual traffic to a healthy follower, and never waits for the host. */
 const PACED_BYTES_MIN = 16 << 10
 
+const ARCHIVE_READ_BYTES = 1 << 20
+/** A follower is nearly caught up if it lacks no more committed entries than this, or only ones that are this recent. */
+const SMALL_LAG = { entries: 1_000, bytes: 512 << 10, ms: 1_000 } as const
+
 /**
  * The leader's side of log replication: what to send to each follower, and what is committed (paper, 5.3 and 5.4.2).
  */
@@ -123,16 +127,9 @@ export class Replication {
     const progress = this.#tracker.get(to)
     if (progress?.readingFrom !== fromIndex) return
     progress.readingFrom = undefined
-    const isWanted = progress.state === 'replicate' && progress.next === fromIndex && !progress.isPaused
+    const isWanted = progress.state === 'replicate' && progress.next === fromIndex
     if (entries.length === 0) archive.dropThrough(fromIndex)
-    else if (isWanted && fromIndex > archive.baseIndex) {
-      let sizeBytes = 0
-      for (const { index, term, data } of entries) {
-        assert(term === archive.termAt(index), 'the log files hold the entries that were compacted')
-        sizeBytes += countedBytes(data)
-      }
-      this.#sendEntries(progress, entries, sizeBytes)
-    }
+    else if (isWanted && fromIndex > archive.baseIndex) this.#sendArchived(progress, entries)
     this.send(progress)
   }
 
@@ -157,6 +154,7 @@ export class Replication {
       progress.becomeReplicate()
     }
     if (moved && this.advanceCommit()) this.#fastQuorum.completedBy(progress)
+    progress.measureLag(this.#core.commitIndex, this.#core.nowMs)
     this.send(progress)
   }
 
@@ -187,6 +185,15 @@ export class Replication {
       // Send an empty append that follows the last entry sent. The follower rejects it if any earlier entry was lost.
       this.#sendAppend(progress, [])
     }
+  }
+
+  /** Whether commits would not wait long for this follower if they needed it. */
+  isNearlyCaughtUp({ state, match, currentAsOfMs }: Progress): boolean {
+    const { log, commitIndex, nowMs } = this.#core
+    if (state !== 'replicate') return false
+    if (nowMs - currentAsOfMs <= SMALL_LAG.ms) return true
+    if (match < log.baseIndex || commitIndex - match > SMALL_LAG.entries) return false
+    return log.bytesBetween(match + 1, commitIndex) <= SMALL_LAG.bytes
   }
 
   /** Called when our own disk has persisted more entries. */
@@ -250,8 +257,28 @@ export class Replication {
   #readArchive(progress: Progress): void {
     if (progress.readingFrom !== undefined) return
     progress.readingFrom = progress.next
-    const bytesMax = this.#core.config.appendBytesMax
-    this.#core.emit({ type: 'read-archive', to: progress.id, fromIndex: logIndex(progress.next), bytesMax })
+    this.#core.emit({
+      type: 'read-archive',
+      to: progress.id,
+      fromIndex: logIndex(progress.next),
+      bytesMax: ARCHIVE_READ_BYTES,
+    })
+  }
+
+  /** Sends as many of the entries as the window has room for, in messages of the usual size. */
+  #sendArchived(progress: Progress, entries: readonly Entry[]): void {
+    const { archive, config } = this.#core
+    let [first, sizeBytes] = [0, 0]
+    for (const [at, { index, term, data }] of entries.entries()) {
+      assert(term === archive.termAt(index), 'the log files hold the entries that were compacted')
+      sizeBytes += countedBytes(data)
+      const next = entries[at + 1]
+      if (next !== undefined && sizeBytes + countedBytes(next.data) <= config.appendBytesMax) continue
+      if (progress.isPaused) return
+      this.#sendEntries(progress, entries.slice(first, at + 1), sizeBytes)
+      first = at + 1
+      sizeBytes = 0
+    }
   }
 
   #sendProbe(progress: Progress): void {

@@ -14,7 +14,6 @@ import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
-import { LAG_ENTRIES_MAX } from '../group/members/member-requests.ts'
 import { requestVersions } from '../group/members/request-versions.ts'
 import { healingDefaults, type NodeOptions } from '../options/node-options.ts'
 import type { SendRequest } from '../replication/primary/write-placement.ts'
@@ -125,14 +124,11 @@ export class HealthMonitor {
 
   get #dueSwap(): Replacement | undefined {
     const { system, areReplicasMoving } = this.#dependencies
-    const { id: leader, membership, lastIndex, isChangingMembership } = system.raft
+    const { id: leader, membership, isChangingMembership } = system.raft
     const { memberHealth: health, leavingMembers } = system.stateMachine.keyspaces
     if (membership.learners.length === 0 || isChangingMembership || isJoint(membership)) return undefined
     const ready = this.#responding
-      .filter(
-        ({ isLearner, state, matchIndex }) =>
-          isLearner && state === 'replicate' && lastIndex - matchIndex <= LAG_ENTRIES_MAX,
-      )
+      .filter(({ id, isLearner }) => isLearner && system.raft.isNearlyCaughtUp(id))
       .map(({ id }) => id)
       .filter((node) => !leavingMembers.leaving.includes(node))
     const established = areReplicasMoving() ? [] : ready.filter((node) => this.#detector.isEstablished(node))

@@ -32,7 +32,9 @@ export interface NodeOptions {
   readonly openTables: (done: (error: Error | undefined, tables: TableStore | undefined) => void) => void
   /** The highest protocol version that this node supports. Only upgrade tests override `PROTOCOL_VERSION_MAX`. */
   readonly protocolVersion?: number
-  readonly raft?: { readonly [Name in keyof (typeof raftDefaults & typeof batchingDefaults)]?: number } & {
+  readonly raft?: {
+    readonly [Name in keyof typeof raftDefaults | keyof typeof batchingDefaults]?: number
+  } & {
     readonly slowsIdleHeartbeats?: boolean
   }
   readonly storage?: Partial<StorageOptions>
@@ -115,8 +117,9 @@ export interface StorageOptions {
 
 /**
  * Default settings for how a busy leader batches commands and messages; see `RaftConfig.hedgeIntervalMs` and `Linger`.
+ * A message is small, because a follower hears nothing else while one arrives, and on a slow path would start an election.
  */
-export const batchingDefaults = { hedgeIntervalMs: 5, lingerMs: 2 } as const
+export const batchingDefaults = { hedgeIntervalMs: 5, lingerMs: 2, appendBytesMax: 128 << 10 } as const
 
 export const storageDefaults: StorageOptions = {
   flushBytesMax: 32 << 20,

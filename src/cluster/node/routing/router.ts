@@ -12,8 +12,9 @@ import type { OpenRequest, OpenRequests } from './open-requests.ts'
 
 /**
  * When an endpoint's outgoing buffer reaches this size, it is sent without waiting for the event-loop iteration to end.
+ * A message is handled only once it is complete, so a larger one would look like silence on a slow path.
  */
-const MESSAGE_BYTES_MAX = 1 << 20
+const MESSAGE_BYTES_MAX = 128 << 10
 
 interface Outbox {
   readonly to: Endpoint

@@ -32,6 +32,10 @@ export class Progress {
   readingFrom: number | undefined
   /** The state of the request for room on the path to this member; see `CatchUpConfig.sharesPaths`. */
   window: 'unasked' | 'awaited' | 'open' = 'unasked'
+  /** A time at which the commit index was no higher than `match` is now. */
+  currentAsOfMs = Number.NEGATIVE_INFINITY
+  /** The commit index at a later time, which the member has yet to reach. */
+  #target = { index: 0, atMs: Number.NEGATIVE_INFINITY }
   /** When the last message of this term arrived from the member. */
   lastHeardMs: number
   /** The ID of the newest round of reads for which this member has confirmed our leadership in this term. */
@@ -91,6 +95,14 @@ export class Progress {
     if (index <= this.match) return false
     this.match = index
     return true
+  }
+
+  /** Updates `currentAsOfMs`. Call it after each response. */
+  measureLag(commitIndex: number, nowMs: number): void {
+    if (this.match < this.#target.index) return
+    this.currentAsOfMs = this.#target.atMs
+    this.#target.index = commitIndex
+    this.#target.atMs = nowMs
   }
 
   #leave(): void {

@@ -1,8 +1,8 @@
 import { assert, unreachable } from '../../../../foundation/assert.ts'
 import type { LogIndex, NodeId, Term } from '../../../../foundation/ids.ts'
 import type { RefusalReason } from '../../../../protocols/raft/effect.ts'
+import type { HostedRaft } from '../../../../protocols/raft/hosted-raft.ts'
 import type { MembershipChange } from '../../../../protocols/raft/membership.ts'
-import type { Raft } from '../../../../protocols/raft/raft.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
@@ -16,17 +16,13 @@ import type { Versions } from './request-versions.ts'
 
 /** How long a membership request waits for the previous membership change to finish before it is rejected. */
 const WAIT_MS_MAX = 500
-/**
- * A learner can be promoted if it lags the leader by at most this many log entries, so that it will not delay commits.
- */
-export const LAG_ENTRIES_MAX = 1_000
-/** A learner can also be promoted if it lags the leader by at most this much time, however many entries that is. */
-const LAG_MS_MAX = 1_000
+/** A voter that lags by more entries is the last choice when the leadership is handed over. */
+const LAG_ENTRIES_MAX = 1_000
 
 export interface MemberRequestDependencies {
   readonly runtime: Runtime
   readonly open: OpenRequests
-  readonly raft: Raft
+  readonly raft: HostedRaft
   readonly stateMachine: StateMachine
   readonly electionTimeoutMs: number
   readonly addressOf: (node: NodeId) => string
@@ -66,11 +62,6 @@ export class MemberRequests {
   readonly #appended = new Map<LogIndex, { readonly term: Term; readonly open: OpenRequest }>()
   readonly #removals = new WeakSet<OpenRequest>()
   #waiting: Waiting[] = []
-  /**
-   * For each lagging learner, a recent sample of the leader's last log index and its time. A learner that reaches that
-   * index soon enough counts as caught up.
-   */
-  readonly #lagSamples = new Map<NodeId, { readonly lastIndex: number; readonly atMs: number }>()
   readonly #lastTermsLed = new Map<NodeId, Term>()
   #lastToken = 0
   #timer: Timer | undefined
@@ -182,7 +173,6 @@ export class MemberRequests {
    */
   leadershipLost(): void {
     if (this.#waiting.length > 0) this.#dependencies.wake()
-    this.#lagSamples.clear()
     if (this.#appended.size === 0) return
     const message =
       'leadership changed during the membership change, which may have happened or may still happen: retry it, which is safe'
@@ -265,29 +255,11 @@ export class MemberRequests {
         return state === 'snapshot' || (matchIndex > 0 && raft.lastIndex - matchIndex > LAG_ENTRIES_MAX)
       },
       lastTermLedBy: (node) => this.#lastTermsLed.get(node) ?? 0,
-      lagOf: (node) => {
-        const progress = followers.get(node)
-        const matchIndex = progress?.matchIndex ?? 0
-        const entries = raft.lastIndex - matchIndex
-        const follows = progress?.state === 'replicate' && matchIndex > 0
-        return {
-          entries,
-          isCaughtUp: follows && (entries <= LAG_ENTRIES_MAX || this.#isInTime(node, matchIndex)),
-        }
-      },
+      lagOf: (node) => ({
+        entries: raft.lastIndex - raft.matchIndex(node),
+        isCaughtUp: raft.matchIndex(node) > 0 && raft.isNearlyCaughtUp(node),
+      }),
     }
-  }
-
-  /**
-   * Whether a learner is less than a second behind the leader. It compares the learner's match index with a sample of
-   * the leader's last index from the past second. If there is no such sample, it takes one and returns false.
-   */
-  #isInTime(node: NodeId, matchIndex: number): boolean {
-    const nowMs = this.#nowMs()
-    const sample = this.#lagSamples.get(node)
-    if (sample !== undefined && nowMs - sample.atMs <= LAG_MS_MAX) return matchIndex >= sample.lastIndex
-    this.#lagSamples.set(node, { lastIndex: this.#dependencies.raft.lastIndex, atMs: nowMs })
-    return false
   }
 
   #refusal(reason: RefusalReason) {
