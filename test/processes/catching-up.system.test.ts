@@ -44,7 +44,7 @@ test('a node that is far behind is not ready, fails status --strict, and holds u
   }
   // At this rate, the backlog would take a minute.
   path.bytesPerSecond = 200_000
-  await cluster.run('start', '3')
+  await askSupervisor(cluster.directory, { command: 'start', node: 3 })
   const before = await pids()
   const restart = cluster.run('restart', '--rolling')
   const third = (route: string) => fetch(`http://${nodes[2]!.http}${route}`)
@@ -63,4 +63,11 @@ test('a node that is far behind is not ready, fails status --strict, and holds u
   path.bytesPerSecond = Number.POSITIVE_INFINITY
   expect(await restart).toMatchObject({ code: 0, stderr: expect.stringContaining('is back, 3 of 3') })
   await expect.poll(strictCode, PATIENT).toBe(0)
+})
+
+test('dure start returns once the node has caught up', { timeout: 120_000 }, async () => {
+  await cluster.run('kill', '2')
+  await cluster.run('start', '2')
+  expect((await fetch(`http://${nodes[1]!.http}/readyz`)).status).toBe(200)
+  expect(await strictCode()).toBe(0)
 })
