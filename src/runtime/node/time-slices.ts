@@ -50,10 +50,22 @@ export class TimeSlices {
 }
 
 // The functions are captured, so that an application's fake timers neither use up a slice nor withhold the next one.
-const { setImmediate: immediate } = globalThis
+const { setImmediate: captured } = globalThis
+
+/** The captured function is itself a fake if timers were faked during the import, so the current one gets a chance too. */
+function immediate(run: () => void): void {
+  let hasRun = false
+  for (const schedule of new Set([captured, globalThis.setImmediate])) {
+    schedule(() => {
+      if (hasRun) return
+      hasRun = true
+      run()
+    })
+  }
+}
 
 /** A process has one event loop, so all its runtimes share the slices. */
 export const { deferIfBusy } = new TimeSlices({
   nowMs: performance.now.bind(performance),
-  immediate: (run) => void immediate(run),
+  immediate,
 })
