@@ -23,6 +23,9 @@ const ourOwn = [
   'SeededRandom',
   'SimulatedDisk',
   'SimulationEvent',
+  // They appear only in the protected methods of `Raft`, which Dure's own nodes use.
+  'ArchiveLimits',
+  'PathState',
   // The internal interface through which multi-database transactions are prepared.
   'SqlBranches',
   // The internal representations of histories and model states.

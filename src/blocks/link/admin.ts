@@ -11,6 +11,8 @@ import {
   parseLink,
 } from './link-rows.ts'
 
+export { forgetDeletions, forgetRanks } from './old-tags.ts'
+
 type LinkId = Pick<Link, 'keyspace' | 'other'>
 
 /** The configuration of a cross-cluster link as stored in one cluster, with the version of its row. */

@@ -3,10 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
-import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
+import {
+  deleteLink,
+  forgetDeletions,
+  forgetRanks,
+  getLink,
+  putLink,
+  type StoredLink,
+} from '../../blocks/link/admin.ts'
 import { readLinks } from '../../blocks/link/inspect.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
-import { forgetDeletions, forgetRanks } from '../../blocks/link/old-tags.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { pausedLink } from '../../ports/key-value/restore-markers.ts'
