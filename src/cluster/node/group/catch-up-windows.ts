@@ -19,6 +19,8 @@ interface Path {
   countedAtMs: number
   /** Whether something has happened since then. */
   isDue: boolean
+  /** The last acknowledgement while messages were waiting. */
+  acknowledgedMs?: number
 }
 
 /**
@@ -59,10 +61,18 @@ export class CatchUpWindows {
     this.#wake()
   }
 
-  /** Notes that a peer may have acknowledged something. */
-  heardFrom(peer: NodeId): void {
+  /** Notes that a peer has acknowledged entries or a chunk. */
+  acknowledged(peer: NodeId, nowMs: number): void {
     const path = this.#paths.get(peer)
-    if (path !== undefined) path.isDue = true
+    if (path === undefined || path.waiting.length === 0) return
+    path.isDue = true
+    path.acknowledgedMs = nowMs
+  }
+
+  /** Whether a peer is busy with what it has missed. On a slow path, its responses to heartbeats are seconds apart. */
+  isMakingProgress(peer: NodeId): boolean {
+    const acknowledgedMs = this.#paths.get(peer)?.acknowledgedMs ?? Number.NEGATIVE_INFINITY
+    return this.#clock.monotonicMs() - acknowledgedMs < SILENT_MS_MAX
   }
 
   runIteration(): void {

@@ -167,8 +167,10 @@ export class Group {
       const entries = detachEntries(message.entries, this.#slab)
       if (entries !== message.entries) message = { ...message, entries }
     }
-    this.#step({ type: 'message', nowMs: this.#nowMs(), message })
-    this.#dependencies.windows.heardFrom(message.from)
+    const nowMs = this.#nowMs()
+    this.#step({ type: 'message', nowMs, message })
+    if (message.type === 'append-response' || message.type === 'snapshot-response')
+      this.#dependencies.windows.acknowledged(message.from, nowMs)
   }
 
   connectionChanged(from: NodeId, isConnected: boolean): void {

@@ -13,6 +13,7 @@ import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
+import type { CatchUpWindows } from '../group/catch-up-windows.ts'
 import type { Group } from '../group/group.ts'
 import { requestVersions } from '../group/members/request-versions.ts'
 import { healingDefaults, type NodeOptions } from '../options/node-options.ts'
@@ -33,6 +34,7 @@ interface HealthMonitorDependencies {
   readonly runtime: Runtime
   readonly options: NodeOptions
   readonly system: Group
+  readonly windows: Pick<CatchUpWindows, 'isMakingProgress'>
   readonly router: Router
   readonly open: OpenRequests
   readonly wake: () => void
@@ -112,12 +114,12 @@ export class HealthMonitor {
 
   /** A new leader starts as if it had just heard from everyone, so a member must also have responded in this term. */
   get #responding(): readonly FollowerProgress[] {
-    const { runtime, system } = this.#dependencies
+    const { runtime, system, windows } = this.#dependencies
     const sinceMs = runtime.clock.monotonicMs() - HEARD_MS_MAX
     return system.raft.progress.filter(
       ({ id, lastHeardMs, matchIndex, state }) =>
         runtime.network.isReachable(endpoint(id)) &&
-        lastHeardMs > sinceMs &&
+        (lastHeardMs > sinceMs || windows.isMakingProgress(id)) &&
         (matchIndex > 0 || state === 'snapshot'),
     )
   }

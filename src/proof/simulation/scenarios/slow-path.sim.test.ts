@@ -131,3 +131,37 @@ test.for(everyKind)('%s: a replica that was away gets what it missed, and not th
     expect(scene.sentBytes - before).toBeLessThan(1.15 * 150 * value.length)
   })
 })
+
+test('a node that fetches its partitions over a slow path does not count as down', () => {
+  const scene = new Scene()
+  const { cluster } = scene
+  return cluster.play(async () => {
+    const rows = await scene.create('32 partitions', 10)
+    cluster.kill(3)
+    await cluster.sleep(3_000)
+    await scene.write(rows, 600)
+    scene.restartSlowly(200 * KB)
+    const isDown = () => cluster.node(1).groups[0]!.stateMachine.keyspaces.memberHealth.down.length > 0
+    await cluster.until(() => !isDown())
+    await cluster.until(() => {
+      expect(isDown()).toBe(false)
+      return scene.isCaughtUp
+    })
+  })
+})
+
+test('a voter is not removed while writes would then wait for a node that is catching up', () => {
+  const scene = new Scene()
+  const { cluster } = scene
+  return cluster.play(async () => {
+    const rows = await scene.create('ordinary', 10)
+    cluster.kill(3)
+    await cluster.sleep(3_000)
+    await scene.write(rows, 600)
+    scene.restartSlowly(800 * KB)
+    await cluster.sleep(2_000)
+    const follower = cluster.node(1).status.state === 'leader' ? 2 : 1
+    await cluster.members().remove(follower, { timeoutMs: 60_000 })
+    expect(scene.isCaughtUp).toBe(true)
+  })
+})

@@ -171,6 +171,14 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
       `asked to remove node ${node}: ${problem}, or ask with --force if they are gone permanently`,
     )
   }
+  const behind = left.filter((voter) => isBehind(voter, view))
+  const lagging = behind.find(view.isReachable)
+  const prompt = left.filter((voter) => view.isReachable(voter) && !behind.includes(voter))
+  if (!force && lagging !== undefined && 2 * prompt.length <= left.length) {
+    return wait(
+      `asked to remove node ${node}, but writes would then wait for node ${lagging}, which is ${view.lagOf(lagging).entries} ${STILL_CATCHING_UP}: wait until it has caught up, and ask again`,
+    )
+  }
   if (node !== view.self) return propose(request, { kind: 'remove', node })
   const [best] = left.filter(view.isReachable).toSorted((a, b) => compareSuccessors(a, b, view))
   if (best === undefined) {
@@ -181,6 +189,10 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   const message = `node ${node} is the leader, and transfers leadership to node ${best} before it is removed: ask again in a moment`
   return { kind: 'hand-over', to: best, response: retryLater(message, 100) }
 }
+
+/** A new leader does not know yet what its followers hold, which does not make them behind. */
+const isBehind = (voter: NodeId, view: LeaderView): boolean =>
+  voter !== view.self && !view.lagOf(voter).isCaughtUp && (view.matchOf(voter) > 0 || view.isFarBehind(voter))
 
 /**
  * Orders the candidates to take over leadership, the best first. Among voters that are not far behind, it prefers the
