@@ -34,6 +34,7 @@ const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
   IsolationHistory: 'all',
   Partitioner: 'all',
   PGliteDatabase: ['query', 'execProtocolRawStream', 'close'],
+  Raft: ['isNearlyCaughtUp', 'pathTo', 'stepWithCatchUp'],
   SimulatedNetwork: ['send', 'connect', 'disconnect', 'isReachable', 'hangUp'],
   SimulatedProcess: ['abort'],
   SimulatedService: ['replace'],
