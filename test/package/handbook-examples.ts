@@ -1,8 +1,5 @@
 import { codeBlocks, isScript, readPage } from '../pages/page.ts'
 
-/** The block with which a chapter opens a client for readers who have none. */
-const SETUP = "import { open } from 'dure'\n\nconst dure = await open({ directory: './data' })\n"
-
 export interface Chapter {
   readonly examples: readonly string[]
   /** The lines of its shell blocks that run `dure`. */
@@ -18,11 +15,16 @@ for (const [, path, name] of handbook.matchAll(/^\d+\. \[.*?\]\((\w+\/([\w-]+)\.
   const examples = codeBlocks(page)
     .filter(isScript)
     .map(({ code }) => code)
-    .filter((code) => code !== SETUP)
   if (examples.length > 0) chapters[name!] = { examples, commands: page.match(/^npx dure .*/gm) ?? [] }
 }
 
 export const firstExample = (chapter: string): string => chapters[chapter]!.examples[0]!
+
+/** The program with which a chapter opens, for an application that has its own client. */
+export const withoutClient = (program: string): string =>
+  program
+    .replace(/^(import \{ (open|postgres) \}|const (engine|dure) =|await dure\.close\(\)).*\n/gm, '')
+    .replace(/, open(?= \} from 'dure')/, '')
 
 const IMPORT = /^import .*\n/gm
 

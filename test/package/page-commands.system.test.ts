@@ -54,7 +54,8 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
     const page = (await readPage(QUICK_START)).replace(`git+${REPOSITORY}`, `'${await packedPackage()}'`)
     await using terminal = new Terminal()
     let output = ''
-    for (const line of commandsOf(page)) {
+    // The last sections are about the examples of other chapters.
+    for (const line of commandsOf(page.slice(0, page.indexOf('## Trying the other chapters')))) {
       if (line.startsWith('node ')) await savePrograms(page, terminal)
       if (line !== 'npx dure postgres') output = await terminal.run(line)
       else await terminal.start(`${line} --port ${(await freePorts(1))[0]}`).printed('postgres://')

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { PostgresServer, requirePostgres } from '../engines/postgres-server.ts'
 import { codeBlocks, toldOutput } from '../pages/page.ts'
-import { chapters, firstExample, inFunction, replacingOpen } from './handbook-examples.ts'
+import { chapters, firstExample, inFunction, replacingOpen, withoutClient } from './handbook-examples.ts'
 import { packedPackage } from './packed.ts'
 
 const SLOW = { timeout: 120_000 }
@@ -149,15 +149,18 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
 
   describe.runIf(requirePostgres())('the handbook', () => {
     const pasted = ['jobs', 'schedules', 'events', 'sagas', 'coordination', 'errors']
-    const examples = pasted.map(firstExample)
+    const examples = pasted.map(firstExample).map(withoutClient)
+    const withPino = chapters.logging!.examples.find((code) => code.includes('pino()'))!
 
     test('has no chapter whose first example is not tried here', () => {
-      const others = ['getting-started', 'postgres', 'web-frameworks', 'unit-testing', 'logging']
-      expect(Object.keys(chapters).toSorted()).toEqual([...pasted, ...others].toSorted())
+      const others = ['getting-started', 'web-frameworks', 'unit-testing']
+      // Like all complete programs, the first examples of these run in `pages/handbook.system.test.ts`.
+      const complete = ['comparison', 'postgres', 'logging', 'production']
+      expect(Object.keys(chapters).toSorted()).toEqual([...pasted, ...others, ...complete].toSorted())
     })
 
     test('has first examples that compile together at the end of main.ts', async () => {
-      await save('main.ts', replacingOpen(main, firstExample('logging')) + examples.join(''))
+      await save('main.ts', replacingOpen(main, withPino) + examples.join(''))
       await shell('npx tsc --noEmit')
     })
 
@@ -168,7 +171,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
       await save(
         'main.ts',
         [
-          replacingOpen(main, firstExample('postgres')),
+          main,
           ...examples.map(inFunction),
           "const writeReport = () => console.log('wrote the report')",
           inFunction(report.replace(/cron: .*?(?= \})/, 'everyMs: 1_000')),
@@ -195,7 +198,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
       await save(
         'main.ts',
         [
-          replacingOpen(main, firstExample('logging')),
+          replacingOpen(main, withPino),
           "await dure.queue('mails').work(({ data }) => Promise.reject(new Error('no mailbox for ' + data.to)))",
           "await (await import('./app.mjs')).mails.add({ to: 'carol' })",
         ].join('\n'),

@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { isLong } from '../../../../../test/suites/size.ts'
 import type { Dure } from '../../../../app/dure.ts'
+import { decodePlacement, placementKey } from '../../../../ports/cluster/primary-settings.ts'
 import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simulated-test-cluster.ts'
 import { ownLag } from '../../../wire/catching-up.ts'
 import { keyspacesOf } from '../../../wire/node-status.ts'
@@ -114,10 +115,14 @@ describe.for(allKinds)('a replica of %s', (name) => {
   )
 
   test('is reported when its path becomes too slow for the writes, and is ready again afterwards', async () => {
-    const { cluster, leader, late, ...given } = await start({ [name]: kinds[name] })
+    const { cluster, leader, ...given } = await start({ [name]: kinds[name] })
+    // A slow path to the primary would slow the writes down, and leave no replica behind.
+    const { value } = await given.dure.store.get(placementKey(name))
+    const late = value && decodePlacement(value)?.primary === given.late ? given.other : given.late
     cluster.limitBandwidthTo(late, SLOW_BYTES_PER_SECOND)
-    // With acknowledge all, the writes wait for the slow replica until it is dropped.
-    const backlog = given.writeBacklog(name)
+    // With acknowledge all, the writes wait for the slow replica until it is dropped. They are sent together,
+    // so that those for a partition that the slow node leads hold up no others.
+    const backlog = given.write(name, 2_000)
     await cluster.sleep(12_000)
     expect(given.reasonAt(late)).toBeDefined()
     expect(given.healthAt(leader, name).state).toBe('under-replicated')
@@ -136,7 +141,7 @@ test('a node that needs a snapshot is ready only when the next node can be stopp
   await given.writeBacklog('+system')
   cluster.limitBandwidthTo(late, 5 * SLOW_BYTES_PER_SECOND)
   await cluster.start(late)
-  await cluster.sleep(4_000)
+  await cluster.sleep(2_000)
   expect(ownLag(cluster.statusOf(late))).toMatchObject([{ snapshot_bytes: expect.any(Number) }])
   await given.untilReady(late, 300_000)
   await cluster.kill(other)
