@@ -3,9 +3,10 @@ import { expect, test } from 'vitest'
 import manifest from '../../package.json' with { type: 'json' }
 import { DURE_VERSION } from './version.ts'
 
-test('the changelog begins with the version that the package has', () => {
+// `.ci/check-tag.js` refuses a release while the section of unreleased changes is still there.
+test('the first release in the changelog is the version that the package has', () => {
   const changelog = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8')
-  expect(/^## (.*)$/m.exec(changelog)?.[1]).toBe(manifest.version)
+  expect(/^## (?!Unreleased$)(.*)$/m.exec(changelog)?.[1]).toBe(manifest.version)
 })
 
 test('nodes say the version that the package has', () => {

@@ -4,7 +4,7 @@ import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { forgetDeletions } from './old-tags.ts'
+import { forgetDeletions } from './admin.ts'
 
 test('the tags of deleted keys are removed, with one read for a thousand tags', async () => {
   const store = new ReferenceStore(new ReferenceModel())
