@@ -1,5 +1,5 @@
 /**
- * The benchmarks: `npm run bench -- --help` says how to run them, docs/reference/benchmarks.md what they measure.
+ * The benchmarks: `npm run bench -- --help` says how to run them, bench/README.md what they measure.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -37,6 +37,16 @@ export const TITLES: Titles = {
 }
 
 export const WORDS = {
-  en: { columns: ['Load', 'Dure', 'Compared with', 'Version'], worst: "Dure's worst loss" },
-  ko: { columns: ['부하', 'Dure', '비교 대상', '버전'], worst: 'Dure가 가장 크게 뒤지는 항목' },
+  en: {
+    columns: ['Load', 'Dure', 'Best of the others', 'Dure is', 'Version'],
+    worst: "Dure's worst loss",
+    better: (times: string): string => `${times}× better`,
+    worse: (times: string): string => `${times}× worse`,
+  },
+  ko: {
+    columns: ['부하', 'Dure', '가장 앞선 비교 대상', 'Dure의 결과', '버전'],
+    worst: 'Dure가 가장 크게 뒤지는 항목',
+    better: (times: string): string => `${times}배 앞섬`,
+    worse: (times: string): string => `${times}배 뒤짐`,
+  },
 } as const

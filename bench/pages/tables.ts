@@ -59,10 +59,26 @@ function headlines(figures: PublishedFigures, language: Language): string {
     const row = rows.find((candidate) => candidate.load === load)
     if (row === undefined) throw new Error(`no part has the load '${load}'; correct bench/pages/headlines.ts`)
     const title = TITLES[load]?.[language] ?? load
-    return [row === worst ? `${title} (${words.worst})` : title, row.dure, row.others, row.version]
+    const { other, advantage } = bestPeerOf(row)
+    const result = advantage < 1 ? `**${words.worse(times(1 / advantage))}**` : words.better(times(advantage))
+    return [row === worst ? `${title} (${words.worst})` : title, row.dure, other, result, row.version]
   })
-  return table([words.columns, ['---', '---:', '---', '---'], ...lines])
+  return table([words.columns, ['---', '---:', '---', '---', '---'], ...lines])
 }
+
+/** The peer against which Dure does worst, and how many times better Dure is: below 1 for a loss. */
+function bestPeerOf({ others, ratios }: PublishedRow): { other: string; advantage: number } {
+  const cells = others.split('; ')
+  const peers = ratios.split('; ').map((cell, at) => {
+    const ratio = Number(cell.replace(/[*×,]/g, ''))
+    // A ratio's direction depends on the unit, but a loss is always bold.
+    const factor = Math.max(ratio, 1 / ratio)
+    return { other: cells[at]!, advantage: cell.startsWith('**') ? 1 / factor : factor }
+  })
+  return peers.reduce((found, peer) => (peer.advantage < found.advantage ? peer : found))
+}
+
+const times = (factor: number): string => factor.toFixed(factor < 10 ? 1 : 0)
 
 const rowsOf = (parts: readonly PublishedPart[]): (PublishedRow & { readonly version: string })[] =>
   parts.flatMap(({ rows, version }) => rows.map((row) => ({ ...row, version })))

@@ -40,10 +40,11 @@ test('the committed tables match the committed figures', () => {
   expect(before, `rewrite them with: npm run bench -- --from ${FIGURES}`).toEqual(FILES.map(read))
 })
 
-test('each part is in one table, and the page names every benchmark', () => {
+test('each part is in one table, and the pages name every benchmark', () => {
   const shown = [...read().matchAll(/^<!-- bench: (.+) -->/gm)].flatMap(([, what]) => what!.split(','))
   expect(shown.toSorted()).toEqual(['machine', ...SUMMARY_PARTS].toSorted())
-  const isNamed = (name: string) => shown.includes(name) || new RegExp(`(\`|-- )${name}[\` ]`).test(read())
+  const text = read() + readFileSync(join(import.meta.dirname, '../README.md'), 'utf8')
+  const isNamed = (name: string) => shown.includes(name) || new RegExp(`(\`|-- )${name}[\` ]`).test(text)
   expect(benchmarkNames.filter((name) => !isNamed(name))).toEqual(['summary'])
 })
 
@@ -75,12 +76,23 @@ test('a part that was never measured is named', () => {
 
 test('the READMEs show the worst loss, whether it is a rate or a time', () => {
   writeRun(root, runOf('9.0.0', [{ ...locks, dure: 1, other: 5_000 }]))
-  expect(read('README.md')).toContain("| Locks (Dure's worst loss) | 1/s | etcd: 5,000/s | 9.0.0 |")
+  expect(read('README.md')).toContain(
+    "| Locks (Dure's worst loss) | 1/s | etcd: 5,000/s | **5000× worse** | 9.0.0 |",
+  )
   writeRun(root, runOf('9.0.0', [{ ...locks, part: 'stall', load: 'Wait', unit: 'ms', dure: 60_000 }]))
   for (const path of ['README.md', 'README.ko.md']) {
     expect(read(path)).toContain('| 60,000 ms | etcd: 10 ms |')
     expect(read(path)).not.toContain('5,000/s')
   }
+})
+
+test('a row of the READMEs compares Dure with its best peer only, and says which is better', () => {
+  const writes: Row = { ...locks, part: 'speed', load: 'Writes, 256 in flight' }
+  writeRun(root, runOf('9.0.0', [writes, { ...writes, peer: 'Redis', other: 20 }]))
+  expect(read('README.md')).toContain('| 40/s | Redis: 20/s | 2.0× better | 9.0.0 |')
+  const wait: Row = { ...writes, unit: 'ms' }
+  writeRun(root, runOf('9.0.0', [{ ...wait, peer: 'Redis', other: 400 }, wait]))
+  expect(read('README.md')).toContain('| 40 ms | etcd: 10 ms | **4.0× worse** | 9.0.0 |')
 })
 
 test('a run that is not standard, or not a run of the summary, changes nothing', () => {
