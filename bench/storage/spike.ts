@@ -1,5 +1,5 @@
 /**
- * The measurements behind `docs/internals/decisions/0001-storage.md`:
+ * The measurements behind `src/cluster/storage/DESIGN.md`:
  *
  *     node bin/run.js bench/storage/spike.ts [directory]
  *

@@ -7,6 +7,7 @@ import { withListings } from './listings.ts'
 import { figureModules, liveFigures } from './live-figures.ts'
 import { llmsText } from './llms.ts'
 import { resolveLink, slugify } from './markdown-links.ts'
+import { writeRedirects } from './moved-pages.ts'
 import { linkedFiles, pageOf, root } from './source-pages.ts'
 
 const { version, description } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -56,6 +57,7 @@ export default defineConfig({
   transformPageData(page) {
     if (page.relativePath.startsWith('source/')) Object.assign(page.frontmatter, { prev: false, next: false })
   },
+  buildEnd: ({ outDir }) => writeRedirects(outDir, base),
   vite: {
     plugins: [llmsText(description), figureModules()],
     server: { host: '127.0.0.1' },
@@ -80,13 +82,16 @@ export default defineConfig({
       provider: 'local',
       options: {
         detailedView: true,
+        // The notes of older releases describe behaviour that may have changed since.
+        _render: (source, env, md) =>
+          env.relativePath.startsWith('upgrades/') ? '' : md.render(source, env),
         miniSearch: {
           searchOptions: {
             // Guides rank above the reference, and both above pages that only mention a term.
             // VitePress sends this function to the browser as text, so it cannot use `base`, with which each id starts.
             boostDocument: (id) => {
               const isAside =
-                /\/(#|(?<!labs\/)README|internals|upgrades|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
+                /\/(#|(?<!labs\/)README|internals|source\/bench|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
                   id,
                 )
               return isAside ? 0.4 : id.includes('/reference/') ? 0.7 : 1

@@ -1,5 +1,3 @@
-import { readFileSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
 import type { Mutant } from './mutant.ts'
 
 export interface MutantResult {
@@ -35,50 +33,3 @@ export function describeResult(result: MutantResult, { faults }: Mutant): string
 
 /** Whether the bug was detected from every master seed. */
 export const isFound = ({ seeds }: MutantResult): boolean => seeds.every((count) => count !== null)
-
-const jsonPath = resolve(import.meta.dirname, '../../docs/internals/mutants.json')
-
-const readResults = (): MutantResult[] => JSON.parse(readFileSync(jsonPath, 'utf8'))
-
-/** Merges new results with the recorded ones. */
-export function record(results: readonly MutantResult[], mutants: readonly Mutant[]): void {
-  const earlier = readResults()
-  const all = mutants.flatMap(({ number, name }) => {
-    const isThis = (result: MutantResult): boolean => result.number === number && result.name === name
-    return results.find(isThis) ?? earlier.find(isThis) ?? []
-  })
-  writeFileSync(jsonPath, `${JSON.stringify(all, null, 2)}\n`)
-}
-
-/** The recorded results as a Markdown table. */
-export function listResults(mutants: readonly Mutant[]): string {
-  const rows = readResults().map(({ number, name, seeds, medianSeeds, medianVirtualMs, broken, control }) => {
-    const mutant = mutants.find((one) => one.number === number && one.name === name)!
-    return [
-      number,
-      mutant.title,
-      medianSeeds ?? 'not found',
-      seeds.map((count) => count ?? '–').join(' '),
-      Math.round(medianVirtualMs / 1_000),
-      broken.map(shorten).join('; '),
-      mutant.scenario === 'standing' ? mutant.faults.join(', ') : `${mutant.faults.join(', ')} (drill)`,
-      controlCell(control),
-    ].join(' | ')
-  })
-  return [
-    '| | Bug | Median seeds | Seeds per master seed | Virtual seconds | Violated invariant | Faults responsible | Without those faults |',
-    '| --- | --- | --- | --- | --- | --- | --- | --- |',
-    ...rows.map((row) => `| ${row} |`),
-  ].join('\n')
-}
-
-function controlCell(control: MutantResult['control']): string {
-  if (control === undefined) return 'not run'
-  return control.found === null ? `not found in ${control.seeds}` : `found: ${shorten(control.found.broken)}`
-}
-
-const shorten = (text: string): string =>
-  text
-    .replace(/^invariant broken: /, 'assertion: ')
-    .replaceAll('|', '/')
-    .slice(0, 90)

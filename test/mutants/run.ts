@@ -1,9 +1,9 @@
-// `node bin/run.js test/mutants/run.ts [--only 04] [--seeds-max 2000] [--minutes 5] [--record]`
+// `node bin/run.js test/mutants/run.ts [--only 04] [--seeds-max 2000] [--minutes 5]`
 import { parseArgs } from 'node:util'
 import { hunt, median, seedsFrom } from './hunt.ts'
 import { type Mutant, readMutants } from './mutant.ts'
 import { makeCopy } from './mutated-copy.ts'
-import { describeResult, isFound, type MutantResult, record } from './result.ts'
+import { describeResult, isFound, type MutantResult } from './result.ts'
 
 const MASTERS = [1, 2, 3, 4, 5]
 const CONTROL_SEEDS_MIN = 30
@@ -16,8 +16,6 @@ const { values: options } = parseArgs({
     /** The limit per mutant and master seed. */
     minutes: { type: 'string', default: '5' },
     'no-control': { type: 'boolean', default: false },
-    /** Whether to write the results to docs/internals/mutants.json, which the site shows. */
-    record: { type: 'boolean', default: false },
   },
 })
 
@@ -33,7 +31,6 @@ for (const mutant of asked) {
   const result = await examine(mutant)
   results.push(result)
   process.stdout.write(`${describeResult(result, mutant)}\n`)
-  if (options.record) record(results, mutants)
 }
 const tookSeconds = Math.round((performance.now() - startedMs) / 1_000)
 process.stdout.write(`${tookSeconds} s in all\n`)

@@ -6,7 +6,7 @@ import { listings } from './listings.ts'
 import { listPages, readPage } from './page.ts'
 
 test('the pages use each listing once, and no unknown one', async () => {
-  const pages = await Promise.all(listPages('docs').map(readPage))
+  const pages = await Promise.all([...listPages('docs'), 'test/mutants/README.md'].map(readPage))
   const names = [...pages.join('\n').matchAll(/^<!-- listing: (\S+) -->$/gm)].map(([, name]) => name)
   expect(names.toSorted()).toEqual(Object.keys(listings).toSorted())
 })
@@ -32,7 +32,6 @@ test.for([
   ['commands', '| `--postgres <url>` | PostgreSQL URL'],
   ['conformance-cases', '\n- a key that was never written is absent\n'],
   ['mutants', '\n- **04 '],
-  ['mutant-results', '\n| 04 | '],
   ['routes', '#### `POST /v1/queues/{queue}/claim`'],
   ['routes', '| `max` | Maximum number of jobs (default 1). | 1 to 256 |'],
   ['routes', '| `jobs[].snooze_ms` | '],

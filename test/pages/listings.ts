@@ -4,7 +4,6 @@ import { logEvents } from '../../src/foundation/log-events.ts'
 import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { workloads } from '../../src/proof/workloads/catalogue.ts'
 import { readMutants } from '../mutants/mutant.ts'
-import { listResults } from '../mutants/result.ts'
 import { listCommands } from './cli-listing.ts'
 import { listRoutes } from './http-listing.ts'
 import { listOptions } from './options-listing.ts'
@@ -18,7 +17,6 @@ export const listings: Readonly<Record<string, () => string | Promise<string>>> 
   'keyspace-roles': () => listRoles(roleDescriptions.keyspaces),
   'log-events': listLogEvents,
   mutants: listMutants,
-  'mutant-results': () => listResults(readMutants()),
   options: () => listOptions(join(import.meta.dirname, '../..')),
   routes: listRoutes,
   workloads: listWorkloads,

@@ -7,7 +7,7 @@ import { mayLose, operationNames } from '../../src/proof/operations/operations-r
 import { runOperationsSeed } from '../../src/proof/operations/run-operations-seed.ts'
 
 const root = join(import.meta.dirname, '../..')
-const PAGE = join(root, 'docs/operating/data-safety.md')
+const PAGE = join(root, 'docs/operating/backup.md')
 const kinds = [...keyspaceKinds, ...blockKinds()]
 
 /** Rows of blocks that the workload does not write, and why. All of them are in the main log, like the rows that it does write. */

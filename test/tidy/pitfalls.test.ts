@@ -19,7 +19,7 @@ interface Row {
   readonly mutants: string
 }
 
-const rows: readonly Row[] = readFileSync(join(root, 'docs/learn/pitfalls.md'), 'utf8')
+const rows: readonly Row[] = readFileSync(join(root, 'src/protocols/raft/pitfalls/README.md'), 'utf8')
   .split('\n')
   .flatMap((line) => {
     const [, number, , tests, mutants] = line.split('|').map((cell) => cell.trim())
@@ -59,7 +59,7 @@ describe('the index of pitfalls', () => {
     const files = FOLDERS.flatMap((folder) =>
       readdirSync(join(root, folder)).map((file) => `${folder}/${file}`),
     )
-    expect(files.filter((file) => !listed.has(file))).toEqual([])
+    expect(files.filter((file) => file.endsWith('.ts') && !listed.has(file))).toEqual([])
   })
 
   test('counts the mutants right', () => {
