@@ -19,6 +19,8 @@ export const MOVED_PAGES: Readonly<Record<string, string>> = {
   'docs/internals/mutants.md': 'test/mutants/README.md',
   'docs/learn/pitfalls.md': 'src/protocols/raft/pitfalls/README.md',
   'docs/operating/data-safety.md': 'docs/operating/backup.md#what-each-operation-preserves',
+  'docs/reference/engines.md': 'docs/reference/open.md#engines',
+  'docs/guides/runtimes.md': 'docs/start/install.md#bundlers-and-runtimes',
 }
 
 /** A page that forwards to `url`. The anchor of the old address replaces the default one. */

@@ -141,7 +141,7 @@ describe.runIf(requirePostgres())('on PostgreSQL', () => {
     const lines = [`| operation | ${COLUMNS.join(' | ')} |`, `| --- |${' ---: |'.repeat(COLUMNS.length)}`]
     for (const [i, [name, setUp]] of Object.entries(OPERATIONS).entries())
       lines.push(`| ${name} | ${(await measure(`costs${i}`, setUp)).join(' | ')} |`)
-    const page = readFileSync(new URL('../../docs/reference/postgres.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../src/engines/postgres/DESIGN.md', import.meta.url), 'utf8')
     expect(lines.join('\n')).toBe(page.split('\n\n').find((block) => block.startsWith(lines[0]!)))
   })
 })

@@ -8,14 +8,24 @@ const STARTS_HANDLER = /\.(work|workMany|subscribe)\((?![){])/
 /** Both must be in one object, because `close` has a `timeoutMs` too. */
 const HAS_LIMITS = /retryForMs: [^}]*timeoutMs: |timeoutMs: [^}]*retryForMs: /
 
-test.for(chapters)('each worker of $path has the time limits that the handbook advises', ({ text }) => {
-  const unlimited = codeBlocks(text)
-    .filter(isScript)
-    .flatMap(({ code }) => code.split(/\n\n(?=\S)/))
-    .filter((statements) => STARTS_HANDLER.test(statements))
-    .filter((statements) => !HAS_LIMITS.test(statements))
-  expect(unlimited, 'pass retryForMs and timeoutMs').toEqual([])
-})
+const frameworks = await Promise.all(
+  ['docs/guides/nestjs.md', 'docs/guides/nextjs.md'].map(async (path) => ({
+    path,
+    text: await readPage(path),
+  })),
+)
+
+test.for([...chapters, ...frameworks])(
+  'each worker of $path has the time limits that the handbook advises',
+  ({ text }) => {
+    const unlimited = codeBlocks(text)
+      .filter(isScript)
+      .flatMap(({ code }) => code.split(/\n\n(?=\S)/))
+      .filter((statements) => STARTS_HANDLER.test(statements))
+      .filter((statements) => !HAS_LIMITS.test(statements))
+    expect(unlimited, 'pass retryForMs and timeoutMs').toEqual([])
+  },
+)
 
 test('no sample calls a function that Node 20 lacks', async () => {
   const newer = /\b(Promise\.(withResolvers|try)|(Map|Object)\.groupBy|Array\.fromAsync)\b/g

@@ -5,8 +5,8 @@ import { testPostgres } from '../../src/entries/testing.ts'
 import { codeBlocks, programOf, readPage, runProgram, toldOutput } from './page.ts'
 import { onDirectory } from './program-pages.ts'
 
-test('the CI script of the saga guide passes a patched change, and exits with 1 for an unguarded one', async () => {
-  const { code } = codeBlocks(await readPage('docs/guides/sagas.md')).find((block) =>
+test('the CI script of the saga reference passes a patched change, and exits with 1 for an unguarded one', async () => {
+  const { code } = codeBlocks(await readPage('docs/reference/saga-deploys.md')).find((block) =>
     block.code.startsWith('// check-replay.mjs'),
   )!
   await using server = await testPostgres()

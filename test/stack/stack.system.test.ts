@@ -20,9 +20,7 @@ const versionsOf = (name: string): string[] => [
 
 test('the installation page lists exactly the versions that are tested', async () => {
   const page = await readPage('docs/start/install.md')
-  const rows = [
-    ...page.matchAll(/^\| \[(.+?)\]\(\.\.\/guides\/(?:web-frameworks|runtimes)\.md.*?\) \| (.+?) \|/gm),
-  ]
+  const rows = [...page.matchAll(/^\| \[(.+?)\]\(.+?\) \| (\d.+?) \|$/gm)]
   expect(Object.fromEntries(rows.map(([, name, versions]) => [name, versions]))).toEqual(
     Object.fromEntries(stacks.map(({ name }) => [name, versionsOf(name).join(', ')])),
   )

@@ -28,12 +28,10 @@ export interface Stack {
 
 const NODE_TYPES = '@types/node@24.19.5'
 
-const frameworkGuide = (section: string): Guide => ({ page: 'docs/guides/web-frameworks.md', section })
-
 const web = (name: string, version: string, ...more: readonly string[]): Stack => ({
   name,
   version,
-  guide: frameworkGuide(name),
+  guide: { page: 'docs/guides/web-frameworks.md', section: name },
   packages: [`${name.toLowerCase()}@${version}`, NODE_TYPES, ...more],
   type: 'module',
   scenario: webServer(name.toLowerCase()),
@@ -48,7 +46,7 @@ const next = (version: string, variant: string, scenario: Scenario): Stack => ({
   name: 'Next.js',
   version,
   variant,
-  guide: frameworkGuide('Next.js'),
+  guide: { page: 'docs/guides/nextjs.md' },
   packages: [
     `next@${version}`,
     'react@19.3.1',
@@ -63,7 +61,7 @@ const next = (version: string, variant: string, scenario: Scenario): Stack => ({
 const nest = (version: string, jest: string, ...more: readonly string[]): Stack => ({
   name: 'NestJS',
   version,
-  guide: frameworkGuide('NestJS'),
+  guide: { page: 'docs/guides/nestjs.md' },
   packages: [
     ...['common', 'core', 'platform-express', 'testing'].map((name) => `@nestjs/${name}@${version}`),
     'jest@30.5.2',
@@ -78,7 +76,7 @@ const nest = (version: string, jest: string, ...more: readonly string[]): Stack 
 const tool = (name: string, version: string, scenario: Scenario): Stack => ({
   name,
   version,
-  guide: { page: 'docs/guides/runtimes.md' },
+  guide: { page: 'docs/start/install.md', section: 'Bundlers and runtimes' },
   packages: [`${name.toLowerCase()}@${version}`],
   type: 'module',
   scenario,
