@@ -2,7 +2,7 @@
 export interface EventLoopShare {
   /**
    * If the current iteration of the event loop has used its time, queues `resume` for a later one and returns true.
-   * Call it before each unit of work, also after `resume`. Only the Node runtime has it: virtual time does not pass
+   * Call it before each unit of work, also after `resume`. The simulator lacks it, because its time does not pass
    * while code runs.
    */
   readonly deferIfBusy?: (resume: () => void) => boolean

@@ -28,6 +28,11 @@ export interface BlockRuntime
    */
   readonly backoffTimer?: Runtime['timer']
   /**
+   * Replaces the clock and the timers that measure the lag of the event loop, so that a virtual clock can skip idle time.
+   * They stand still while the process is idle, so their times cannot be compared with those of `clock`.
+   */
+  readonly lagProbe?: { readonly clock: { monotonicMs(): number }; readonly timer: Runtime['timer'] }
+  /**
    * Schedules optional writes, without keeping the process alive: statistics, and the end of an idle session.
    * Simulations and crash tests omit it to avoid those writes.
    */

@@ -34,7 +34,7 @@ export interface Interception {
 /** The process that a store belongs to. */
 export interface StoreOwner {
   /**
-   * Undefined while the process runs. If the process is paused, a promise that resolves when it resumes; if the process
+   * Undefined while the process runs. If the process is paused or computes, a promise that resolves when it resumes; if the process
    * is dead, a promise that never resolves.
    */
   readonly stopped: Promise<void> | undefined

@@ -5,11 +5,13 @@ import { nodeFetch } from '../../runtime/node/node-fetch.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { SpanDescriptor } from '../../tracing/in-span.ts'
+import { LagProbe } from './lag-probe.ts'
 import { ProcessStore, type StoreOwner } from './process-store.ts'
 import { beginVirtualWait } from './running-code.ts'
 import { ProcessPool } from './sql/process-pool.ts'
 import type { TestWorld } from './test-world.ts'
 import { withClock } from './virtual-date.ts'
+import { VirtualEventLoop } from './virtual-event-loop.ts'
 
 export interface ProcessOptions {
   readonly name: string
@@ -21,7 +23,7 @@ export interface ProcessOptions {
   readonly onHandler?: (handler: SpanDescriptor) => () => void
 }
 
-/** A simulated process of the application: a runtime and a connection to the store, which can be paused or killed. */
+/** A simulated process of the application: a runtime and a connection to the store, which can compute, be paused or be killed. */
 export class TestProcess implements StoreOwner {
   readonly runtime: BlockRuntime
   readonly store: ProcessStore
@@ -30,22 +32,29 @@ export class TestProcess implements StoreOwner {
   readonly onRequest: StoreOwner['onRequest']
   readonly onWait: StoreOwner['onWait']
   readonly #world: TestWorld
+  readonly #loop: VirtualEventLoop
+  readonly #lagProbe: LagProbe
   #stop: Resolvers<void> | undefined
   #isDead = false
 
   constructor(world: TestWorld, { name, logger, intercept, onRequest, onWait, onHandler }: ProcessOptions) {
     const { clock } = world
+    const loop = new VirtualEventLoop(clock, {
+      paused: () => this.#stop?.promise,
+      pinLeases: () => this.#pinLeases(),
+      unpinLeases: () => this.#unpinLeases(),
+    })
     const whenRunning = (fire: () => void) => (): void => {
       if (this.#stop === undefined) withClock(clock, fire)
       else void this.#stop.promise.then(whenRunning(fire))
     }
     /**
-     * Creates a timer whose callback is held back while the process is paused. It can still be cancelled after it has
+     * Creates a timer whose callback is held back while the process is paused or computes. It can still be cancelled after it has
      * become due, until the callback runs.
      */
     const timerOf = (start: (fire: () => void) => Timer, fire: () => void): Timer => {
       let isCancelled = false
-      const timer = start(whenRunning(() => void (isCancelled || fire())))
+      const timer = start(() => loop.runTimer(whenRunning(() => void (isCancelled || fire()))))
       return {
         cancel: () => {
           isCancelled = true
@@ -53,7 +62,12 @@ export class TestProcess implements StoreOwner {
         },
       }
     }
+    const monotonicMs = (): number => loop.nowMs - world.startMs
+    const timer: BlockRuntime['timer'] = (delayMs, fire) =>
+      timerOf((own) => clock.timer(loop.aheadMs + delayMs, own), fire)
     this.#world = world
+    this.#loop = loop
+    this.#lagProbe = new LagProbe({ nowMs: monotonicMs, timer })
     this.intercept = intercept
     this.onRequest = onRequest
     this.onWait = onWait
@@ -64,13 +78,15 @@ export class TestProcess implements StoreOwner {
       logger,
       fetch: nodeFetch,
       random: new SeededRandom(world.random.integer(0, 2 ** 31)),
-      clock: { wallMs: () => clock.nowMs, monotonicMs: () => clock.nowMs - world.startMs },
-      timer: (delayMs, fire) => timerOf((own) => clock.timer(delayMs, own), fire),
+      clock: { wallMs: () => loop.nowMs, monotonicMs },
+      timer,
+      lagProbe: this.#lagProbe,
+      deferIfBusy: loop.deferIfBusy,
       pollTimer: (delayMs, fire, dueInMs, isBackground) => {
         // A handler that happens to start a cleanup does not wait for it.
         const endWait = isBackground ? () => {} : beginVirtualWait()
-        const timer = timerOf(
-          (own) => clock.pollTimer(delayMs, own, dueInMs),
+        const poll = timerOf(
+          (own) => clock.pollTimer(loop.aheadMs + delayMs, own, loop.aheadMs + dueInMs),
           () => {
             endWait()
             fire()
@@ -79,18 +95,20 @@ export class TestProcess implements StoreOwner {
         return {
           cancel: () => {
             endWait()
-            timer.cancel()
+            poll.cancel()
           },
         }
       },
       backoffTimer: (_delayMs, fire) => timerOf((own) => clock.timer(0, own), fire),
-      soon: (run) => clock.soon(whenRunning(run)),
+      // In Node, a quiet callback is part of the current iteration of the event loop.
+      soon: (run, isQuiet) =>
+        clock.soon(isQuiet ? whenRunning(run) : () => loop.runImmediate(whenRunning(run))),
       observeHandler: async (handler, run) => {
         while (this.#stop !== undefined) await this.#stop.promise
         const ended = onHandler?.(handler)
         try {
           return await withClock(clock, () =>
-            world.running.track(run, () => this.#stop !== undefined, handler),
+            world.running.track(run, () => this.stopped !== undefined, handler),
           )
         } finally {
           ended?.()
@@ -100,7 +118,7 @@ export class TestProcess implements StoreOwner {
   }
 
   get stopped(): Promise<void> | undefined {
-    return this.#stop?.promise
+    return this.#stop?.promise ?? this.#loop.blocked
   }
 
   get isDead(): boolean {
@@ -120,6 +138,15 @@ export class TestProcess implements StoreOwner {
     this.onWait?.('sleep')
     const endWait = beginVirtualWait()
     return new Promise<void>((resolve) => void this.runtime.timer(delayMs, resolve)).finally(endWait)
+  }
+
+  /**
+   * Blocks the event loop of the process for this much virtual time, as synchronous code does. It returns at once:
+   * `runtime.clock` then shows the later time, but `Date` shows that of the other processes.
+   */
+  compute(durationMs: number): void {
+    this.#lagProbe.expect(durationMs)
+    this.#loop.compute(durationMs)
   }
 
   /** Like `sleep`, but resolves only once nothing else is ready to run at that time. */
@@ -146,7 +173,7 @@ export class TestProcess implements StoreOwner {
 
   pause(): void {
     this.#stop ??= withResolvers()
-    for (const lease of this.store.leases) lease.unpin(false)
+    this.#unpinLeases()
   }
 
   /**
@@ -159,7 +186,15 @@ export class TestProcess implements StoreOwner {
     this.#stop = undefined
     stop?.resolve()
     this.runtime.timer(1, () => {
-      for (const lease of [...this.store.leases]) lease.pin()
+      if (!this.#loop.isBusy) this.#pinLeases()
     })
+  }
+
+  #pinLeases(): void {
+    for (const lease of [...this.store.leases]) lease.pin()
+  }
+
+  #unpinLeases(): void {
+    for (const lease of this.store.leases) lease.unpin(false)
   }
 }
