@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { pageOf } from './source-pages.ts'
 
 /** Each removed page, and the file or section that has its text now. Both are relative to the root. */
-export const MOVED_PAGES: Readonly<Record<string, string>> = {
+const MOVED_PAGES: Readonly<Record<string, string>> = {
   'docs/internals/decisions/0001-storage.md': 'src/cluster/storage/DESIGN.md',
   'docs/internals/decisions/0002-raft-choices.md':
     'src/protocols/raft/DESIGN.md#choices-that-the-papers-leave-open',

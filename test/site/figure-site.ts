@@ -54,7 +54,8 @@ async function build(root: string): Promise<void> {
     join(root, '.vitepress/config.ts'),
     `import site from '../../../config.ts'
     const plugins = site.vite.plugins.filter(({ name }) => name !== 'llms-text')
-    export default { ...site, ...${JSON.stringify(overrides)}, vite: { ...site.vite, plugins } }`,
+    // The targets of the redirects are not among these pages.
+    export default { ...site, ...${JSON.stringify(overrides)}, buildEnd: undefined, vite: { ...site.vite, plugins } }`,
   )
   const program = `import { ensureInstalled } from '../bin/install.js'
     ensureInstalled(process.cwd())
