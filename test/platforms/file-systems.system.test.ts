@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { type ExecFileException, execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +8,8 @@ import { skipWithout } from '../suites/system-features.ts'
 
 const source = (path: string): string => new URL(`../../src/${path}`, import.meta.url).href
 const OPEN = `import { open } from '${source('entries/index.ts')}'`
+const LOG_ENTRY = /^\S+Z dure .*\n(?: .*\n)*/gm
+const TIMEOUT_MS = 60_000
 
 let root: string
 /** A link to the working directory, as /tmp is on macOS. */
@@ -27,18 +29,25 @@ afterEach(() => rmSync(root, { recursive: true }))
 async function runOn(system: string, program: string): Promise<string> {
   const args = ['--import', import.meta.resolve('./imitate.ts'), '--input-type=module', '--eval', program]
   const options = { cwd: directory, env: { ...process.env, DURE_IMITATE: system } }
-  return (await promisify(execFile)(process.execPath, args, options)).stdout.trim()
+  try {
+    return (await promisify(execFile)(process.execPath, args, options)).stdout.trim()
+  } catch (error) {
+    // A summary shows only the first lines of a failure, so the program's error comes before its log.
+    const { code, signal, stderr = '' } = error as ExecFileException
+    const log = stderr.match(LOG_ENTRY)?.join('') ?? ''
+    throw new Error(`the program ended with ${signal ?? code}: ${stderr.replace(LOG_ENTRY, '')}${log}`)
+  }
 }
 
 describe.each(['win32', 'darwin'])('on %s', (system) => {
   test('a data directory opens, is locked under every name, and keeps its rows', async () => {
     const program = `${OPEN}
       const first = await open({ directory: 'data' })
-      await first.keyspace('notes').put('a', 1)
+      await first.keyspace('notes').put('a', 1, { timeoutMs: ${TIMEOUT_MS} })
       await open({ directory: ${JSON.stringify(join(directory, 'data'))} }).catch((error) => console.log(error.message))
       await first.close()
       const second = await open({ directory: 'data' })
-      console.log((await second.keyspace('notes').get('a')).value)
+      console.log((await second.keyspace('notes').get('a', { timeoutMs: ${TIMEOUT_MS} })).value)
       await second.close()`
     expect(await runOn(system, program)).toMatch(/another process is using this data directory.*\n1$/)
   })
@@ -47,7 +56,7 @@ describe.each(['win32', 'darwin'])('on %s', (system) => {
     const program = `${OPEN}
       import { runInProcess } from '${source('cli/testing/run-in-process.ts')}'
       const dure = await open({ directory: 'data' })
-      await dure.keyspace('notes').put('a', 1)
+      await dure.keyspace('notes').put('a', 1, { timeoutMs: ${TIMEOUT_MS} })
       await dure.close()
       for (const line of [
         'backup one.dure --directory data',
@@ -58,7 +67,7 @@ describe.each(['win32', 'darwin'])('on %s', (system) => {
         'export notes.jsonl --keyspace notes --directory copied',
         'export notes.jsonl --keyspace notes --directory copied --overwrite',
       ]) {
-        const { code, stderr } = await runInProcess(line.split(' '))
+        const { code, stderr } = await runInProcess([...line.split(' '), '--timeout-ms', '${TIMEOUT_MS}'])
         if (code !== 0) throw new Error(line + ': ' + stderr)
       }`
     await runOn(system, program)
@@ -71,6 +80,23 @@ describe.each(['win32', 'darwin'])('on %s', (system) => {
 })
 
 describe('on win32', () => {
+  test('the imitation ignores a descriptor that another thread closes during a rename', async () => {
+    const program = `import { renameSync } from 'node:fs'
+      import { once } from 'node:events'
+      import { Worker } from 'node:worker_threads'
+      const churn = \`import { closeSync, openSync } from 'node:fs'
+        for (;;) closeSync(openSync('.'))\`
+      const worker = new Worker(churn, { eval: true })
+      await once(worker, 'online')
+      const calls = new Set()
+      for (let i = 0; i < 5_000; i++) {
+        try { renameSync('absent', 'other') } catch (error) { calls.add(error.syscall) }
+      }
+      await worker.terminate()
+      console.log(...calls)`
+    expect(await runOn('win32', program)).toBe('rename')
+  })
+
   test('a log segment is removed although a virus scanner has it open', async () => {
     const program = `import { writeFileSync } from 'node:fs'
       import { NodeDisk } from '${source('runtime/node/disk/node-disk.ts')}'

@@ -10,11 +10,21 @@ type Rule = (first: string, second: string) => string | false
 
 const { existsSync, fstatSync, lstatSync, readdirSync, readFileSync, readlinkSync, statSync } = fs
 
+/** The file behind a descriptor. Undefined if another thread has closed the descriptor since it was listed. */
+function pathOf(descriptor: string): string | undefined {
+  try {
+    return readlinkSync(`/proc/self/fd/${descriptor}`)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
 /** Whether this process holds the file open, or any file below it. */
 function isOpen(path: string): boolean {
   return readdirSync('/proc/self/fd')
-    .map((descriptor) => `/proc/self/fd/${descriptor}`)
-    .some((link) => existsSync(link) && `${readlinkSync(link)}/`.startsWith(`${resolve(path)}/`))
+    .map(pathOf)
+    .some((held) => held !== undefined && `${held}/`.startsWith(`${resolve(path)}/`))
 }
 
 const isReadOnly = (descriptor: string): boolean =>
@@ -24,12 +34,14 @@ const scanned = new Set<string>()
 
 /** A virus scanner has each file open at the first attempt to rename or remove it. */
 function isBeingScanned(path: string): boolean {
-  if (!existsSync(path) || lstatSync(path).isSymbolicLink() || scanned.has(path)) return false
+  const found = lstatSync(path, { throwIfNoEntry: false })
+  if (found === undefined || found.isSymbolicLink() || scanned.has(path)) return false
   scanned.add(path)
   return true
 }
 
-const isDirectory = (path: string): boolean => existsSync(path) && statSync(path).isDirectory()
+const isDirectory = (path: string): boolean =>
+  statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
 
 const reservedName: Rule = (path) => /[<>:"|?*]|\/(con|prn|aux|nul)(\.|\/|$)/i.test(path) && 'ENOENT'
 
