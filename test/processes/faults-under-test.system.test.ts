@@ -5,14 +5,22 @@ import { ProcessCluster } from '../../src/proof/clusters/processes/process-clust
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { SeededRandom } from '../../src/runtime/seeded-random.ts'
 
-const WAIT_MS_MAX = 20_000
+const WAIT_MS_MAX = 60_000
+
+/** `leader()` gives up before an election can end, and a busy machine can cause an election at any time. */
+const leaderOf = (cluster: ProcessesUnderTest): Promise<string> =>
+  waitFor('a leader', WAIT_MS_MAX, () => cluster.leader())
 
 describe("fault injection in Dure's own processes", () => {
   test('a one-way partition deposes the leader, and healing it also reaches nodes that were paused or down', async () => {
     await using processes = await ProcessCluster.start({ nodeCount: 3 })
     const cluster = new ProcessesUnderTest(processes, new SeededRandom(1))
-    const leader = (await cluster.leader())!
-    const { term } = await processes.status(Number(leader))
+    // The term must be one in which this node led, or its successor may have been elected already.
+    const { leader, term } = await waitFor('a leader and its term', WAIT_MS_MAX, async () => {
+      const leader = await leaderOf(cluster)
+      const { state, term } = await processes.status(Number(leader))
+      return state === 'leader' ? { leader, term } : undefined
+    })
     const others = cluster.nodes.filter((node) => node !== leader)
     // A one-way partition: the node's messages are dropped, but it receives those of the others.
     await cluster.cut(others.map((to) => ({ from: leader, to })))
@@ -70,7 +78,7 @@ describe("fault injection in Dure's own processes", () => {
     expect(cluster.nodes).toEqual([...left, '4'])
     expect(await cluster.addMember()).toBe('nobody')
     const voters = await waitFor('three voters', WAIT_MS_MAX, async () => {
-      const { members } = await processes.status(Number((await cluster.leader())!))
+      const { members } = await processes.status(Number(await leaderOf(cluster)))
       const found = members.filter(({ role }) => role === 'voter').map(({ node_id }) => String(node_id))
       return found.length === 3 ? found : undefined
     })
