@@ -19,7 +19,7 @@ beforeAll(async () => {
     await dure.close()
     rmSync(directory, { recursive: true, force: true })
   }
-}, 60_000)
+})
 
 /**
  * Expects that no more than a quarter of `count` items are handled between two turns of a timer. Each item computes for
@@ -51,7 +51,6 @@ async function putRows(prefix: string): Promise<void> {
 
 test.for(['before', 'after'])(
   'a backlog of events whose handler computes %s an await lets timers run',
-  { timeout: 120_000 },
   async (when) => {
     const orders = dure.topic<number>(when, { key: (id) => `k${id % 500}` })
     await Promise.all(range(2_000).map((id) => orders.publish(id, PATIENT)))
@@ -64,13 +63,13 @@ test.for(['before', 'after'])(
   },
 )
 
-test('a backlog of jobs lets timers run', { timeout: 120_000 }, async () => {
+test('a backlog of jobs lets timers run', async () => {
   const queue = dure.queue<number>('mails')
   await queue.addMany(range(1_000), PATIENT)
   await expectTimersToRun(1_000, (handle) => queue.work(handle, { concurrency: 10 }))
 })
 
-test('a backlog of sagas lets timers run', { timeout: 120_000 }, async () => {
+test('a backlog of sagas lets timers run', async () => {
   let step = (): void => {}
   const saga = dure.saga<number>('checkout', (steps) => steps.step('charge', () => step()))
   await Promise.all(range(200).map((id) => saga.start(id, { id: `order-${id}`, ...PATIENT })))
@@ -80,15 +79,15 @@ test('a backlog of sagas lets timers run', { timeout: 120_000 }, async () => {
   })
 })
 
-test('a long range lets timers run', { timeout: 120_000 }, async () => {
+test('a long range lets timers run', async () => {
   await putRows('range/')
   await expectTimersToRun(ROWS, async (handle) => {
-    for await (const _ of dure.store.range(prefixRange(utf8('range/')))) handle()
+    for await (const _ of dure.store.range(prefixRange(utf8('range/')), PATIENT)) handle()
   })
 })
 
-test('a watch that is far behind lets timers run', { timeout: 120_000 }, async () => {
-  const from = await dure.store.cursor()
+test('a watch that is far behind lets timers run', async () => {
+  const from = await dure.store.cursor(PATIENT)
   await putRows('watch/')
   await expectTimersToRun(ROWS, async (handle) => {
     let count = 0

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { TestCluster } from '../../src/cli/testing/command-line.ts'
 import { readClusterFile } from '../../src/cluster/local/cluster-file.ts'
 import { addressesOf, type NodeAddress } from '../../src/cluster/local/layout.ts'
@@ -21,7 +21,7 @@ beforeAll(async () => {
   path = await SlowPath.to(nodes[2]!.peer)
   cluster.environment.NODE_OPTIONS = path.nodeOptions
   await cluster.up()
-}, 120_000)
+})
 afterAll(async () => {
   await cluster.dispose()
   path[Symbol.dispose]()
@@ -30,9 +30,7 @@ afterAll(async () => {
 const strictCode = async () => (await cluster.run('status', '--strict')).code
 const pids = async () => (await askSupervisor(cluster.directory, { command: 'nodes' })).map(({ pid }) => pid)
 
-test('a node that is far behind is not ready, fails status --strict, and holds up a rolling restart', {
-  timeout: 300_000,
-}, async () => {
+test('a node that is far behind is not ready, fails status --strict, and holds up a rolling restart', async () => {
   await expect.poll(strictCode, PATIENT).toBe(0)
   await cluster.run('kill', '3')
   await using dure = await open({ connect: nodes.slice(0, 2).map(({ peer }) => peer) })
@@ -65,9 +63,17 @@ test('a node that is far behind is not ready, fails status --strict, and holds u
   await expect.poll(strictCode, PATIENT).toBe(0)
 })
 
-test('dure start returns once the node has caught up', { timeout: 120_000 }, async () => {
+test('dure start returns once the node has caught up', async () => {
   await cluster.run('kill', '2')
+  // `start` does not wait during an election, which the kill causes if node 2 was the leader.
+  await expect.poll(async () => (await cluster.run('status')).code, PATIENT).toBe(0)
   await cluster.run('start', '2')
   expect((await fetch(`http://${nodes[1]!.http}/readyz`)).status).toBe(200)
-  expect(await strictCode()).toBe(0)
+  // `status` gives each node one second, so only a result in which all have responded is conclusive.
+  const { code } = await vi.waitFor(async () => {
+    const ran = await cluster.run('status', '--strict', '--json')
+    expect(JSON.parse(ran.stdout).nodes).not.toContainEqual(expect.objectContaining({ status: null }))
+    return ran
+  }, PATIENT)
+  expect(code).toBe(0)
 })

@@ -17,10 +17,12 @@ const tablesBytes = (directory: string): number =>
     0,
   )
 
-/** Stores 120 MB, and deletes all but one row. */
-async function growAndDelete(dure: Dure): Promise<void> {
+/** Stores 120 MB in the tables of `directory`, and deletes all but one row. */
+async function growAndDelete(dure: Dure, directory: string): Promise<void> {
   const rows = dure.keyspace('rows')
   for (let i = 0; i < 240; i++) await rows.put(`k${i}`, 'x'.repeat(MB / 2), CALL)
+  // A row that is deleted before its flush never reaches the tables.
+  await expect.poll(() => tablesBytes(directory), { timeout: 120_000 }).toBeGreaterThan(90 * MB)
   for (let i = 0; i < 240; i++) await rows.delete(`k${i}`, CALL)
   await rows.put('kept', 1, CALL)
 }
@@ -28,7 +30,7 @@ async function growAndDelete(dure: Dure): Promise<void> {
 test('a node that replaces another stores only the rows that exist', async () => {
   await using cluster = await ProcessCluster.start({ nodeCount: 1 })
   const dure = await open({ connect: cluster.addresses })
-  await growAndDelete(dure).finally(() => dure.close())
+  await growAndDelete(dure, cluster.directoryOf(1)).finally(() => dure.close())
   const { node, peerAddress } = await cluster.prepareNode()
   const member = async (...args: string[]) => {
     const { code, stderr } = await runInProcess(
@@ -47,24 +49,24 @@ test('a node that replaces another stores only the rows that exist', async () =>
   expect(tablesBytes(cluster.directoryOf(1))).toBeGreaterThan(90 * MB)
   // A snapshot includes the 32 MiB of recent changes that watches may read.
   expect(tablesBytes(cluster.directoryOf(node))).toBeLessThan(40 * MB)
-}, 180_000)
+})
 
 test('a directory that is restored from a backup stores only the rows that exist', async () => {
   const root = mkdtempSync(join(tmpdir(), 'dure-disk-space-'))
   onTestFinished(() => rmSync(root, { recursive: true, force: true }))
   const [data, file, smaller] = [join(root, 'data'), join(root, 'snapshot.dure'), join(root, 'smaller')]
   const dure = await open({ directory: data })
-  await growAndDelete(dure).finally(() => dure.close())
+  await growAndDelete(dure, data).finally(() => dure.close())
   for (const args of [
     ['backup', file, '--directory', data],
     ['restore', file, '--into', smaller, '--embedded'],
   ]) {
-    const { code, stderr } = await runInProcess(args)
+    const { code, stderr } = await runInProcess([...args, '--timeout-ms', '60000'])
     expect(code, stderr).toBe(0)
   }
 
   await using restored = await open({ directory: smaller })
-  expect(await restored.keyspace('rows').get('kept')).toMatchObject({ value: 1 })
+  expect(await restored.keyspace('rows').get('kept', CALL)).toMatchObject({ value: 1 })
   expect(tablesBytes(data)).toBeGreaterThan(90 * MB)
   expect(tablesBytes(smaller)).toBeLessThan(2 * MB)
-}, 180_000)
+})
