@@ -31,6 +31,7 @@ import { validateLevel, validateTransactionShape } from '../../ports/key-value/v
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
+import { type AdmittedKind, admit } from '../core/admission/admit.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
@@ -42,6 +43,7 @@ import { IndexedWrites } from './indexes/indexed-writes.ts'
 import { KeyspaceIndex } from './indexes/keyspace-index.ts'
 import { declaredIndexOf, dropUndeclaredIndex, openIndexes } from './indexes/open-indexes.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
+import { keyspaceReads, keyspaceWrites } from './keyspace-calls.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import {
   checkWatchRange,
@@ -104,6 +106,8 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   readonly #schema: StandardSchema<Value> | undefined
   readonly #consistency: ReadLevel | undefined
   readonly #context: BlockContext | undefined
+  readonly #readKind: AdmittedKind
+  readonly #writeKind: AdmittedKind
   readonly #indexes: IndexSet | undefined
   /** The target of writes: the store itself, or a wrapper that also updates the indexes if the keyspace has any. */
   readonly #writes: Pick<KeyValueStore, 'put' | 'delete' | 'commit'>
@@ -129,6 +133,8 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     validateLevel(this.#consistency)
     requireGuarantee(store.guarantees, { read: this.#consistency === 'eventual' ? 'eventual' : 'strong' })
     this.#context = context
+    this.#readKind = keyspaceReads(name)
+    this.#writeKind = keyspaceWrites(name)
     this.#indexes =
       options.indexes === undefined
         ? undefined
@@ -146,9 +152,10 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
 
   async get(key: string, options?: ReadOptions): Promise<Entry<Value>> {
     if (options !== undefined) checkNames('the options', options, readNames)
-    const stored = await this.#inSpan('get', () =>
-      this.#store.get(this.#key(key), this.#readOptions(options)),
-    )
+    const stored = await this.#inSpan('get', () => {
+      const encoded = this.#key(key)
+      return this.#admit(this.#readKind, this.#readOptions(options), (left) => this.#store.get(encoded, left))
+    })
     return decodeEntry(stored, (bytes) => this.#decodeOrThrow(key, bytes))
   }
 
@@ -168,7 +175,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const names = [...keys]
     const encoded = names.map((key) => this.#key(key))
     const found = await this.#inSpan('getMany', () =>
-      getEach(this.#store, encoded, this.#readOptions(options)),
+      this.#admit(this.#readKind, this.#readOptions(options), (left) => getEach(this.#store, encoded, left)),
     )
     return Promise.all(
       found.map((stored, i) => decodeEntry(stored, (bytes) => this.#decodeOrThrow(names[i]!, bytes))),
@@ -188,7 +195,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
     const bytes = await this.#codec.encode(value as Value)
-    return this.#inSpan('put', () => this.#writes.put(stored, bytes, call))
+    return this.#inSpan('put', () =>
+      this.#admit(this.#writeKind, call, (left) => this.#writes.put(stored, bytes, left)),
+    )
   }
 
   /**
@@ -227,13 +236,21 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     }
     const recorded = new RecordedChanges()
     change(recorded)
-    return this.#inSpan('update', () =>
-      this.#store.update!(this.#key(key), recorded.changes, this.#writeOptions(options)),
-    )
+    return this.#inSpan('update', () => {
+      const stored = this.#key(key)
+      return this.#admit(this.#writeKind, this.#writeOptions(options), (left) =>
+        this.#store.update!(stored, recorded.changes, left),
+      )
+    })
   }
 
   async delete(key: string, options?: WriteOptions & KeyspaceJoinOptions): Promise<Deleted> {
-    const write = (): Promise<Deleted> => this.#writes.delete(this.#key(key), this.#writeOptions(options))
+    const write = (): Promise<Deleted> => {
+      const stored = this.#key(key)
+      return this.#admit(this.#writeKind, this.#writeOptions(options), (left) =>
+        this.#writes.delete(stored, left),
+      )
+    }
     return this.#inFlight('keyspace.delete', this.#inSpan('delete', write))
   }
 
@@ -386,7 +403,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
       operations: await Promise.all(changes.operations.map((operation) => this.#operation(operation))),
     }
-    return this.#inSpan('commit', () => this.#writes.commit(transaction, call))
+    return this.#inSpan('commit', () =>
+      this.#admit(this.#writeKind, call, (left) => this.#writes.commit(transaction, left)),
+    )
   }
 
   get [internal](): KeyspaceHandle<Value> {
@@ -421,6 +440,14 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   /** Adds a span to the current trace. A single read or write does not start a trace. */
   #inFlight<Result>(name: string, call: Promise<Result>): Promise<Result> {
     return this.#context === undefined ? call : inFlight(this.#context, name, call)
+  }
+
+  #admit<Options extends CallOptions | undefined, Result>(
+    kind: AdmittedKind,
+    options: Options,
+    send: (options: Options) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#context === undefined ? send(options) : admit(this.#context, kind, options, send)
   }
 
   #inSpan<Result>(verb: string, run: () => Promise<Result>): Promise<Result> {

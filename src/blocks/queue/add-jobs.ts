@@ -5,6 +5,9 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { keepsCommitOrder } from '../../ports/key-value/pipelining.ts'
 import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
+import { admit } from '../core/admission/admit.ts'
+import type { CallKind } from '../core/admission/call-queue.ts'
+import { commitInBurst } from '../core/admission/commit-in-burst.ts'
 import { countThatFits, withoutRepeats } from '../core/rows/commit-size.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import { Creations, commitsOf } from '../transaction/creations.ts'
@@ -20,14 +23,20 @@ const COMMITS_IN_FLIGHT = 16
 /** Commits in flight together must fit into one request, so that they end together, and within the timeout of each. */
 const BYTES_IN_FLIGHT = 256 << 10
 
+export const ADDS: CallKind = { name: 'adds', advice: 'add the jobs together with addMany', requests: 1 }
+
 /** The jobs that were not added, each with the id of the job that has its key. */
 export type Duplicates = ReadonlyMap<NewJob, string>
 
-/** Adds the jobs in as few commits as possible. Of several with the same key, only the first is added. */
+/**
+ * Adds the jobs in as few commits as possible. Of several with the same key, only the first is added. In a burst each commit
+ * waits behind earlier adds, unless the caller has passed `admit` already.
+ */
 export async function addJobs(
   ref: QueueRef,
   jobs: readonly NewJob[],
   call: CallOptions,
+  { isAdmitted = false } = {},
 ): Promise<Duplicates> {
   const firsts = new Map<string, NewJob>()
   const repeats = new Map<NewJob, NewJob>()
@@ -40,7 +49,9 @@ export async function addJobs(
   const duplicates = new Map<NewJob, string>()
   let addedCount = 0
   const add = async (batch: readonly NewJob[]): Promise<void> => {
-    await (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, call)
+    const send = (options: CallOptions): Promise<void> =>
+      (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, options)
+    await (isAdmitted ? send(call) : admit(ref.context, ADDS, call, send))
     addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
   }
   try {
@@ -84,7 +95,12 @@ async function addBatch(
   for (let batch = all; batch.length > 0; batch = batch.filter((job) => !duplicates.has(job))) {
     const keyed = batch.filter(({ unused }) => unused !== undefined)
     const comparisons = keyed.map(({ unused }) => unused!)
-    const result = await ref.context.store.commit({ comparisons, operations: operationsOf(batch) }, call)
+    const result = await commitInBurst(
+      ref.context,
+      ADDS,
+      { comparisons, operations: operationsOf(batch) },
+      call,
+    )
     if (result.committed) return
     const refused = keyed.filter((_, at) => result.found[at] !== absent)
     const owners = await Promise.all(

@@ -3,6 +3,8 @@ import { toJson } from '../../foundation/json/to-json.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
+import type { CallKind } from '../core/admission/call-queue.ts'
+import { commitInBurst } from '../core/admission/commit-in-burst.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { keyScopes, resolvedId, scopedId } from '../core/key-scope.ts'
 import { logOf } from '../core/monitor.ts'
@@ -19,6 +21,12 @@ import { checkDataSize } from './storage/journal.ts'
 import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
 import { enqueueSaga, jobOfSaga } from './storage/saga-queues.ts'
 import { checkSagaId, type Parent, type RunRecord, rowKey } from './storage/saga-rows.ts'
+
+export const STARTS: CallKind = {
+  name: 'saga starts',
+  advice: 'start several in one transaction with tx.start',
+  requests: 1,
+}
 
 /** The part of a saga's definition that is needed to start it. */
 export interface SagaType {
@@ -164,12 +172,12 @@ export function asJob(saga: string, { id, run, unused, operations }: SagaStart, 
  * the caller has lost the claim that it passed as `holding`.
  */
 export async function startSaga(
-  { store }: BlockContext,
+  context: BlockContext,
   { unused, operations }: SagaStart,
   { holding, ...call }: CallOptions & { readonly holding?: Comparison },
 ): Promise<boolean | undefined> {
   const comparisons = [unused, ...(holding === undefined ? [] : [holding])]
-  const result = await store.commit({ comparisons, operations }, call)
+  const result = await commitInBurst(context, STARTS, { comparisons, operations }, call)
   if (result.committed) return false
   return result.found[0] === absent ? undefined : true
 }

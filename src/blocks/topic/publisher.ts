@@ -1,10 +1,13 @@
+import { Queue } from '../../foundation/collections/queue.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
 import { headerBytes } from '../../ports/event-log/headers.ts'
 import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { aborted, type BlockRuntime } from '../core/block-context.ts'
+import { admit } from '../core/admission/admit.ts'
+import type { CallKind } from '../core/admission/call-queue.ts'
+import { aborted, type BlockContext, type BlockRuntime } from '../core/block-context.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
 import { type KeyedEvent, StoredEventLog } from './stored-log/stored-event-log.ts'
 
@@ -20,6 +23,12 @@ const TIMEOUT_MS = 5_000
 /** How long the default timeout is extended while a quota delays appends. Kafka's Java client waits as long. */
 const THROTTLED_TIMEOUT_MS = 120_000
 
+const PUBLISHES: CallKind = {
+  name: 'publishes',
+  advice: 'publish several in one transaction with tx.publish',
+  requests: 1,
+}
+
 export interface PublishOptions extends CallOptions {
   /** Deduplicates the event: all calls with the same key within 24 hours publish a single event. */
   readonly idempotencyKey?: string
@@ -30,7 +39,7 @@ export interface PublishOptions extends CallOptions {
 interface PendingEvent extends KeyedEvent {
   readonly resolve: (appended: EventPlace) => void
   readonly reject: (error: unknown) => void
-  isSent: boolean
+  state: 'waiting' | 'sent' | 'cancelled'
 }
 
 /**
@@ -38,15 +47,17 @@ interface PendingEvent extends KeyedEvent {
  * A log with `enqueue` keeps the order and batches by itself, so its appends overlap.
  */
 export class Publisher {
+  readonly #context: BlockContext
   readonly #runtime: BlockRuntime
   readonly #log: EventLog
   readonly #topic: string
-  #pending: PendingEvent[] = []
+  readonly #pending = new Queue<PendingEvent>()
   #isSending = false
 
-  constructor(runtime: BlockRuntime, log: EventLog, topic: string) {
-    this.#runtime = runtime
-    this.#log = log
+  constructor(context: BlockContext & { readonly log: EventLog }, topic: string) {
+    this.#context = context
+    this.#runtime = context.runtime
+    this.#log = context.log
     this.#topic = topic
   }
 
@@ -54,15 +65,28 @@ export class Publisher {
    * Queues an event for the next append. It may reject with `timeout` or `aborted`; the error's `outcome` is `unknown`
    * if the event had already been sent.
    */
-  publish(event: NewEvent, { timeoutMs, signal }: CallOptions, idempotencyKey?: string): Promise<EventPlace> {
+  publish(event: NewEvent, call: CallOptions, idempotencyKey?: string): Promise<EventPlace> {
+    const publish = (left: CallOptions): Promise<EventPlace> => this.#publish(event, left, idempotencyKey)
+    // An external log limits its own requests, and its quotas extend the default timeout.
+    return this.#log instanceof StoredEventLog
+      ? admit(this.#context, PUBLISHES, call, publish)
+      : publish(call)
+  }
+
+  #publish(
+    event: NewEvent,
+    { timeoutMs, signal }: CallOptions,
+    idempotencyKey?: string,
+  ): Promise<EventPlace> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = withResolvers<EventPlace>()
-    const pending: PendingEvent = { event, idempotencyKey, resolve, reject, isSent: false }
+    const pending: PendingEvent = { event, idempotencyKey, resolve, reject, state: 'waiting' }
     this.#pending.push(pending)
     if (!this.#isSending) void this.#send()
     const cancel = (code: 'timeout' | 'aborted', message: string): void => {
-      this.#pending = this.#pending.filter((other) => other !== pending)
-      const outcome = pending.isSent ? 'unknown' : 'failed'
+      const outcome = pending.state === 'sent' ? 'unknown' : 'failed'
+      if (pending.state === 'waiting') pending.state = 'cancelled'
+      this.#dropCancelled()
       reject(new DureError(code, message, { outcome, retryable: code === 'timeout' }))
     }
     let waitedMs = timeoutMs ?? TIMEOUT_MS
@@ -74,7 +98,7 @@ export class Publisher {
         return
       }
       const reason = isThrottled ? ', because a quota of the broker delays this client' : ''
-      cancel('timeout', `the event was not published within ${waitedMs} ms${reason}`)
+      cancel('timeout', `the event was not published within ${Math.round(waitedMs)} ms${reason}`)
     }
     let timer = this.#runtime.timer(waitedMs, expire)
     const abort = (): void => cancel('aborted', 'the signal of this call was aborted')
@@ -89,7 +113,7 @@ export class Publisher {
     this.#isSending = true
     // Yield for one microtask, so that events that are published together share one append.
     await collectCurrentTick()
-    while (this.#pending.length > 0) {
+    while (this.#pending.size > 0) {
       const batch = this.#takeBatch()
       try {
         if (this.#log.enqueue !== undefined && batch[0]!.idempotencyKey === undefined) {
@@ -140,19 +164,25 @@ export class Publisher {
   /** Takes the next batch from the queue. Only a `StoredEventLog` can batch events that have idempotency keys. */
   #takeBatch(): readonly PendingEvent[] {
     let bytes = 0
-    let count = 0
     let keys = 0
-    for (const { event, idempotencyKey } of this.#pending) {
+    const batch: PendingEvent[] = []
+    for (let next = this.#pending.first; next !== undefined; next = this.#pending.first) {
+      const { event, idempotencyKey } = next
       bytes += event.data.length + headerBytes(event)
       if (idempotencyKey !== undefined) keys++
       const isAlone = idempotencyKey !== undefined && !(this.#log instanceof StoredEventLog)
-      if (count > 0 && (isAlone || count >= EVENTS_MAX || bytes > BYTES_MAX || keys > KEYS_MAX)) break
-      count++
+      const isFull = batch.length >= EVENTS_MAX || bytes > BYTES_MAX || keys > KEYS_MAX
+      if (batch.length > 0 && (isAlone || isFull)) break
+      next.state = 'sent'
+      batch.push(this.#pending.shift()!)
+      this.#dropCancelled()
       if (isAlone) break
     }
-    const batch = this.#pending.slice(0, count)
-    this.#pending = this.#pending.slice(count)
-    for (const each of batch) each.isSent = true
     return batch
+  }
+
+  /** Ensures that the first event in the queue is one that must still be sent. */
+  #dropCancelled(): void {
+    while (this.#pending.first?.state === 'cancelled') this.#pending.shift()
   }
 }

@@ -166,7 +166,7 @@ export class Topic<Data, SchemaInput = never> {
     this.name = name
     this.#context = context
     this.#codec = new TopicCodec(options.schema, options.key, options.decode)
-    this.#publisher = new Publisher(context.runtime, context.log, name)
+    this.#publisher = new Publisher(context, name)
     const { keepMs } = options
     this.#keepMs = keepMs
     this.#retention = keepMs === undefined ? undefined : new Retention(context, name, keepMs)

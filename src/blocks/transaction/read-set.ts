@@ -13,6 +13,7 @@ import type {
 import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
 import { preferLeader } from '../../ports/key-value/prefer-leader.ts'
 import type { ReadBatcher } from '../core/batching/read-batcher.ts'
+import type { TransactionRequests } from './transaction-requests.ts'
 import type { UsedKey } from './used-keys.ts'
 
 /** Where and how one attempt of a transaction reads. */
@@ -20,6 +21,7 @@ export interface ReadSource {
   readonly store: KeyValueStore
   /** Returns the options for the next store call, with the remaining time. */
   readonly options: () => CallOptions
+  readonly requests: TransactionRequests
   readonly consistency: NonNullable<ReadOptions['consistency']>
   /** Undefined if the attempt's reads are not batched with those of other transactions. */
   readonly batcher: ReadBatcher | undefined
@@ -36,6 +38,7 @@ export interface RangePage {
 export class ReadSet {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
+  readonly #requests: TransactionRequests
   readonly #consistency: ReadOptions['consistency']
   readonly #batcher: ReadBatcher | undefined
   readonly #reads: UsedKey[] = []
@@ -48,9 +51,10 @@ export class ReadSet {
    */
   #mayBeStale = false
 
-  constructor({ store, options, consistency, batcher }: ReadSource) {
+  constructor({ store, options, requests, consistency, batcher }: ReadSource) {
     this.#store = store
     this.#options = options
+    this.#requests = requests
     this.#consistency = consistency
     this.#batcher = batcher
   }
@@ -71,7 +75,7 @@ export class ReadSet {
 
   async range(range: KeyRange): Promise<readonly StoredRow[]> {
     this.#requestCount++
-    const rows = await this.#readRange(range)
+    const rows = await this.#requests.send(false, () => this.#readRange(range))
     this.#ranges.push({ ...range, rows })
     return rows
   }
@@ -83,7 +87,9 @@ export class ReadSet {
   async page(range: KeyRange, { limit, reverse }: RangePage): Promise<readonly StoredRow[]> {
     this.#requestCount++
     const rows: StoredRow[] = []
-    for await (const row of this.#store.range(range, { ...this.#options(), limit, reverse })) rows.push(row)
+    await this.#requests.send(false, async () => {
+      for await (const row of this.#store.range(range, { ...this.#options(), limit, reverse })) rows.push(row)
+    })
     const last = rows.length === limit ? rows.at(-1)!.key : undefined
     const read = last === undefined ? {} : reverse ? { from: last } : { to: keyAfter(last) }
     this.#ranges.push({ ...range, ...read, rows: reverse ? rows.toReversed() : rows })
@@ -107,7 +113,9 @@ export class ReadSet {
     const arrived = this.#reads.filter(({ stored }) => stored !== undefined)
     const reads = chunksOf(arrived).map(async (chunk) => {
       const keys = chunk.map(({ key }) => key)
-      const current = await getMany(this.#store, keys, { ...this.#options(), consistency: 'strong' })
+      const current = await this.#requests.send(false, () =>
+        getMany(this.#store, keys, { ...this.#options(), consistency: 'strong' }),
+      )
       return current.every(({ version }, i) => version === chunk[i]!.stored!.version)
     })
     const ranges = this.#ranges.map(async ({ from, to, rows }) => {
@@ -120,7 +128,8 @@ export class ReadSet {
   #startFetch(keys: readonly UsedKey[]): void {
     this.#requestCount++
     if (this.#consistency === 'eventual') this.#mayBeStale = true
-    const fetched = this.#fetch(keys.map(({ key }) => key)).then((all) => {
+    const fetch = (): Promise<readonly Stored[]> => this.#fetch(keys.map(({ key }) => key))
+    const fetched = this.#requests.send(false, fetch).then((all) => {
       for (let i = 0; i < all.length; i++) keys[i]!.stored ??= all[i]
     })
     // Prevent an unhandled rejection if the transaction never awaits this read. Code that awaits it still gets the
@@ -136,7 +145,7 @@ export class ReadSet {
 
   #fetch(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
     const store = this.#store
-    if (this.#batcher !== undefined && keys.every((key) => store.prefersSharedCalls?.(key))) {
+    if (this.#batcher !== undefined && keys.every((key) => this.#requests.mayShare(key))) {
       return this.#batcher.read(keys, this.#options)
     }
     const options = { ...this.#options(), consistency: this.#consistency, ...preferLeader }

@@ -56,6 +56,8 @@ const optionNames: Names<TransactOptions> = {
 }
 
 const NO_OPTIONS = {}
+/** With more transactions waiting for their keys, the oldest would use its turn only to time out, and then the next. */
+const CONFLICTS_IN_OVERLOAD = 256
 
 /** Runs functions as transactions of one store; see `Dure.transact`. */
 export class Transactions {
@@ -121,7 +123,8 @@ export class Transactions {
     let ticket: Ticket | undefined
     try {
       for (;;) {
-        const earlier = storedResult && (await storedResult.read(store, run.callOptions()))
+        const earlier =
+          storedResult && (await run.requests.send(false, () => storedResult.read(store, run.callOptions())))
         if (earlier !== undefined) {
           if (tx !== undefined) await checkDuplicateInSql(this.#context, idempotencyKey!, run.callOptions())
           this.#reusedKeys.resolved(idempotencyKey, true)
@@ -133,7 +136,7 @@ export class Transactions {
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
         const batcher = canBatch ? this.#readBatcher : undefined
         const attempt = new Attempt(
-          { store, options: () => run.callOptions(), consistency, batcher, onRead },
+          { store, options: () => run.callOptions(), requests: run.requests, consistency, batcher, onRead },
           mayBeStaged,
         )
         const skipsQueue = ticket !== undefined || tx !== undefined
@@ -145,6 +148,7 @@ export class Transactions {
         const isFirstInProcess = skipsQueue || !this.#mustWait(attempt)
         if (!skipsQueue) ticket = this.#conflicts.enqueue(attempt.keys)
         await contender.awaitTurn(attempt, isFirstInProcess ? undefined : ticket!.ready)
+        if (!isFirstInProcess && this.#conflicts.size > CONFLICTS_IN_OVERLOAD) run.requireSpareTime()
       }
     } catch (error) {
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
@@ -161,7 +165,7 @@ export class Transactions {
 
   /** Whether a transaction of this process that had a conflict needs one of the attempt's keys. */
   #mustWait(attempt: Attempt): boolean {
-    return !this.#conflicts.isEmpty && this.#conflicts.isReserved(attempt.keys)
+    return this.#conflicts.size > 0 && this.#conflicts.isReserved(attempt.keys)
   }
 
   #checkedCall(options: TransactOptions): SqlCallOptions {

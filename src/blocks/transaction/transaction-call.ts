@@ -12,6 +12,7 @@ import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
 import { type SqlCallOptions, type StagedCommits, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
+import { SPARE_SHARE } from '../core/admission/call-queue.ts'
 import type { CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { aborted, type BlockContext } from '../core/block-context.ts'
 import { type Claim, commitHolding } from '../core/claim/claim.ts'
@@ -21,6 +22,7 @@ import { Contender } from './contention/contender.ts'
 import type { SendCommit } from './contention/ordered-commit.ts'
 import type { PriorityTables } from './contention/priority-table.ts'
 import type { StoredResult } from './stored-result.ts'
+import { TransactionRequests } from './transaction-requests.ts'
 import type { Tx } from './tx.ts'
 
 const TIMEOUT_MS = 5_000
@@ -59,6 +61,7 @@ export class TransactionCall<Result> {
   /** Rejects the pending call of `within`. */
   #rejectPending: (reason: DureError) => void = () => {}
   readonly contender: Contender
+  readonly requests: TransactionRequests
   /** Whether a commit got no response, and so may have been applied or may still be. */
   isOutcomeUnknown = false
 
@@ -67,6 +70,7 @@ export class TransactionCall<Result> {
     this.#request = request
     this.#timeoutMs = request.call.timeoutMs ?? TIMEOUT_MS
     this.contender = new Contender(context, request.tables, this)
+    this.requests = new TransactionRequests(context, this.#timeoutMs, () => this.callOptions())
     this.#deadlineMs = context.runtime.clock.monotonicMs() + this.#timeoutMs
     const { signal } = request.call
     this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#cancel(this.#timeoutError()))
@@ -81,6 +85,16 @@ export class TransactionCall<Result> {
     if (timeoutMs <= 0) throw this.#timeoutError()
     const { signal, tx } = this.#request.call
     return tx === undefined ? { signal, timeoutMs } : { signal, timeoutMs, tx }
+  }
+
+  /** Throws `timeout` if too little time is left for another attempt in an overloaded process. */
+  requireSpareTime(): void {
+    if (this.callOptions().timeoutMs! > this.#timeoutMs * SPARE_SHARE) return
+    throw new DureError(
+      'timeout',
+      `the transaction waited too long for its timeout of ${this.#timeoutMs} ms behind other transactions of this process that use its keys: limit their concurrency, or combine their changes in one transaction`,
+      { retryable: true },
+    )
   }
 
   /** Runs the function once and commits. Returns undefined if the transaction must be retried. */
@@ -195,7 +209,7 @@ export class TransactionCall<Result> {
     // Inside an SQL transaction, the outcome is not final until that transaction commits.
     const isFinal = this.#request.call.tx === undefined
     const send: SendCommit = (all, flags) => {
-      const sendNow = () => this.#send(attempt, comparisons, flags, all)
+      const sendNow = () => this.requests.send(true, () => this.#send(attempt, comparisons, flags, all))
       if (claims.length === 0) return sendNow()
       return commitHolding([...this.#request.holding, ...attempt.confirmedClaims], sendNow, isFinal)
     }
@@ -241,7 +255,7 @@ export class TransactionCall<Result> {
     // of held claims need not be listed: only `tx.confirm` writes them, and transactions that call it are never
     // batched.
     if (storedResult !== undefined) names?.push(text(storedResult.comparison.key))
-    const isBatchable = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
+    const isBatchable = ({ key }: Comparison | Operation) => this.requests.mayShare(key)
     if (names !== undefined && comparisons.every(isBatchable) && operations.every(isBatchable)) {
       return commitBatcher.commit({
         names,
@@ -266,6 +280,8 @@ export class TransactionCall<Result> {
   }
 
   #timeoutError(): DureError {
+    const unsent = this.requests.timeoutError
+    if (unsent !== undefined) return unsent
     const { attempts, hasYielded } = this.contender
     let why = 'its function or the store was too slow'
     if (attempts > 1) why = `its function ran ${attempts} times, because of conflicts with other writes`

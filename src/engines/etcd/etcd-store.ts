@@ -23,6 +23,7 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
+import type { Pipelining } from '../../ports/key-value/pipelining.ts'
 import { SingleWrites } from '../../ports/key-value/single-write.ts'
 import type { ReportsSpace, SpaceReport } from '../../ports/key-value/store-space.ts'
 import { validateRowCount } from '../../ports/key-value/validate-row-count.ts'
@@ -94,7 +95,8 @@ export const etcdGuarantees: Guarantees = {
 }
 
 /** Implements `KeyValueStore` on an etcd cluster. */
-export class EtcdStore implements KeyValueStore, ReportsSpace {
+export class EtcdStore implements KeyValueStore, Pipelining, ReportsSpace {
+  readonly sharesCallsInBursts = true
   readonly guarantees: Guarantees = etcdGuarantees
   readonly #calls = new Calls('no etcd member responded')
   readonly #keys: Keys

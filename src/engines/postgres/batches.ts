@@ -38,6 +38,8 @@ export interface BatchOptions<Request, Response> {
   ) => Promise<readonly Response[] | Postponed>
   /** The maximum number of batches in flight. */
   readonly concurrency: number
+  /** The maximum number of requests in a batch (default 100). */
+  readonly countMax?: number
   /** Returns the size of a request in bytes, which counts towards the size limit of a batch. */
   readonly bytesOf?: (request: Request) => number
   /** Whether the request may have changed something if it gets no response. */
@@ -114,14 +116,14 @@ export class Batches<Request, Response> {
   }
 
   #takeBatch(): readonly Waiting<Request, Response>[] {
-    const { bytesOf } = this.#options
+    const { bytesOf, countMax = COUNT_MAX } = this.#options
     // A request that was already reported as failed must not be sent.
     const all = this.#waiting.filter(({ isAbandoned, call }) => !isAbandoned && !call.isInterrupted)
     let bytes = 0
     let count = 0
     for (const { request } of all) {
       bytes += bytesOf?.(request) ?? 0
-      if (count > 0 && (count === COUNT_MAX || bytes > BYTES_MAX)) break
+      if (count > 0 && (count === countMax || bytes > BYTES_MAX)) break
       count++
     }
     this.#waiting = all.slice(count)

@@ -8,7 +8,8 @@ export interface Ticket {
 }
 
 interface QueuedTicket extends Ticket {
-  readonly keys: ReadonlySet<string>
+  readonly keys: readonly string[]
+  readonly order: number
   /** Resolves `ready`. Undefined once it has been called. */
   start: ((runMs: number) => void) | undefined
 }
@@ -18,44 +19,48 @@ interface QueuedTicket extends Ticket {
  * transactions on the same keys. Conflicted transactions retry in the order of their first conflict.
  */
 export class ConflictQueue {
-  /** The transactions that had a conflict and have not finished, oldest first. */
-  readonly #tickets: QueuedTicket[] = []
+  /** For each key, the transactions that had a conflict, need it and have not finished, oldest first. */
+  readonly #byKey = new Map<string, Set<QueuedTicket>>()
+  #lastOrder = 0
+  /** How many tickets have not been released. */
+  size = 0
 
   /** Queues a transaction for the keys that its retry will need. The caller must release the ticket. */
   enqueue(keys: ReadonlySet<string>): Ticket {
     let start: (runMs: number) => void = () => {}
     const ready = new Promise<number>((resolve) => (start = resolve))
-    const ticket: QueuedTicket = { ready, keys, start }
-    this.#tickets.push(ticket)
-    this.#startNext(0)
+    const ticket: QueuedTicket = { ready, keys: [...keys], order: ++this.#lastOrder, start }
+    for (const key of keys) this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(ticket))
+    this.size++
+    this.#startIfFirst(ticket, 0)
     return ticket
-  }
-
-  get isEmpty(): boolean {
-    return this.#tickets.length === 0
   }
 
   /** Returns whether a transaction that had a conflict, and is waiting or retrying, needs one of these keys. */
   isReserved(keys: ReadonlySet<string>): boolean {
-    return this.#tickets.some((ticket) => intersect(ticket.keys, keys))
+    for (const key of keys) if (this.#byKey.has(key)) return true
+    return false
   }
 
   release(ticket: Ticket, runMs: number): void {
-    this.#tickets.splice(this.#tickets.indexOf(ticket as QueuedTicket), 1)
-    this.#startNext(runMs)
-  }
-
-  #startNext(runMs: number): void {
-    for (const [index, ticket] of this.#tickets.entries()) {
-      if (ticket.start === undefined) continue
-      if (this.#tickets.slice(0, index).some((earlier) => intersect(earlier.keys, ticket.keys))) continue
-      ticket.start(runMs)
-      ticket.start = undefined
+    const { keys } = ticket as QueuedTicket
+    this.size--
+    for (const key of keys) {
+      const tickets = this.#byKey.get(key)!
+      tickets.delete(ticket as QueuedTicket)
+      if (tickets.size === 0) this.#byKey.delete(key)
     }
+    const next = keys.flatMap((key) => this.#firstFor(key) ?? [])
+    for (const each of next.sort((one, other) => one.order - other.order)) this.#startIfFirst(each, runMs)
   }
-}
 
-function intersect(some: ReadonlySet<string>, others: ReadonlySet<string>): boolean {
-  for (const each of some) if (others.has(each)) return true
-  return false
+  #firstFor(key: string): QueuedTicket | undefined {
+    return this.#byKey.get(key)?.values().next().value
+  }
+
+  #startIfFirst(ticket: QueuedTicket, runMs: number): void {
+    if (ticket.start === undefined || !ticket.keys.every((key) => this.#firstFor(key) === ticket)) return
+    ticket.start(runMs)
+    ticket.start = undefined
+  }
 }
