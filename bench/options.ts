@@ -31,6 +31,7 @@ Benchmarks
   counter       one counter that 16 clients increment with transact: rate, tail latency and failures
   counter-postgres  the same on PostgreSQL
   queue         jobs enqueued and processed, against BullMQ on Redis
+  overload      successful calls a second at 1, 2 and 10 times a store's capacity, and the client's peak memory
   workers       backlogs drained by 1 to 12 worker processes, against pg-boss, graphile-worker and BullMQ
   sagas         sagas of three steps on three nodes, against DBOS on PostgreSQL
   saga-sizes    CPU time of a message in a long saga, and of many children, against small ones

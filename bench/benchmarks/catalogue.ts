@@ -14,6 +14,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['counter', async () => (await import('./counter.ts')).counter],
   ['counter-postgres', async () => (await import('./counter.ts')).counterOnPostgres],
   ['queue', async () => (await import('./queue.ts')).queue],
+  ['overload', async () => (await import('./overload.ts')).overload],
   ['workers', async () => (await import('./workers.ts')).workers],
   ['sagas', async () => (await import('./sagas.ts')).sagas],
   ['saga-sizes', async () => (await import('./saga-sizes.ts')).sagaSizes],
