@@ -106,6 +106,25 @@ describe('on win32', () => {
     expect(readdirSync(directory)).toEqual([])
   })
 
+  test('the clock file is replaced although a virus scanner has it open', async () => {
+    const program = `import { ClockFile } from '${source('runtime/node/clock-file.ts')}'
+      new ClockFile('.', { wallMs: Date.now }, console.log).record(0, 0)`
+    expect(await runOn('win32', program)).toBe('')
+    expect(readdirSync(directory)).toEqual(['clock'])
+  })
+
+  test('a failed export or backup reports its own error, and leaves no file', async () => {
+    const program = `import { writeBackupFile } from '${source('cluster/node/backup/file/backup-file.ts')}'
+      import { withSpool, writeAtomically } from '${source('transfer/export/export-file.ts')}'
+      const fail = () => Promise.reject(new Error('own'))
+      const print = (error) => console.log(error.message)
+      await writeAtomically('notes.jsonl', fail).catch(print)
+      await withSpool(fail).catch(print)
+      await writeBackupFile('a node', (async function* () { await fail() })(), { path: 'one.dure' }).catch(print)`
+    expect(await runOn('win32', program)).toBe('own\nown\nown')
+    expect(readdirSync(directory)).toEqual([])
+  })
+
   test('a rename that stays impossible reports its error', async () => {
     const program = `import { openSync } from 'node:fs'
       import { rename } from '${source('runtime/node/platform/files.ts')}'

@@ -1,6 +1,7 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Clock } from '../clock.ts'
+import { renameSync } from './platform/files.ts'
 
 /** The file is rewritten when a clock has fallen this far behind the wall clock, as after a process pause. */
 const DRIFT_MS_MAX = 50

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { createWriteStream, type Stats } from 'node:fs'
-import { type FileHandle, open, realpath, rm, stat } from 'node:fs/promises'
+import { type FileHandle, open, realpath, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { DureError } from '../../foundation/errors.ts'
-import { rename } from '../../runtime/node/platform/files.ts'
+import { removeSync, rename, unlink } from '../../runtime/node/platform/files.ts'
 
 const CHUNK_BYTES = 64 << 10
 
@@ -19,7 +19,7 @@ export async function withSpool<Result>(use: (spool: FileHandle) => Promise<Resu
     async () => {
       const spool = await open(path, 'ax+', 0o600)
       try {
-        await rm(path)
+        await promisify(unlink)(path)
         return await use(spool)
       } finally {
         await spool.close()
@@ -74,7 +74,7 @@ export function writeAtomically<Result>(
       return result
     } finally {
       await file.close()
-      await rm(partial, { force: true })
+      removeSync(partial)
     }
   })
 }

@@ -1,10 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, statSync } from 'node:fs'
-import { type FileHandle, open, rm } from 'node:fs/promises'
+import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { DureError } from '../../../../foundation/errors.ts'
-import { rename, syncDirectory } from '../../../../runtime/node/platform/files.ts'
+import { removeSync, rename, syncDirectory } from '../../../../runtime/node/platform/files.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import { ContentsCounter } from '../backup-contents.ts'
 import { incomplete } from '../missing-data.ts'
@@ -55,7 +55,7 @@ export async function writeBackupFile(
   } catch (error) {
     // Ignore a failure to close: the partial file is removed next, and the original error is the one to report.
     await file.close().catch(() => {})
-    await rm(part, { force: true })
+    removeSync(part)
     throw error
   }
 }
