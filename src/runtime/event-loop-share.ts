@@ -1,3 +1,11 @@
+import type { Runtime } from './runtime.ts'
+
+/** A clock and timers that measure the lag of the event loop. Its times cannot be compared with those of another clock. */
+export interface LagProbe {
+  readonly clock: { monotonicMs(): number }
+  readonly timer: Runtime['timer']
+}
+
 /** Lets a loop that never waits for I/O give way to the timers and sockets of its process. */
 export interface EventLoopShare {
   /**
@@ -6,4 +14,9 @@ export interface EventLoopShare {
    * while code runs.
    */
   readonly deferIfBusy?: (resume: () => void) => boolean
+  /**
+   * In Node it ignores an application's fake timers, and does not keep the process alive. In virtual time it stands still
+   * while the process is idle, so that the clock can skip that time.
+   */
+  readonly lagProbe?: LagProbe
 }

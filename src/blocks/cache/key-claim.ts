@@ -1,7 +1,6 @@
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
-import { LIVENESS_TIMEOUT_MS } from '../core/claim/claim-session.ts'
+import { type BlockContext, LIVENESS_TIMEOUT_MS, pause } from '../core/block-context.ts'
 import { encodeClaim, type Stamp } from './cache-rows.ts'
 
 /** The right to store the next value of one key: a row that expires unless its holder renews it. */

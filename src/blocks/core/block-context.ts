@@ -28,11 +28,6 @@ export interface BlockRuntime
    */
   readonly backoffTimer?: Runtime['timer']
   /**
-   * Replaces the clock and the timers that measure the lag of the event loop, so that a virtual clock can skip idle time.
-   * They stand still while the process is idle, so their times cannot be compared with those of `clock`.
-   */
-  readonly lagProbe?: { readonly clock: { monotonicMs(): number }; readonly timer: Runtime['timer'] }
-  /**
    * Schedules optional writes, without keeping the process alive: statistics, and the end of an idle session.
    * Simulations and crash tests omit it to avoid those writes.
    */
@@ -52,6 +47,12 @@ export interface BlockRuntime
    */
   readonly fetch?: (url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
 }
+
+/**
+ * The default liveness timeout: how long a process that died or lost its connection keeps its jobs, locks and
+ * leaderships.
+ */
+export const LIVENESS_TIMEOUT_MS = 10_000
 
 /** The dependencies of every block. */
 export interface BlockContext {

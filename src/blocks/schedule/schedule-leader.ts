@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { unreachable } from '../../foundation/assert.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
-import type { DureError } from '../../foundation/errors.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
@@ -9,8 +9,10 @@ import { inSpanOf } from '../../tracing/in-span.ts'
 import { callAround } from '../core/around.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
+import { BusyHolders } from '../core/claim/busy-holders.ts'
 import { type Claim, claimOf, comparisonsOf, watchSignal } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { Hold } from '../core/claim/hold.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { type Ending, endingOf, HandlerRun } from '../core/handler-run.ts'
@@ -26,6 +28,7 @@ import {
   readRun,
   readScheduleRow,
   readTombstone,
+  rowKey,
   runRow,
   type ScheduleState,
   scheduleRow,
@@ -71,6 +74,8 @@ export class ScheduleLeader {
   readonly #name: string
   readonly #options: LeaderOptions
   readonly #occurrences = new Occurrences()
+  /** The holder of a run is named by the version of the row that records its start. */
+  readonly #busy: BusyHolders
   /**
    * The version of the schedule's removal marker (tombstone) when this process declared the schedule. Only a later
    * removal stops the schedule in this process.
@@ -88,11 +93,16 @@ export class ScheduleLeader {
   #inFlight: Promise<void> | undefined
   /** Set while a handler runs. */
   #handler: HandlerRun | undefined
+  #hold: Hold | undefined
 
   constructor(context: BlockContext, name: string, options: LeaderOptions) {
     this.#context = context
     this.#name = name
     this.#options = options
+    this.#busy = new BusyHolders(context, {
+      where: `schedule ${name}`,
+      key: (row) => rowKey(name, 'blocked', row),
+    })
     this.#knownRemoval = readTombstone(context.store, name).then(
       ({ version }) => version,
       // The error can be ignored: the leader reads the tombstone again, and reports any failure then.
@@ -136,6 +146,18 @@ export class ScheduleLeader {
     await Promise.allSettled([this.#inFlight])
   }
 
+  /** Reports the blocks of the event loop during runs, until the result is called. */
+  reportBlocks(): () => void {
+    return this.#busy.watch(this.#options.session, () =>
+      this.#handler ? [String(this.#startedVersion)] : [],
+    )
+  }
+
+  /** Aborts the signal of a run that has outlasted its leadership. Otherwise the leadership's end does that. */
+  resigned(): void {
+    if (this.#hold?.outlastsLease) this.#handler?.abort(new DureError('closed', 'the schedule was closed'))
+  }
+
   /** Stops waiting for the handler. */
   interrupt(reason: DureError): void {
     this.#handler?.interrupt(reason)
@@ -157,10 +179,12 @@ export class ScheduleLeader {
     const current = this.#occurrences.current(timetable, record)
     // A run that has started was not missed, so it is restarted however late it is.
     const hasStarted = record?.begunAt !== undefined
-    // After an outage of the store, the previous leader is probably alive, and about to record its run.
-    const graceMs =
-      hasStarted && row.version !== this.#startedVersion ? this.#options.session.outageGraceMs : 0
-    if (graceMs > 0) return pause(runtime, Math.ceil(Math.min(graceMs, RETRY_DELAY_MS)), lead.signal)
+    if (hasStarted && row.version !== this.#startedVersion) {
+      // After an outage of the store, the previous leader is probably alive, and about to record its run.
+      const graceMs = this.#options.session.outageGraceMs
+      if (graceMs > 0) return pause(runtime, Math.ceil(Math.min(graceMs, RETRY_DELAY_MS)), lead.signal)
+      if (await this.#busy.isAwaited(String(row.version))) return pause(runtime, RETRY_DELAY_MS, lead.signal)
+    }
     const progress = hasStarted ? current : this.#occurrences.catchUp(timetable, current, nowMs)
     const next = stateOf(progress, record?.count ?? 0)
     const isStored = next.when === record?.when && next.dueAt === record.dueAt
@@ -231,7 +255,8 @@ export class ScheduleLeader {
     const startMs = clock.monotonicMs()
     const startedRow = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
     this.#startedVersion = startedRow?.version
-    if (startedRow === undefined || lead.signal.aborted) return
+    const lease = this.#options.session.current?.lease
+    if (startedRow === undefined || lease === undefined || lead.signal.aborted) return
     const recordRun = (outcome: RunOutcome): Operation =>
       runRow(this.#name, next.count, {
         dueAt: next.dueAt,
@@ -247,13 +272,20 @@ export class ScheduleLeader {
       ),
       recordRun(outcome),
     ]
-    const handler = new HandlerRun(this.#context, { where: `schedule ${this.#name}`, lease: lead.signal })
-    const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], handler.signal, {
+    const renew = (): Promise<boolean> => this.#busy.renew(String(startedRow.version), startedRow)
+    const hold = (this.#hold = new Hold({ context: this.#context }, { lease, signal: lead.signal, renew }))
+    const handler = new HandlerRun(this.#context, {
+      where: `schedule ${this.#name}`,
+      lease: lead.signal,
+      hold,
+    })
+    const rows = [...comparisonsOf(lead, store), startedRow]
+    // A leader that restarts the run rewrites `startedRow`, so that row alone is a fence.
+    const claim = claimOf(store, () => (hold.outlastsLease ? [startedRow] : rows), handler.signal, {
       get operations() {
         return finishOperations({})
       },
-      confirmed: () => (handler.confirmed = true),
-      joinedSql: () => handler.joinedSql(),
+      ...handler.confirmation(true),
       beforeCommit: () => handler.beforeLeasedCommit(),
     })
     watchSignal(claim, () => handler.signalRead())
@@ -261,11 +293,10 @@ export class ScheduleLeader {
     const ending = await endingOf(
       this.#call(handler, Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })),
     )
-    if (handler.isInDoubt(ending)) {
+    const attempt = await handler.conclude(ending, async () => {
       const { version } = await this.#options.task.retry(lead.signal, () => store.get(startedRow.key))
-      if (version !== startedRow.version) handler.confirmed = true
-    }
-    const attempt = handler.outcomeOf(ending)
+      return version !== startedRow.version || undefined
+    })
     let outcome: RunOutcome
     switch (attempt.kind) {
       case 'confirmed':
@@ -283,12 +314,20 @@ export class ScheduleLeader {
         break
       case 'failed':
       case 'cancelled':
-      case 'released':
+      case 'released': {
+        const isHeld = hold.outlastsLease && !handler.isLost && !this.#isDraining
         // A run that was interrupted by the loss of the leadership is restarted by the next leader.
-        if (lead.signal.aborted) return
+        if (lead.signal.aborted && !isHeld) return
         outcome = this.#report(id, attempt)
-        if (await this.#write(lead, [startedRow], finishOperations(outcome))) return
+        const operations = finishOperations(outcome)
+        if (
+          await (isHeld
+            ? this.#recordFinished(lead, startedRow, operations)
+            : this.#write(lead, [startedRow], operations))
+        )
+          return
         break
+      }
       default:
         return unreachable(attempt)
     }
@@ -309,9 +348,8 @@ export class ScheduleLeader {
         { run: () => callingRun.run(handler, this.#options.run, run), claims: [run] },
       )
     this.#handler = handler
-    handler.startTimeout(this.#options.timeoutMs)
     // A run has no caller, so each one starts a new trace.
-    return inSpanOf(this.#context, undefined, descriptor, () => handler.run(call))
+    return inSpanOf(this.#context, undefined, descriptor, () => handler.start(call, this.#options.timeoutMs))
   }
 
   /**

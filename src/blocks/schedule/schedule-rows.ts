@@ -37,8 +37,11 @@ export interface RunRecord {
   readonly errorDetails?: ErrorDetails
 }
 
-export const rowKey = (schedule: string, part: 'next' | 'removed' | 'run', name = ''): Uint8Array =>
-  utf8(`+schedule\0${schedule}\0${part}\0${name}`)
+export const rowKey = (
+  schedule: string,
+  part: 'blocked' | 'next' | 'removed' | 'run',
+  name = '',
+): Uint8Array => utf8(`+schedule\0${schedule}\0${part}\0${name}`)
 
 export async function readSchedule(
   store: KeyValueStore,

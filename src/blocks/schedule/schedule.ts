@@ -124,7 +124,12 @@ export function schedule(
     onRemoved,
   })
   const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
-  const resign = candidate.close
+  const closeCandidate = candidate.close
+  const resign = (): Promise<void> => {
+    leader.resigned()
+    return closeCandidate()
+  }
+  const unwatchBlocks = leader.reportBlocks()
   const graceful = closable(context, where, {
     ifIdle: () => leader.ifIdle(),
     async stop() {
@@ -140,6 +145,7 @@ export function schedule(
   })
   void candidate.ended.finally(() => {
     task.close()
+    unwatchBlocks()
     return graceful.close()
   })
   const close = async (closeOptions?: CloseOptions): Promise<void> => {

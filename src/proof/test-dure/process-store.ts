@@ -38,6 +38,10 @@ export interface StoreOwner {
    * is dead, a promise that never resolves.
    */
   readonly stopped: Promise<void> | undefined
+  /** Like `stopped`, but undefined while the process only computes. */
+  readonly paused: Promise<void> | undefined
+  /** Resolves when a request that is made now leaves the process, if that is later. */
+  untilSent(): Promise<void> | undefined
   /** `statements` are those of the SQL transaction that the write commits, if it does. */
   readonly intercept: ((write: Write, statements?: readonly string[]) => Interception) | undefined
   /** A hook that is called for each store request. The crash test can kill the process from this hook. */
@@ -46,7 +50,7 @@ export interface StoreOwner {
   readonly onWait: ((kind: WaitKind) => void) | undefined
 }
 
-/** The connection of one test process to the shared in-memory store. No request or response passes while the process is stopped. */
+/** The connection of one test process to the shared in-memory store. No response passes while the process is stopped, and no request while it is paused. */
 export class ProcessStore implements Port.KeyValueStore {
   readonly guarantees: Port.KeyValueStore['guarantees']
   /** The leases that this process holds. They are kept alive without keep-alive timers while the process runs. */
@@ -217,7 +221,9 @@ export class ProcessStore implements Port.KeyValueStore {
    */
   async #call<Result>(request: () => Promise<Result>): Promise<Result> {
     const owner = this.#owner
-    while (owner.stopped !== undefined) await owner.stopped
+    const sending = owner.untilSent()
+    if (sending !== undefined) await sending
+    while (owner.paused !== undefined) await owner.paused
     markActive()
     owner.onRequest?.()
     try {

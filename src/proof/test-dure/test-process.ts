@@ -40,7 +40,7 @@ export class TestProcess implements StoreOwner {
   constructor(world: TestWorld, { name, logger, intercept, onRequest, onWait, onHandler }: ProcessOptions) {
     const { clock } = world
     const loop = new VirtualEventLoop(clock, {
-      paused: () => this.#stop?.promise,
+      paused: () => this.paused,
       pinLeases: () => this.#pinLeases(),
       unpinLeases: () => this.#unpinLeases(),
     })
@@ -121,6 +121,16 @@ export class TestProcess implements StoreOwner {
     return this.#stop?.promise ?? this.#loop.blocked
   }
 
+  /** A process that computes sends a request at the time that it sees, although it reads the response only later. */
+  untilSent(): Promise<void> | undefined {
+    const { aheadMs } = this.#loop
+    return aheadMs > 0 ? new Promise((resolve) => void this.#world.clock.timer(aheadMs, resolve)) : undefined
+  }
+
+  get paused(): Promise<void> | undefined {
+    return this.#stop?.promise
+  }
+
   get isDead(): boolean {
     return this.#isDead
   }
@@ -147,6 +157,8 @@ export class TestProcess implements StoreOwner {
   compute(durationMs: number): void {
     this.#lagProbe.expect(durationMs)
     this.#loop.compute(durationMs)
+    // The lease of an engine checks the clock whenever its signal is read.
+    for (const lease of [...this.store.leases]) lease.checkExpiry(this.#loop.aheadMs)
   }
 
   /** Like `sleep`, but resolves only once nothing else is ready to run at that time. */

@@ -40,7 +40,6 @@ test.for([
     process.compute(durationMs)
     await sleep(10_500)
     expect((await other.store.get(KEY)).exists).toBe(!isLost)
-    expect(lease.signal.aborted).toBe(false)
     await sleep(60_000)
     expect(lease.signal.aborted).toBe(isLost)
   }),

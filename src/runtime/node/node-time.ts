@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import { IndexedSet } from '../../foundation/collections/indexed-set.ts'
 import type { Logger } from '../../foundation/logger.ts'
+import type { LagProbe } from '../event-loop-share.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './node-clock.ts'
 import { nodeFetch } from './node-fetch.ts'
@@ -12,6 +13,17 @@ import { watchUnhandled } from './watch-unhandled.ts'
 
 const timers = new IndexedSet<NodeTimer>()
 
+// The functions are captured, so that an application's fake timers do not look like a blocked event loop.
+const captured = { setTimeout, clearTimeout }
+
+const lagProbe: LagProbe = {
+  clock: { monotonicMs: performance.now.bind(performance) },
+  timer(delayMs, fire) {
+    const timeout = captured.setTimeout(fire, delayMs).unref()
+    return { cancel: () => captured.clearTimeout(timeout) }
+  },
+}
+
 /**
  * The parts of the Node runtime that queues, locks and similar features need: clock, timers, random numbers and HTTP.
  */
@@ -19,6 +31,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger
   readonly deferIfBusy: typeof deferIfBusy
+  readonly lagProbe: LagProbe
   readonly fetch: typeof nodeFetch
   readonly watchUnhandled: typeof watchUnhandled
   readonly statisticsTimer: Runtime['timer']
@@ -30,6 +43,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),
   soon: (run, isQuiet) => void (isQuiet ? process.nextTick(run) : setImmediate(run)),
   deferIfBusy,
+  lagProbe,
   fetch: nodeFetch,
   watchUnhandled,
   statisticsTimer(delayMs, fire) {

@@ -1,5 +1,5 @@
 import type { CacheEntryOptions } from '../../../src/blocks/cache/entry-options.ts'
-import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/claim/claim-session.ts'
+import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/block-context.ts'
 import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { Process } from '../harness/world.ts'
 

@@ -82,20 +82,43 @@ class LazyClaim implements Claim {
   }
 }
 
+/** The state of a claim that other rows represent once it has outlasted its lease. */
+class ChangingState implements ClaimState {
+  readonly store: KeyValueStore
+  readonly confirmation: ClaimState['confirmation']
+  readonly #rows: () => readonly Comparison[]
+
+  constructor(
+    store: KeyValueStore,
+    rows: () => readonly Comparison[],
+    confirmation: ClaimState['confirmation'],
+  ) {
+    this.store = store
+    this.confirmation = confirmation
+    this.#rows = rows
+  }
+
+  get rows(): readonly Comparison[] {
+    return this.#rows()
+  }
+}
+
 /**
  * Creates a claim from the rows that were written to acquire it. The highest row version becomes the fencing token.
- * Pass a function as `signal` to create the signal lazily.
+ * Pass a function as `signal` to create the signal lazily, and as `rows` if they can change.
  */
 export function claimOf(
   store: KeyValueStore,
-  rows: readonly Comparison[],
+  rows: readonly Comparison[] | (() => readonly Comparison[]),
   signal: AbortSignal | (() => AbortSignal),
   confirmation?: ClaimState['confirmation'],
 ): Claim {
-  const token = Math.max(...rows.map(({ version }) => version))
+  const state =
+    typeof rows === 'function' ? new ChangingState(store, rows, confirmation) : { store, rows, confirmation }
+  const token = Math.max(...state.rows.map(({ version }) => version))
   const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
   // The internal state is not enumerable, so that a copy such as `{ ...claim }` is not accepted as a claim.
-  return Object.defineProperty(claim, internal, { value: { store, rows, confirmation } satisfies ClaimState })
+  return Object.defineProperty(claim, internal, { value: state satisfies ClaimState })
 }
 
 /**

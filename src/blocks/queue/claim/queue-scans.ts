@@ -66,11 +66,11 @@ export class QueueScans {
   readonly #turns: JobScanner
 
   constructor(dependencies: ClaimerOptions) {
-    const { context, queue, breaker } = dependencies
+    const { context, queue, where, breaker } = dependencies
     this.#context = context
     this.#dependencies = dependencies
-    this.recovery = new JobRecovery(context, dependencies.session, queue)
-    sweepWhileRenewed(context, dependencies.session, queue)
+    this.recovery = new JobRecovery(context, dependencies.session, { queue, where })
+    sweepWhileRenewed(context, dependencies.session, { queue, where })
     this.#jobs = new JobScanner(context, queue, 'job')
     this.#firstAttempts = new JobScanner(context, queue, 'job', breaker)
     this.#turns = new JobScanner(context, queue, 'next')

@@ -2,13 +2,16 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Lease } from '../../../ports/key-value/lease.ts'
 import { isCommitTooLarge, limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { comparisonsOf, unwatchedSignal } from '../../core/claim/claim.ts'
+import { wasStarved } from '../../core/claim/event-loop-watch.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { checkDelay } from '../../core/failure-policy.ts'
+import { paceOf } from '../../core/handler-pace.ts'
 import { Awareness } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { afterMicrotasks } from '../../core/scheduling.ts'
@@ -48,6 +51,7 @@ export type BatchHandler<Data, Result> = (
 /** A job that is ready for the handler. */
 interface Arrival<Data> {
   readonly job: Job<Data>
+  readonly mayStart: () => boolean
   readonly onStart: (awareness: Awareness) => void
   readonly encode: (result: unknown) => EncodedOutcome
   readonly outcome: Resolvers<EncodedOutcome>
@@ -140,7 +144,7 @@ export class BatchCollector<Data, Result> implements Batches {
     return this.free > 0 || this.#openFor(job.group, this.sizeFor(job)) !== undefined
   }
 
-  join(claimed: StoredJob): BatchMember {
+  join(claimed: StoredJob & { readonly lease: Lease }): BatchMember {
     const size = this.sizeFor(claimed)
     const batch = this.#openFor(claimed.group, size) ?? this.#begin(claimed.group, size)
     const member: BatchMember = {
@@ -152,6 +156,7 @@ export class BatchCollector<Data, Result> implements Batches {
         signal.addEventListener('abort', onAbort, { once: true })
         batch.members.set(member, {
           job: job as Job<Data>,
+          mayStart: () => !signal.aborted && !wasStarved(claimed.lease.signal),
           onStart,
           encode,
           outcome,
@@ -252,13 +257,18 @@ export class BatchCollector<Data, Result> implements Batches {
     this.#close(batch)
     this.#running++
     batch.isRunning = true
-    const awareness = new Awareness()
-    for (const { onStart } of arrivals) onStart(awareness)
-    void arrivals[0]!.inContext(() => this.#call(arrivals, awareness))
+    void arrivals[0]!.inContext(() => paceOf(this.#context).run(() => this.#call(arrivals)))
   }
 
   /** Runs the handler for one batch. Never rejects. */
-  async #call(members: readonly Arrival<Data>[], awareness: Awareness): Promise<void> {
+  async #call(members: readonly Arrival<Data>[]): Promise<void> {
+    // While the batch waited for its turn, one of its jobs may have been cancelled or lost.
+    if (!members.every(({ mayStart }) => mayStart())) {
+      for (const { outcome } of members) outcome.reject(new Unclaim(0))
+      return
+    }
+    const awareness = new Awareness()
+    for (const { onStart } of members) onStart(awareness)
     const jobs = members.map(({ job }) => job)
     const span = messageSpan('process', this.#queue, jobs[0]!)
     const { id, key, attempt } = jobs[0]!

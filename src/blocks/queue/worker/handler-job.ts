@@ -101,8 +101,7 @@ function confirmationOf(claim: JobClaim, result?: EncodedOutcome): Confirmation 
       }
       return attempt.offered.operations
     },
-    confirmed: () => (attempt.run.confirmed = result ? 'with-result' : 'without-result'),
-    joinedSql: () => attempt.run.joinedSql(),
+    ...attempt.run.confirmation(result ? 'with-result' : 'without-result'),
     withResult: (own) => confirmationOf(claim, confirmedResult({ id, token, result: own })),
   }
 }

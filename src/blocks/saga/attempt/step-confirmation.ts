@@ -32,9 +32,9 @@ export class StepConfirmation {
       conditions: [row],
       optionalConditions: earlier,
       operations: [put],
+      ...run.confirmation(),
       confirmed: () => (this.#hasCommitted = true),
       withResult: (own) => this.create(run, own),
-      joinedSql: () => run.joinedSql(),
     }
   }
 

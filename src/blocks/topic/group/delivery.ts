@@ -199,7 +199,7 @@ export class Delivery<Data> {
 
   async #handle(data: Data): Promise<number | undefined> {
     const slot = this.#slot
-    if (slot.handlerSignal.aborted) return this.#repeatUncounted()
+    if (slot.signal.aborted || slot.handlerSignal.aborted) return this.#repeatUncounted()
     const run = new HandlerRun(this.#context, { where: this.#options.rows.where, lease: slot.handlerSignal })
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
@@ -209,19 +209,21 @@ export class Delivery<Data> {
       // A shutdown needs no fence: the member is about to give up its slots, which makes the handler's later commits fail.
       if (run.interruption?.code === 'timeout') await this.#fence(attempt)
       // Leaving the outcome of a commit unknown would force this member to fence off all commits in the slot (virtual
-      // partition), including that of the next event.
-      const isInDoubt = run.isInDoubt(ending) || ('result' in ending && this.#openCommits === 1)
-      if (isInDoubt && !this.#isConfirmed && (await this.#hasConfirmed())) {
-        if (this.#openCommits === 1) this.#openCommits = 0
-        this.#isConfirmed = true
-      }
-      // The confirmation may be that of an earlier attempt.
-      if (this.#isConfirmed) run.confirmed = true
-      return await this.#store(run.outcomeOf(ending), event, attempt)
+      // partition), including that of the next event. The confirmation may also be that of an earlier attempt.
+      const isUnsure = this.#isConfirmed || ('result' in ending && this.#openCommits === 1)
+      return await this.#store(await run.conclude(ending, () => this.#lookUp(), isUnsure), event, attempt)
     } finally {
       // A handler that has timed out keeps its key and counts toward `concurrency` while it may still have effects.
       if (run.isRunning) await run.stopped(this.#options.graceMs)
     }
+  }
+
+  async #lookUp(): Promise<true | undefined> {
+    if (!this.#isConfirmed && (await this.#hasConfirmed())) {
+      if (this.#openCommits === 1) this.#openCommits = 0
+      this.#isConfirmed = true
+    }
+    return this.#isConfirmed || undefined
   }
 
   #store(
@@ -283,10 +285,13 @@ export class Delivery<Data> {
     const span = messageSpan('process', rows.topic, call)
     const handler = { run: () => this.#options.handler(event), claims: [run] }
     runs.add(run)
-    run.startTimeout(timeoutMs)
     try {
       const result = await inSpanOf(this.#context, this.#entry.event.trace, span, () =>
-        run.run(async () => callAround(this.#context, call, handler)),
+        run.start(async () => {
+          // Another handler may have blocked the event loop for so long that this event is being handled elsewhere.
+          this.#slot.owned.lease.signal.throwIfAborted()
+          return callAround(this.#context, call, handler)
+        }, timeoutMs),
       )
       return { result }
     } catch (error) {
@@ -321,10 +326,12 @@ export class Delivery<Data> {
     // Without a per-attempt timeout, use the abort signal that all handlers of the slot (virtual partition) share. That
     // is cheaper than creating one for each event.
     const signal = this.#options.timeoutMs === undefined ? slot.handlerSignal : attempt.run.signal
-    const claim = claimOf(this.#context.store, [attempt.owner, this.#notDone], signal, {
+    const { hold, used } = slot.owned
+    const rows = (): Comparison[] => [hold.outlastsLease ? used : attempt.owner, this.#notDone]
+    const claim = claimOf(this.#context.store, rows, signal, {
       operations: [this.#markDone],
+      ...attempt.run.confirmation(),
       confirmed: () => (this.#isConfirmed = true),
-      joinedSql: () => attempt.run.joinedSql(),
       beforeCommit: () => this.#beforeCommit(attempt),
     })
     watchSignal(claim, () => attempt.run.signalRead())
@@ -375,9 +382,6 @@ export class Delivery<Data> {
    */
   #beforeCommit(attempt: Attempt): (isCommitted: boolean) => void {
     const settled = attempt.run.beforeLeasedCommit()
-    const cause = attempt.run.interruption
-    if (cause !== undefined)
-      throw new DureError('lease-lost', `nothing was written: ${cause.message}`, { cause })
     if (this.#isDone) {
       throw new DureError(
         'lease-lost',

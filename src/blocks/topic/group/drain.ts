@@ -34,6 +34,10 @@ export class Drain {
     return this.#isPaused
   }
 
+  get isIdle(): boolean {
+    return this.#running.size === 0
+  }
+
   get isDrained(): boolean {
     return this.#isPaused && this.#running.size === 0
   }

@@ -110,7 +110,10 @@ export class GroupMember<Data> implements Closable {
       repairGroup(context, rows, [...this.#slots.values()], to)
     const restart =
       options.ifExpired === 'continue' && context.log.history ? () => repair('retained') : undefined
-    const kept = (this.#kept = new KeptOutcomes(context, rows, (slot) => this.#scheduler.isRunning(slot)))
+    const running = (): OwnedSlot[] => this.#scheduler.runningSlots.map(({ owned }) => owned)
+    const kept = (this.#kept = new KeptOutcomes(context, rows, (slot) =>
+      running().some((each) => each.slot === slot),
+    ))
     this.#options = {
       ...options,
       kept,
@@ -162,7 +165,7 @@ export class GroupMember<Data> implements Closable {
           options.onPoll()
         },
       },
-      { health, kept, setup, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
+      { health, kept, setup, running, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
     )
     this.#closable = closable(context, rows.where, {
       owner: this,
@@ -194,7 +197,7 @@ export class GroupMember<Data> implements Closable {
    */
   #interrupt(reason: DureError): void {
     for (const run of this.#options.runs) run.interrupt(reason)
-    for (const slot of this.#slots.values()) slot.abortHandlers(reason)
+    for (const slot of [...this.#slots.values(), ...this.#scheduler.runningSlots]) slot.abortHandlers(reason)
   }
 
   /** See `IdleProbe`. The member is idle once its group has no lag, which includes retries and replayed dead letters. */

@@ -70,10 +70,11 @@ export class KeptOutcomes {
   }
 
   /**
-   * Marks the events of these slots as done. A slot with nothing left to record gets an empty `used` row, so that no member
-   * waits for it. Returns false if there was nothing to write.
+   * Marks the events of these slots as done. A slot with nothing left to record is released, so that no member waits for it.
+   * After a blocked event loop it keeps an empty `used` row, because `CrashGuard` must stop an event that blocks and fails in
+   * every attempt. Returns false if there was nothing to write.
    */
-  async storeSome(lost: readonly LostSlot[]): Promise<boolean> {
+  async storeSome(lost: readonly LostSlot[], wasStarved: boolean): Promise<boolean> {
     const pending = [...this.#outcomes].filter(([, { slot }]) => lost.some((each) => each.slot === slot))
     const settled = lost.filter((each) => !each.hasOwnerRow && !this.#isRunning(each.slot))
     if (pending.length === 0 && settled.length === 0) return false
@@ -87,7 +88,10 @@ export class KeptOutcomes {
         operations: [
           // Two replays of one dead letter have the same key.
           ...withoutRepeats(intact.map(([, { operation }]) => operation)),
-          ...emptied.map(({ used: { key } }) => ({ kind: 'put', key, value: EMPTY }) as const),
+          ...emptied.map(
+            ({ used: { key } }): Operation =>
+              wasStarved ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key },
+          ),
         ],
       })
       if (!committed) break

@@ -64,9 +64,9 @@ export class LaneScheduler {
     return this.#ready.length
   }
 
-  /** Whether an attempt is running in the slot (virtual partition) with this number. */
-  isRunning(number: number): boolean {
-    return [...this.#runningKeys.values()].some(({ owned }) => owned.slot === number)
+  /** The slots (virtual partitions) in which attempts are running. */
+  get runningSlots(): readonly Slot[] {
+    return [...new Set(this.#runningKeys.values())]
   }
 
   /** Schedules a key's queue (lane) after a new event has reached its head. */
@@ -195,7 +195,7 @@ export class LaneScheduler {
     if (slot.signal.aborted) this.#options.lostOutcome(slot, entry)
     else this.#options.applyOutcome(lane, delayMs === undefined)
     this.#runningKeys.delete(key)
-    slot.drain.finished(lane)
+    slot.finishedAttempt(lane)
     if (slot.signal.aborted) this.#requeue((other) => other.key === key)
     else if (delayMs !== undefined && !lane.isOvertaken) this.#backOff(lane, delayMs)
     else if (lane.entries.length > 0) this.#ready.push(lane)

@@ -54,6 +54,7 @@ export class Slot {
   readonly #losing = new AbortController()
   readonly #aborting = new AbortController()
   readonly #lost: () => void
+  #unwatchHold: (() => void) | undefined
   #next: LogPosition
   /** The committed position. */
   stored: LogPosition
@@ -98,8 +99,8 @@ export class Slot {
   }
 
   /**
-   * The abort signal for handlers. It aborts when the slot is lost, and also at a shutdown. It is separate from
-   * `signal` because the slot must still commit its offsets during a shutdown.
+   * The abort signal for handlers. It aborts when the slot is lost, unless its hold keeps their claims. It also aborts
+   * at a shutdown, during which the slot must still commit its offsets.
    */
   get handlerSignal(): AbortSignal {
     return this.#aborting.signal
@@ -187,9 +188,19 @@ export class Slot {
   lose(): void {
     if (this.signal.aborted) return
     this.#losing.abort()
-    this.#aborting.abort()
+    const { hold } = this.owned
+    if (hold.outlastsLease && !this.drain.isIdle) this.#unwatchHold = hold.watch(() => this.#aborting.abort())
+    else this.#aborting.abort()
     this.#lost()
     this.owned.lost()
+  }
+
+  /** Called when an attempt has ended. The last one ends the hold on a lost slot. */
+  finishedAttempt(lane: Lane): void {
+    this.drain.finished(lane)
+    if (this.#unwatchHold === undefined || !this.drain.isIdle) return
+    this.#unwatchHold()
+    this.#aborting.abort()
   }
 }
 

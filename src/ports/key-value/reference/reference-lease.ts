@@ -62,7 +62,14 @@ export class ReferenceLease implements Lease {
    */
   unpin(hasEnded: boolean): void {
     this.#model.renew(this.id)
+    this.#renewedMs = this.#model.clock.nowMs()
     if (hasEnded) this.#lost('its process has crashed')
+  }
+
+  /** Aborts the signal of an unpinned lease if its holder, which is `aheadMs` ahead of the model's clock, has seen it expire. */
+  checkExpiry(aheadMs: number): void {
+    if (this.#model.clock.nowMs() + aheadMs >= this.#renewedMs + this.ttlMs)
+      this.#lost('no keep-alive was sent')
   }
 
   #scheduleRenewal(): void {

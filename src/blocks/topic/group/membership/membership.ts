@@ -11,7 +11,10 @@ import type {
 import type { Lease } from '../../../../ports/key-value/lease.ts'
 import { absent } from '../../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../../core/block-context.ts'
+import { BusyHolders } from '../../../core/claim/busy-holders.ts'
 import type { ClaimSession, Session } from '../../../core/claim/claim-session.ts'
+import { wasStarved } from '../../../core/claim/event-loop-watch.ts'
+import { Hold } from '../../../core/claim/hold.ts'
 import { waitForChange } from '../../../core/rows/wait-for-change.ts'
 import type { WorkerSetup } from '../../../core/worker-setup.ts'
 import { GroupHealth } from '../group-health.ts'
@@ -38,6 +41,8 @@ const POLL_MS_PER_MEMBER = 30
 const STABLE_POLL_MS_PER_MEMBER = 300
 /** That interval is also at least this value times the group's size, so a large group polls no more than one of four. */
 const STABLE_POLL_MS_PER_PEER = POLL_MS / 4
+/** How often a member asks whether it must still wait for a previous owner that may be computing. */
+const AWAITED_POLL_MS = 1_000
 /**
  * How long a member retries releasing its slots (virtual partitions) while the store fails. Ownership rows that remain
  * are deleted later, or expire with the lease.
@@ -59,6 +64,10 @@ export interface OwnedSlot {
    */
   readonly renewal: Operation
   readonly lease: Lease
+  /** The slot's `used` row, which outlives the lease until the next owner rewrites it. */
+  readonly used: Comparison
+  /** Keeps the claims of the slot's running handlers after a blocked event loop has ended the lease. */
+  readonly hold: Hold
   /**
    * Call this when another member may have taken over the slot. This member then releases the slot, and acquires it
    * again if the group's assignment still gives it to this member.
@@ -83,6 +92,8 @@ interface MembershipOptions {
   readonly sessions?: GroupSessions
   readonly kept?: KeptOutcomes
   readonly setup?: WorkerSetup
+  /** Lists the slots in which handlers are running, including those that this member has lost. */
+  readonly running?: () => readonly OwnedSlot[]
   /** An upper limit for the polling interval, which grows while the group is not rebalancing. */
   readonly stablePollMsMax?: number | undefined
 }
@@ -121,6 +132,12 @@ export class Membership {
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   readonly #kept: KeptOutcomes | undefined
+  /** The holder of a slot is named by the version of its `used` row. */
+  readonly #busy: BusyHolders
+  readonly #unwatchBlocks: () => void
+  readonly #running: () => readonly OwnedSlot[]
+  /** Whether a blocked event loop has ended the lease under which this member last acquired slots. */
+  #wasStarved = (): boolean => false
   readonly #replayFeed: ReplayFeed
   readonly #stablePollMsMax: number
   /** Abort this controller to start the next membership poll early. */
@@ -141,6 +158,7 @@ export class Membership {
       sessions = GroupSessions.of(context, session),
       kept,
       setup,
+      running = () => [],
       stablePollMsMax = Number.POSITIVE_INFINITY,
     }: MembershipOptions = {},
   ) {
@@ -152,6 +170,9 @@ export class Membership {
     this.#health = health
     this.#sessions = sessions
     this.#kept = kept
+    this.#running = running
+    this.#busy = new BusyHolders(context, { where: rows.where, key: (name) => rows.blocked(name) })
+    this.#unwatchBlocks = this.#busy.watch(session, () => running().map(({ used }) => String(used.version)))
     this.#stablePollMsMax = stablePollMsMax
     this.#replayFeed = new ReplayFeed(context.store, rows, {
       added: (row) => events.replay([row]),
@@ -181,6 +202,7 @@ export class Membership {
     await this.ended
     this.#startRevoking([...this.#owned.values()])
     await Promise.all(this.#revoking.values())
+    this.#unwatchBlocks()
     await this.#session.removeLeasedRows(() => this.#removeRows())
   }
 
@@ -286,7 +308,7 @@ export class Membership {
     const unowned = assignedSlots.filter((slot) => !owners.has(slot))
     // After an outage of the store, the previous owner is probably alive, and about to record what it has finished.
     const graceMs = Math.ceil(this.#session.outageGraceMs)
-    const free = unowned.filter((slot) => graceMs === 0 || !inUse.get(slot)?.value.length)
+    const free = await this.#freeAmong(unowned, inUse, graceMs)
     if (free.length > 0) {
       await this.#acquire(free, inUse, session)
       // Queue the replays of the new slots before the reader delivers later events of their keys.
@@ -296,9 +318,31 @@ export class Membership {
     }
     this.#events.replay(replays().filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
-    const dueInMs = unowned.length > 0 ? graceMs : Number.POSITIVE_INFINITY
+    const dueInMs = unowned.length > 0 ? graceMs || AWAITED_POLL_MS : Number.POSITIVE_INFINITY
     const isStable = isBalanced && polledReplays.length === 0 && !this.#replayFeed.isFollowing
     return { cursor, lease: session.lease, isStable, groupSize: members.length, dueInMs }
+  }
+
+  /** Leaves out the slots whose previous owners may still record what they have finished. */
+  async #freeAmong(
+    unowned: readonly number[],
+    inUse: ReadonlyMap<number, StoredRow>,
+    graceMs: number,
+  ): Promise<number[]> {
+    const held = this.#running().filter(({ hold }) => hold.outlastsLease)
+    const isAwaited = new Map<number, boolean>()
+    for (const { value, version } of unowned.flatMap((slot) => inUse.get(slot) ?? [])) {
+      if (value.length === 0 || isAwaited.has(version)) continue
+      const isOwn = text(value) === this.#id
+      isAwaited.set(
+        version,
+        graceMs > 0 ||
+          (isOwn
+            ? held.some(({ used }) => used.version === version)
+            : await this.#busy.isAwaited(String(version))),
+      )
+    }
+    return unowned.filter((slot) => !isAwaited.get(inUse.get(slot)?.version ?? absent))
   }
 
   /** Records what this member has finished in the slots that it has lost. Returns whether it attempted a write. */
@@ -310,7 +354,7 @@ export class Membership {
     const lost = [...inUse]
       .filter(([slot, { value }]) => text(value) === this.#id && !this.#owned.has(slot))
       .map(([slot, { key, version }]) => ({ slot, used: { key, version }, hasOwnerRow: owners.has(slot) }))
-    return lost.length > 0 && (await this.#kept?.storeSome(lost)) === true
+    return lost.length > 0 && (await this.#kept?.storeSome(lost, this.#wasStarved())) === true
   }
 
   async #join(session: Session): Promise<void> {
@@ -344,11 +388,16 @@ export class Membership {
       ],
     })
     if (!result.committed) return this.#session.recoverFromMismatch(session, result.found[0])
+    this.#wasStarved = () => wasStarved(lease.signal)
     const owned = slots.map((slot, i) => {
+      const used = { key: this.#rows.inUse(slot), version: result.version }
+      const renew = (): Promise<boolean> => this.#busy.renew(String(used.version), used)
       const each: OwnedSlot = {
         slot,
         isAfterCrash: inUse.has(slot),
         lease,
+        used,
+        hold: new Hold({ context: this.#context }, { lease, renew }),
         renewal: renewals[i]!,
         owner: { key: keys[i]!, version: result.version },
         lost: () => {

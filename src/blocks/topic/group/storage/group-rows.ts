@@ -140,6 +140,11 @@ export class GroupRows {
     return this.#key('members', 'used', twoDigits(slot))
   }
 
+  /** The key of a row of the group's `BusyHolders`. */
+  blocked(name: string): Uint8Array {
+    return this.#key('progress', 'blocked', name)
+  }
+
   /** The key of the row that exists while an attempt after a crash is running; see `crash-guard.ts`. */
   running(event: EventPlace): Uint8Array {
     return this.#key('progress', 'running', ...offsetParts(event))

@@ -1,0 +1,71 @@
+import { describe, expect, test } from 'vitest'
+import { withProcesses } from '../../../src/proof/test-dure/testing/with-processes.ts'
+import { type Handler, KINDS, workersOf } from './blocks.ts'
+
+const ids = (prefix: string) => Array.from({ length: 20 }, (_, at) => `${prefix}${at}`)
+
+const withoutIo: Record<string, Handler> = {
+  'at once': (_id, _claim, { process }) => process.compute(700),
+  'after awaiting settled promises': async (_id, _claim, { process }) => {
+    for (let count = 0; count < 3; count++) await undefined
+    process.compute(700)
+  },
+}
+
+describe.for(KINDS)('twenty handlers of the kind %s that compute for 0.7 s', (kind) => {
+  test.for(Object.keys(withoutIo))('%s run once, and keep their lease', (when) =>
+    withProcesses(async (processes) => {
+      const { add, start, calls, logger } = workersOf(processes, kind, withoutIo[when]!)
+      for (const id of ids('a')) await add(id)
+      await start()
+      await processes.sleep(500)
+      await start()
+      await processes.sleep(60_000)
+      expect(calls.map(({ id }) => id).sort()).toEqual(ids('a').sort())
+      expect(logger.events()).toEqual([])
+    }),
+  )
+
+  test('after I/O run once, and lose a lease only until their worker has seen what they cost', () =>
+    withProcesses(async (processes) => {
+      const { add, start, calls, logger } = workersOf(processes, kind, async (_id, _claim, { process }) => {
+        await process.sleep(50)
+        process.compute(700)
+      })
+      const all = [...'abcde'].flatMap(ids)
+      for (const id of all) await add(id)
+      await start()
+      await processes.sleep(120_000)
+      expect(calls.map(({ id }) => id).sort()).toEqual(all.sort())
+      expect(logger.events().filter((event) => event === 'session-lost').length).toBeLessThanOrEqual(1)
+    }))
+
+  test('after I/O are not taken by an idle worker', () =>
+    withProcesses(async (processes) => {
+      const { add, start, calls } = workersOf(processes, kind, async (_id, _claim, { process }) => {
+        await process.sleep(50)
+        process.compute(700)
+      })
+      for (const id of ids('a')) await add(id)
+      await start()
+      await processes.sleep(500)
+      await start()
+      await processes.sleep(60_000)
+      expect(calls.map(({ id }) => id).sort()).toEqual(ids('a').sort())
+    }))
+})
+
+test('handlers that only wait reach their full concurrency soon after a single long block', () =>
+  withProcesses(async (processes) => {
+    const { add, start, calls } = workersOf(processes, 'job', async (id, _claim, { process }) => {
+      await process.sleep(1_000)
+      if (id === 'heavy') process.compute(5_000)
+      await process.sleep(60_000)
+    })
+    await start()
+    for (const id of ['heavy', 'a', 'b', 'c', 'd']) await add(id)
+    await processes.sleep(70_000)
+    await Promise.all(ids('later').map((id) => add(id)))
+    await processes.sleep(12_000)
+    expect(calls.length).toBe(25)
+  }))
