@@ -13,7 +13,7 @@ interface Block {
 const options = { concurrency: 20 }
 
 /** The same work on each block whose handlers run concurrently. */
-export const BLOCKS = {
+const BLOCKS = {
   job: {
     work: (dure, name, handler) => dure.queue<string>(name).work((job) => handler(job.data, job), options),
     add: (dure, name, id) => dure.queue(name).add(id),
@@ -29,7 +29,7 @@ export const BLOCKS = {
     work: (dure, name, handler) =>
       dure
         .saga<string>(name, (steps, id) =>
-          steps.step('render', async (step) => void (await handler(id, step))),
+          steps.step('render', async (step) => void (await handler(id, step)), { timeoutMs: 600_000 }),
         )
         .work(options),
     add: (dure, name, id) => dure.saga<string>(name, async () => {}).start(id, { id }),

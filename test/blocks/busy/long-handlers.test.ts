@@ -117,7 +117,11 @@ test('a job that waited for its turn behind a long block uses no attempt', () =>
     const { dure, process } = start({ logger: recordingLogger() })
     const exports = dure.queue('exports')
     const jobs = await exports.addMany([1, 2, 3, 4, 5, 6])
-    await exports.work(({ attempt }) => (process.compute(15_000), attempt), { concurrency: 6, attempts: 1 })
+    const render = ({ attempt }: { attempt: number }) => {
+      process.compute(15_000)
+      return attempt
+    }
+    await exports.work(render, { concurrency: 6, attempts: 1 })
     await sleep(5 * MINUTE_MS)
     expect(await Promise.all(jobs.map((job) => job.result()))).toEqual([1, 1, 1, 1, 1, 1])
   }))

@@ -11,7 +11,7 @@ import { logMalformed, type OnMalformed, parseRow } from '../rows/parse-row.ts'
 import type { ClaimSession } from './claim-session.ts'
 
 /** The longest time by which a blocked event loop delays recovery. */
-export const WAIT_MS_MAX = 2 * 60_000
+const WAIT_MS_MAX = 2 * 60_000
 /** How much longer than the recorded block the next one may be. */
 const WAIT_FACTOR = 1.5
 /** Longer than a day, so that a nightly job keeps its record. */
