@@ -8,6 +8,7 @@ import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
 import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { type Entry, rowKey, rowsOf } from './cache-rows.ts'
+import { CacheWrites } from './cache-writes.ts'
 import { evict } from './evict.ts'
 import { StoreBreaker } from './store-breaker.ts'
 
@@ -83,6 +84,7 @@ export class CacheState {
   readonly claims: SharedWatch
   readonly reads: StoreBreaker
   readonly writes: StoreBreaker
+  readonly orderedWrites: CacheWrites
   readonly closed: AbortSignal
   /** A logical clock that orders the calls, computations and invalidations of this client. */
   tick = 0
@@ -99,6 +101,7 @@ export class CacheState {
     this.closed = this.#closing.signal
     setMaxListeners(0, this.closed)
     this.claims = new SharedWatch(context, rowsOf(name, 'claim'))
+    this.orderedWrites = new CacheWrites(context, name)
     this.#evictionDebt = runtime.random.next()
     const unused = rowKey(name, 'claim', '')
     const breaker = (action: string, probe: (timeoutMs: number) => Promise<unknown>): StoreBreaker =>

@@ -2,7 +2,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
 import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
-import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
@@ -14,9 +14,9 @@ import { inFlight } from '../core/monitor.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
-import { clearCache, deleteCached, invalidateTags } from './admin.ts'
+import { clearCache, invalidateTags } from './admin.ts'
 import { type CacheOptions, settingsOf } from './cache-options.ts'
-import { decodeClaim, decodeEntry, deleteClaim, type Entry, sizeOf, storedName } from './cache-rows.ts'
+import { decodeClaim, decodeEntry, type Entry, sizeOf, storedName } from './cache-rows.ts'
 import type { CacheState, CacheStats, SharedComputation } from './cache-state.ts'
 import { CacheStore } from './cache-store.ts'
 import { hasAll } from './cache-tags.ts'
@@ -113,22 +113,24 @@ export class Cache<Value = unknown, SchemaInput = never> {
     value: Value | SchemaInput,
     options: CallOptions & CacheEntryOptions = {},
   ): Promise<void> {
-    const { store, runtime } = this.#state.context
+    const { runtime } = this.#state.context
     refuseDryRun('cache.set', options)
     const stored = storedName('key', key)
     const call = this.#callOf('cache.set', options, setNames)
     const settings = parseEntryOptions(options, this.#store.settings)
-    await this.#write('cache.set', stored, async () => {
+    let sizeBytes = 0
+    const prepare = async (): Promise<Operation[]> => {
       const bytes = await this.#encode(value)
       const stamps = settings.tags.length > 0 ? await this.#store.stamp(settings, call) : undefined
       const entry = { writtenAtMs: runtime.clock.wallMs(), bytes, ttlMs: settings.ttlMs, stamps }
       const sizeError = this.#store.sizeError(stored, entry)
       if (sizeError) throw sizeError
-      await store.commit(
-        { operations: [...this.#store.put(stored, entry), deleteClaim(this.name, stored)] },
-        call,
-      )
-      this.#state.wrote(sizeOf(stored, entry), this.#store.settings.sizeBytesMax)
+      sizeBytes = sizeOf(stored, entry)
+      return this.#store.put(stored, entry)
+    }
+    await this.#write('cache.set', stored, async () => {
+      await this.#state.orderedWrites.set(stored, settings.tags, prepare(), call)
+      this.#state.wrote(sizeBytes, this.#store.settings.sizeBytesMax)
     })
   }
 
@@ -137,8 +139,7 @@ export class Cache<Value = unknown, SchemaInput = never> {
     refuseFilters('cache.delete', options, { siblings: Object.keys(entryNames) })
     const stored = storedName('key', key)
     const call = this.#callOf('cache.delete', options, callNames)
-    const { store } = this.#state.context
-    return this.#write('cache.delete', stored, () => deleteCached(store, this.name, key, call))
+    return this.#write('cache.delete', stored, () => this.#state.orderedWrites.delete(stored, call))
   }
 
   /**
@@ -154,9 +155,11 @@ export class Cache<Value = unknown, SchemaInput = never> {
     refuseFilters('cache.invalidate', options, { names, siblings: ['ttlMs'] })
     const tags = parseInvalidation(options)
     const call = this.#callOf('cache.invalidate', options, names)
-    const { context } = this.#state
-    const write = (): Promise<void> => invalidateTags(context.store, this.name, tags, call)
-    await inFlight(context, 'cache.invalidate', this.#state.invalidateTags(new Set(storedTags(tags)), write))
+    const { context, orderedWrites } = this.#state
+    const stored = new Set(storedTags(tags))
+    const write = (): Promise<void> =>
+      orderedWrites.afterSets(stored, call, (left) => invalidateTags(context.store, this.name, tags, left))
+    await inFlight(context, 'cache.invalidate', this.#state.invalidateTags(stored, write))
   }
 
   /** Deletes all values, and returns their number. It is not atomic, and `timeoutMs` limits each request. */
@@ -166,7 +169,10 @@ export class Cache<Value = unknown, SchemaInput = never> {
       advice: 'cache.invalidate() selects values by tag',
     })
     const call = this.#callOf('cache.clear', options, callNames)
-    return this.#write('cache.clear', undefined, () => clearCache(this.#state.context.store, this.name, call))
+    const { context, orderedWrites } = this.#state
+    return this.#write('cache.clear', undefined, () =>
+      orderedWrites.afterSets(undefined, call, () => clearCache(context.store, this.name, call)),
+    )
   }
 
   /** Returns this client's counters for the cache. `dure.metrics()` also reports them. */

@@ -14,6 +14,7 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { aborted, unlessAborted } from '../core/block-context.ts'
+import { inCallOrder } from '../core/call-order.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
@@ -99,8 +100,6 @@ export class StreamWriter<State, Event> {
   readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
   readonly #tables: PriorityTables | undefined
-  /** For each stream, the latest unfinished `decide` call of this process. The next call waits for it. */
-  readonly #pending = new Map<string, Promise<void>>()
 
   constructor(
     context: TopicContext,
@@ -174,22 +173,22 @@ export class StreamWriter<State, Event> {
       call,
       contender,
     }
-    const done = withResolvers<void>()
-    const before = this.#pending.get(stream)
-    this.#pending.set(stream, done.promise)
-    try {
-      // Wait for this process's previous `decide` call on the stream, because concurrent calls would conflict and
-      // retry.
-      if (before !== undefined) await this.#waitFor(before, timeoutMs, signal)
-      const descriptor = { name: `decide ${this.#name}`, attributes: { 'dure.stream': stream } }
-      return await inSpan(this.#context, descriptor, () =>
-        this.#reader.retryIfRemoved(rows, () => this.#decide(stream, rows, decision)),
-      )
-    } finally {
-      if (contender.hasPriority) await contender.releasePriority()
-      done.resolve()
-      if (this.#pending.get(stream) === done.promise) this.#pending.delete(stream)
-    }
+    // Concurrent calls of this process would conflict and retry.
+    const subject = `the stream ${JSON.stringify(stream)} of the event store ${this.#name}`
+    return inCallOrder(
+      this.#context,
+      { subject, request: decision, options: { signal, timeoutMs } },
+      async () => {
+        try {
+          const descriptor = { name: `decide ${this.#name}`, attributes: { 'dure.stream': stream } }
+          return await inSpan(this.#context, descriptor, () =>
+            this.#reader.retryIfRemoved(rows, () => this.#decide(stream, rows, decision)),
+          )
+        } finally {
+          if (contender.hasPriority) await contender.releasePriority()
+        }
+      },
+    )
   }
 
   /** Returns whether `done` has resolved in time. */

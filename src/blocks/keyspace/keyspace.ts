@@ -33,11 +33,13 @@ import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import { type AdmittedKind, admit } from '../core/admission/admit.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { inCallOrder } from '../core/call-order.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
 import { decodeEntry, type Entry } from './entry.ts'
+import { TIMEOUT_MS } from './indexes/index-call.ts'
 import type { IndexSet } from './indexes/index-set.ts'
 import { IndexedWrites } from './indexes/indexed-writes.ts'
 import { KeyspaceIndex } from './indexes/keyspace-index.ts'
@@ -82,6 +84,15 @@ export interface KeyspaceHandle<Value> {
   encode(value: Value): Uint8Array | Promise<Uint8Array>
   /** Decodes a value, or throws `corrupt`. Returns a promise if the schema is asynchronous. */
   read(key: string, bytes: Uint8Array): Value | Promise<Value>
+}
+
+interface OrderedWrite<Options> {
+  readonly key: string
+  /** The encoded value of a put, or the stored key of a delete. */
+  readonly request: Uint8Array | Promise<Uint8Array>
+  readonly call: Options | undefined
+  /** The transaction as the caller passed it, because `call` has a new wrapper each time. */
+  readonly tx: unknown
 }
 
 /**
@@ -194,10 +205,12 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   ): Promise<Written> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
-    const bytes = await this.#codec.encode(value as Value)
-    return this.#inSpan('put', () =>
-      this.#admit(this.#writeKind, call, (left) => this.#writes.put(stored, bytes, left)),
-    )
+    const encoding = this.#isPlain ? encodeJson(value) : this.#codec.encode(value as Value)
+    const put = (bytes: Uint8Array, left: typeof call) =>
+      this.#inSpan('put', () =>
+        this.#admit(this.#writeKind, left, (rest) => this.#writes.put(stored, bytes, rest)),
+      )
+    return this.#inOrder({ key, request: encoding, call, tx: options?.tx }, put)
   }
 
   /**
@@ -247,8 +260,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   async delete(key: string, options?: WriteOptions & KeyspaceJoinOptions): Promise<Deleted> {
     const write = (): Promise<Deleted> => {
       const stored = this.#key(key)
-      return this.#admit(this.#writeKind, this.#writeOptions(options), (left) =>
-        this.#writes.delete(stored, left),
+      const call = this.#writeOptions(options)
+      return this.#inOrder({ key, request: stored, call, tx: options?.tx }, (_, left) =>
+        this.#admit(this.#writeKind, left, (rest) => this.#writes.delete(stored, rest)),
       )
     }
     return this.#inFlight('keyspace.delete', this.#inSpan('delete', write))
@@ -437,7 +451,31 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return { ...copy, tx: sqlTransactionOf(tx, this.#store) }
   }
 
-  /** Adds a span to the current trace. A single read or write does not start a trace. */
+  /**
+   * Sends the puts and deletes of a key in the order of their calls, however long their encoding takes. A write with
+   * indexes also waits until the previous one has ended, because that one may have to be repeated.
+   */
+  #inOrder<Options extends CallOptions, Result>(
+    { key, request, call, tx }: OrderedWrite<Options>,
+    write: (bytes: Uint8Array, call: Options | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    const isIndexed = this.#indexes !== undefined
+    // The store rejects options that are not an object.
+    const isMalformed = call !== undefined && (typeof call !== 'object' || !call || Array.isArray(call))
+    if (this.#context === undefined || isMalformed || (this.#isPlain && !isIndexed))
+      return request instanceof Uint8Array
+        ? write(request, call)
+        : Promise.resolve(request).then((bytes) => write(bytes, call))
+    const subject = `the key ${JSON.stringify(key)} of the keyspace ${this.name}`
+    const { signal, timeoutMs = isIndexed ? TIMEOUT_MS : undefined } = call ?? {}
+    const ordered = { subject, request, options: { signal, timeoutMs, tx } }
+    const send = (bytes: Uint8Array, left: CallOptions) => write(bytes, { ...call, ...left } as Options)
+    if (isIndexed) return inCallOrder(this.#context, ordered, send)
+    // The promise is wrapped, so that the next call does not wait for the response.
+    const sending = inCallOrder(this.#context, ordered, (bytes, left) => ({ sent: send(bytes, left) }))
+    return sending.then(({ sent }) => sent)
+  }
+
   #inFlight<Result>(name: string, call: Promise<Result>): Promise<Result> {
     return this.#context === undefined ? call : inFlight(this.#context, name, call)
   }
@@ -450,6 +488,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return this.#context === undefined ? send(options) : admit(this.#context, kind, options, send)
   }
 
+  /** Adds a span to the current trace. A single read or write does not start a trace. */
   #inSpan<Result>(verb: string, run: () => Promise<Result>): Promise<Result> {
     return inSpan({}, { name: `${verb} ${this.name}` }, run)
   }

@@ -14,6 +14,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { expectRecheck } from '../core/await-idle.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { combineInCallOrder, inCallOrder } from '../core/call-order.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { findJob } from './find-job.ts'
 import { type JobContent, partRange, rowKey, type StoredJob } from './job-rows.ts'
@@ -121,35 +122,57 @@ export function debounceWrites(
   }
 }
 
+interface DebouncedAdd {
+  readonly id: string
+  readonly operations: readonly Operation[]
+  readonly unused: Comparison
+  readonly always: Operation
+  readonly stored: JobContent
+}
+
 /**
  * Performs a debounced `add`: merges it into the waiting job of its debounce key, or creates a job if there is none.
  * Returns the id of that job.
+ *
+ * The adds of one process keep their order, so that a retry never overwrites later data. Those that wait share a commit,
+ * which has the job of the first and the data of the last.
  */
-export async function addDebounced(
+export function addDebounced(
   context: BlockContext,
   queue: string,
-  job: {
-    readonly id: string
-    readonly operations: readonly Operation[]
-    readonly unused: Comparison
-    readonly always: Operation
-    readonly stored: JobContent
-  },
-  options: CallOptions,
+  job: DebouncedAdd,
+  given: CallOptions,
 ): Promise<string> {
   const { store } = context
   const { key } = job.unused
-  for (;;) {
+  const { key: name } = job.stored.debounce!
+  const subject = `the debounce key ${JSON.stringify(name)} of the queue ${queue}`
+  const add = { subject, kind: 'add', request: job, options: given }
+  return combineInCallOrder<DebouncedAdd, string>(context, add, async (calls, options) => {
     const { value, version } = await store.get(key, options)
     // Merge only if the job that the `next` row points to still exists. Workers of older Dure releases leave that row
     // behind when the job ends, and adds that were merged into such a job would never run.
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
-    const operations = merges ? [job.always] : [job.always, ...job.operations]
-    if (value === undefined) await finishStart(store, queue, job.stored.debounce!.key, options)
+    if (value === undefined) await finishStart(store, queue, name, options)
+    const adds = [...calls]
+    if (adds.length === 0) return
+    const first = adds[0]!.request
+    const operations = [adds.at(-1)!.request.always, ...(merges ? [] : first.operations)]
     const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, options)
-    if (committed) return merges ? text(value) : job.id
-  }
+    if (committed) for (const add of adds) add.resolve(merges ? text(value) : first.id)
+  })
+}
+
+/** Resolves like `validating`, but after the earlier adds with this key, which a schema may take longer to validate. */
+export function afterEarlierAdds<Data>(
+  context: BlockContext,
+  queue: string,
+  { debounce, options }: { readonly debounce: Debounce; readonly options: CallOptions },
+  validating: Promise<Data>,
+): Promise<Data> {
+  const subject = `the data of the debounce key ${JSON.stringify(String(debounce.key))} of the queue ${queue}`
+  return inCallOrder(context, { subject, request: validating, options }, (data) => data)
 }
 
 /** Gives a job that is starting in two commits its data, before the add of its successor overwrites them. */

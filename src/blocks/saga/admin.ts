@@ -9,7 +9,7 @@ import type { Changes, WriteSet } from '../transaction/participant.ts'
 import type { Tx } from '../transaction/tx.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { checkSagaId } from './storage/saga-rows.ts'
-import { sendMessage } from './storage/update-saga.ts'
+import { sendMessage } from './storage/send-message.ts'
 
 /** The error of `run.ask` if the run continues, but will not reply. */
 export class QuestionRefused extends DureError {}

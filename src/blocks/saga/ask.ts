@@ -9,10 +9,10 @@ import { QuestionRefused } from './admin.ts'
 import { refuseNotRunning } from './messages.ts'
 import { replyNameOf } from './storage/derived-ids.ts'
 import type { Message } from './storage/inbox.ts'
-import { deliverIncoming } from './storage/incoming.ts'
-import { endAndRepliesRange, putReply, replyKey, type StoredReply } from './storage/replies.ts'
+import { deliveryOf } from './storage/incoming.ts'
+import { endAndRepliesRange, replyKey, type StoredReply } from './storage/replies.ts'
 import { identityOf, isStopped, type RunRecord, readRecord, readRun, rowKey } from './storage/saga-rows.ts'
-import { type Commit, sendMessage } from './storage/update-saga.ts'
+import { sendMessage } from './storage/send-message.ts'
 
 export interface AskOptions extends AwaitOptions {
   /** Deduplicates the message. For a day, a repeated call gets the reply of the first. */
@@ -44,22 +44,18 @@ export async function ask(
   let sent: Version | undefined
   /** The identity of the run that has the question. */
   let asked = identity
-  const commit: Commit = async ({ comparisons, operations }) => {
-    const pending = key === undefined ? [] : [putReply(rows[0]!, { isPending: true })]
-    const changes = { comparisons, operations: [...operations, ...pending] }
-    const result = await store.commit(changes, { signal })
-    if (result.committed) sent = result.version
-    return result.committed
+  const onSent = (run: RunRecord, version: Version | undefined): void => {
+    asked = identityOf(run)
+    sent = version
   }
   // Without this cursor, the wait takes another one, and retries or reports the error.
   const cursor = store.cursor({ signal }).catch(() => undefined)
-  const [before] = await Promise.all([cursor, deliverIncoming(context, saga, { id, signal })])
-  const onRun = (run: RunRecord): void => void (asked = identityOf(run))
-  const call = { signal, key, identity, hasTimestamp: true, commit, onRun }
+  const deliverFirst = deliveryOf(context, saga, id)
+  const call = { signal, key, identity, hasTimestamp: true, deliverFirst, after: cursor, onSent }
   if (!(await sendMessage(context, saga, id, { ...message, replyTo }, call))) refuseNotRunning(saga, id)
   const name = `the saga ${saga}/${id}`
   const { reply } = await awaitRange(context, endAndRepliesRange(saga, id), options, {
-    missingAt: sent === undefined ? undefined : before,
+    missingAt: sent === undefined ? undefined : await cursor,
     isRelevant: (change) =>
       equalBytes(change.key, rows[0]!)
         ? change.version !== sent

@@ -23,15 +23,16 @@ import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { lendingSlot } from './lend-slot.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
-import { deliverIncoming, putIncoming } from './storage/incoming.ts'
+import { deliveryOf, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
 import type { Repeat } from './storage/remaining-effects.ts'
 import { checkRepeat, restartSaga, warnOfAssumptions } from './storage/restart-saga.ts'
 import { retrySaga } from './storage/retry-saga.ts'
 import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
+import { sendMessage } from './storage/send-message.ts'
 import { putStopRequest } from './storage/stop-request.ts'
 import { stopSaga } from './storage/stop-run.ts'
-import { cancelSaga, type RunCall, sendMessage, skipStep } from './storage/update-saga.ts'
+import { cancelSaga, type RunCall, skipStep } from './storage/update-saga.ts'
 import { noteEnded } from './taken-id.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
@@ -150,6 +151,7 @@ export class SagaRun<Result = unknown> {
   /**
    * Sends a message to `steps.receive(name)`. The message is buffered until the saga calls `receive`. With an
    * `idempotencyKey`, it is received once, however often it is sent, and a repeat succeeds even after the saga has ended.
+   * The concurrent sends of one process share a commit, and keep the order of their calls.
    *
    * Errors: `invalid` when the saga does not exist or has ended. With `tx`, a worker logs that instead.
    */
@@ -174,18 +176,10 @@ export class SagaRun<Result = unknown> {
       const incoming = { identity, key, message: { ...sent, sentAt } }
       return this.#join(() => putIncoming(this.#context, this.#saga, this.id, incoming), { ...call, tx })
     }
-    // Messages of committed transactions come first.
-    await deliverIncoming(this.#context, this.#saga, { ...call, id: this.id })
-    if (
-      await sendMessage(this.#context, this.#saga, this.id, sent, {
-        ...call,
-        key,
-        identity,
-        hasTimestamp: true,
-      })
-    )
-      return
-    refuseNotRunning(this.#saga, this.id)
+    const deliverFirst = deliveryOf(this.#context, this.#saga, this.id)
+    const send = { ...call, key, identity, hasTimestamp: true, deliverFirst }
+    if (!(await sendMessage(this.#context, this.#saga, this.id, sent, send)))
+      refuseNotRunning(this.#saga, this.id)
   }
 
   /**

@@ -98,6 +98,17 @@ export const putInbox = ({ key }: Pick<Comparison, 'key'>, inbox: Inbox): Operat
   value: utf8(JSON.stringify(inbox)),
 })
 
+/** The known sizes of inboxes as JSON, so that appending many messages does not serialize the inbox for each. */
+const sizes = new WeakMap<Inbox, number>()
+
+const jsonBytes = (value: unknown): number => Buffer.byteLength(JSON.stringify(value))
+
+const sizeOf = (inbox: Inbox): number => sizes.get(inbox) ?? sizes.set(inbox, jsonBytes(inbox)).get(inbox)!
+
+/** How much the JSON of `list` grows by `items`: their array loses its brackets, and a comma may join the two. */
+const addedBytes = (list: readonly unknown[], items: readonly unknown[]): number =>
+  items.length === 0 ? 0 : jsonBytes(items) - 2 + Math.min(list.length, 1)
+
 /** Appends a message. Returns undefined if its idempotency key is a duplicate. */
 export function withMessage(
   inbox: Inbox,
@@ -111,7 +122,14 @@ export function withMessage(
     messages: [...inbox.messages, message],
     keys: key === undefined ? inbox.keys : [...inbox.keys, key].slice(-KEYS_MAX),
   }
-  const sizeBytes = Buffer.byteLength(JSON.stringify(next))
+  const keys = key === undefined ? [] : [key]
+  const forgotten = inbox.keys.slice(0, inbox.keys.length + keys.length - next.keys.length)
+  const sizeBytes =
+    sizeOf(inbox) +
+    addedBytes(inbox.messages, [message]) +
+    addedBytes(inbox.keys, keys) -
+    addedBytes(next.keys, forgotten)
+  sizes.set(next, sizeBytes)
   if (sizeBytes <= DATA_BYTES_MAX + (message.name.startsWith('\0') ? ENDS_BYTES_MAX : 0)) return next
   const refused = inbox.messages.find(({ isRefused }) => isRefused)
   if (refused !== undefined) return withMessage(withoutMessage(inbox, refused), message, key, saga)

@@ -8,7 +8,8 @@ import { logOf } from '../../core/monitor.ts'
 import { newIdentity, nextMoment } from '../../queue/job-id.ts'
 import { idOfInbox, type Message, withMessage } from './inbox.ts'
 import { readRecord, rowKey } from './saga-rows.ts'
-import { type Commit, cancelSaga, sendMessage } from './update-saga.ts'
+import { sendMessage } from './send-message.ts'
+import { type Commit, cancelSaga } from './update-saga.ts'
 
 // An SQL transaction cannot update an inbox without blocking the store's other writers. So a message or a cancellation
 // in a transaction is a row of its own, which is moved to the inbox after the commit.
@@ -64,6 +65,12 @@ export async function deliverIncoming(
   }
   return blocked.size > 0 ? 'blocked' : 'delivered'
 }
+
+/** The `deliverFirst` of an application's send: messages of committed transactions come before it. */
+export const deliveryOf =
+  (context: BlockContext, saga: string, id: string) =>
+  (options: CallOptions): Promise<unknown> =>
+    deliverIncoming(context, saga, { ...options, id })
 
 interface Delivery {
   readonly saga: string

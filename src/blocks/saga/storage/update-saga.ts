@@ -4,6 +4,7 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { inCallOrder } from '../../core/call-order.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
@@ -11,8 +12,7 @@ import { decodeLive } from '../../queue/handle/job-state.ts'
 import { possibleKeys, withdraw } from '../../queue/job-moves.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import type { Changes } from '../../transaction/participant.ts'
-import { type Inbox, KEYS_MAX, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
-import { replyKey } from './replies.ts'
+import { type Inbox, putInbox, readInbox } from './inbox.ts'
 import { putRun } from './run-index.ts'
 import { enqueueSaga, jobOfSaga } from './saga-queues.ts'
 import {
@@ -27,10 +27,9 @@ import {
   type StepRecord,
 } from './saga-rows.ts'
 import { requestedStop, stopKey } from './stop-request.ts'
-import { awaitUpdateTurn } from './update-turns.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
-const ATTEMPTS_MAX = 100
+export const ATTEMPTS_MAX = 100
 /** Long enough for another worker to recover a run whose worker has died. */
 const SUSPENSION_WAIT_MS = 20_000
 
@@ -40,7 +39,7 @@ export interface RunCall extends CallOptions {
 }
 
 /** The state of a saga, as read by a process that has not claimed it. */
-interface Snapshot {
+export interface Snapshot {
   readonly run: RunRecord
   /** Holds while `run` is current. */
   readonly runRow: Comparison
@@ -53,7 +52,7 @@ interface Snapshot {
   readonly session: string | undefined
 }
 
-interface Update {
+export interface Update {
   readonly inbox?: Inbox
   /** The saga's new state, allowed only while no worker has claimed it. Setting it makes the saga due immediately. */
   readonly run?: RunRecord
@@ -69,133 +68,99 @@ type Decide<Value> = (
 /** Commits an update, and returns false after a conflict. */
 export type Commit = (changes: Changes) => boolean | Promise<boolean>
 
-/**
- * Updates a saga without claiming it, by optimistic concurrency control. The commit is also conditional on the saga's
- * queue row, which changes when a worker claims the saga. Returns undefined if the saga does not exist.
- */
-export async function updateSaga<Value>(
-  { store, runtime }: BlockContext,
-  saga: string,
-  id: string,
-  { identity, ...options }: RunCall = {},
-  decide: Decide<Value>,
-  commit: Commit = async (changes) => (await store.commit(changes, options)).committed,
-): Promise<Value | undefined> {
-  const runKey = rowKey(saga, 'run', id)
-  let endTurn: (() => void) | undefined
-  using _turn = { [Symbol.dispose]: () => endTurn?.() }
-  for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
-    const stored = await store.get(runKey, options)
-    if (!stored.exists) return undefined
-    const run = readRun(stored, `the saga ${saga}/${id}`)
-    if (identity !== undefined && identity !== identityOf(run)) return undefined
-    const { queue, job } = jobOfSaga(saga, id, run, 0)
-    const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
-    const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
-    const at = rows.findIndex(({ exists }) => exists)
-    // The queue row's key is derived from the saga's state. If no such row exists, the saga changed after its state was
-    // read, so start over.
-    if (at === -1) continue
-    const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
-    const inbox = readInbox(saga, id, storedInbox!)
-    const { job: waiting, session } = decodeLive(queueRow)
-    const isClaimed = session !== undefined || waiting.isLost === true
-    const runRow = { key: runKey, version: stored.version }
-    const [update, value] = await decide({ run, runRow, inbox: inbox.inbox, isClaimed, session })
-    if (update === undefined) return value
-    const operations: Operation[] = [...(update.more ?? [])]
-    if (update.inbox !== undefined) operations.push(putInbox(inbox, update.inbox))
-    if (update.run !== undefined) {
-      const nowMs = Math.ceil(runtime.clock.wallMs())
-      const { waitsFor: _, ...rest } = update.run
-      // A saga that is due already keeps its place in the queue.
-      const next: RunRecord = {
-        ...rest,
-        dueAt: update.dueAt ?? (run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs),
-      }
-      operations.push(...putRun(saga, id, next, run))
-      if (run.phase !== next.phase || run.dueAt !== next.dueAt)
-        operations.push(
-          ...withoutRepeats([...withdraw(runtime, queue, waiting), ...enqueueSaga(saga, id, next, nowMs)]),
-        )
-    }
-    const comparisons = [
-      runRow,
-      { key: queueRow.key, version: queueRow.version },
-      { key: inbox.key, version: inbox.version },
-    ]
-    if (await commit({ comparisons, operations })) return value
-    endTurn ??= await awaitUpdateTurn({ store, runtime }, `${saga}/${id}`, options)
-  }
-  throw new DureError(
-    'overloaded',
-    `the saga ${saga}/${id} had too many concurrent updates: retry the call`,
-    {
-      retryable: true,
-    },
-  )
-}
+/** The subject of a run's calls in `inCallOrder`. */
+export const subjectOf = (saga: string, id: string): string =>
+  `the run ${JSON.stringify(id)} of the saga ${saga}`
 
 /**
- * Sends a message to a saga. Returns false if the saga does not exist or has ended. With `hasTimestamp`, the send time
- * is stored with the message. With `generation`, the message is dropped if `continueAsNew` has restarted the saga since
- * that generation.
+ * Updates a saga without claiming it, by optimistic concurrency control. Returns undefined if the saga does not exist.
+ *
+ * The updates of one process run in the order of their calls. Otherwise only one of them would commit in each round of
+ * retries. An update with its own `commit` does not wait, because it is part of a transaction or of another update.
  */
-export async function sendMessage(
+export function updateSaga<Value>(
   context: BlockContext,
   saga: string,
   id: string,
-  message: Message,
-  {
-    key,
-    hasTimestamp,
-    generation,
-    commit,
-    onRun,
-    ...call
-  }: RunCall & {
-    readonly key: string | undefined
-    readonly hasTimestamp?: boolean
-    readonly generation?: number
-    /** Replaces the function that commits the update, so that a caller can include the changes in its own commit. */
-    readonly commit?: Commit
-    /** Called in each attempt, with the run that is to get the message. */
-    readonly onRun?: (run: RunRecord) => void
-  },
-): Promise<boolean> {
-  const isSent = await updateSaga(
-    context,
-    saga,
-    id,
-    call,
-    async ({ run, inbox, isClaimed }) => {
-      onRun?.(run)
-      if (key !== undefined && inbox.keys.includes(key)) return [undefined, true]
-      // A busy run forgets a question's key long before its reply expires.
-      if (key !== undefined && message.replyTo !== undefined && inbox.keys.length >= KEYS_MAX) {
-        const reply = await context.store.get(replyKey(saga, id, message.replyTo), { signal: call.signal })
-        if (reply.exists) return [undefined, true]
-      }
-      if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
-      if (generation !== undefined && generation !== (run.generation ?? 0)) return [undefined, false]
-      const next = withMessage(
-        inbox,
-        hasTimestamp ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
-        key,
-        `${saga}/${id}`,
-      )
-      if (next === undefined) return [undefined, true]
-      const woken = isClaimed ? undefined : asRunning(run)
-      return [{ inbox: next, ...(woken && { run: woken }) }, true]
-    },
-    commit,
-  )
-  return isSent ?? false
+  { identity, ...given }: RunCall = {},
+  decide: Decide<Value>,
+  ownCommit?: Commit,
+): Promise<Value | undefined> {
+  const update = async (options: CallOptions): Promise<Value | undefined> => {
+    const commit = ownCommit ?? (async (changes) => (await context.store.commit(changes, options)).committed)
+    for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
+      const ended = await attemptUpdate(context, saga, id, { identity, options, decide, commit })
+      if (ended !== 'conflict') return ended.value
+    }
+    throw tooManyUpdates(saga, id)
+  }
+  if (ownCommit !== undefined) return update(given)
+  const call = { subject: subjectOf(saga, id), request: undefined, options: given }
+  return inCallOrder(context, call, (_, options) => update(options))
 }
 
-/** Returns the state of a run that a message resumes, if it does. */
-function asRunning({ stuck, ...run }: RunRecord): RunRecord | undefined {
-  return run.phase === 'running' || stuck?.isRetrying ? { ...run, phase: 'running' } : undefined
+export const tooManyUpdates = (saga: string, id: string): DureError =>
+  new DureError('overloaded', `the saga ${saga}/${id} had too many concurrent updates: retry the call`, {
+    retryable: true,
+  })
+
+interface UpdateAttempt<Value> extends Pick<RunCall, 'identity'> {
+  readonly options: CallOptions
+  readonly decide: Decide<Value>
+  readonly commit: Commit
+}
+
+/**
+ * Reads a saga and commits its update once. The commit is also conditional on the saga's queue row, which changes when
+ * a worker claims the saga. The value is undefined if the saga does not exist.
+ */
+export async function attemptUpdate<Value>(
+  { store, runtime }: BlockContext,
+  saga: string,
+  id: string,
+  { identity, options, decide, commit }: UpdateAttempt<Value>,
+): Promise<{ readonly value: Value | undefined } | 'conflict'> {
+  const runKey = rowKey(saga, 'run', id)
+  const stored = await store.get(runKey, options)
+  if (!stored.exists) return { value: undefined }
+  const run = readRun(stored, `the saga ${saga}/${id}`)
+  if (identity !== undefined && identity !== identityOf(run)) return { value: undefined }
+  const { queue, job } = jobOfSaga(saga, id, run, 0)
+  const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
+  const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
+  const at = rows.findIndex(({ exists }) => exists)
+  // The queue row's key is derived from the saga's state. If no such row exists, the saga changed after its state was
+  // read, so start over.
+  if (at === -1) return 'conflict'
+  const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
+  const inbox = readInbox(saga, id, storedInbox!)
+  const { job: waiting, session } = decodeLive(queueRow)
+  const isClaimed = session !== undefined || waiting.isLost === true
+  const runRow = { key: runKey, version: stored.version }
+  const [update, value] = await decide({ run, runRow, inbox: inbox.inbox, isClaimed, session })
+  if (update === undefined) return { value }
+  const operations: Operation[] = [...(update.more ?? [])]
+  if (update.inbox !== undefined) operations.push(putInbox(inbox, update.inbox))
+  if (update.run !== undefined) {
+    const nowMs = Math.ceil(runtime.clock.wallMs())
+    const { waitsFor: _, ...rest } = update.run
+    // A saga that is due already keeps its place in the queue.
+    const next: RunRecord = {
+      ...rest,
+      dueAt: update.dueAt ?? (run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs),
+    }
+    operations.push(...putRun(saga, id, next, run))
+    if (run.phase !== next.phase || run.dueAt !== next.dueAt)
+      operations.push(
+        ...withoutRepeats([...withdraw(runtime, queue, waiting), ...enqueueSaga(saga, id, next, nowMs)]),
+      )
+  }
+  const comparisons = [
+    runRow,
+    { key: queueRow.key, version: queueRow.version },
+    { key: inbox.key, version: inbox.version },
+  ]
+  return (await commit({ comparisons, operations })) ? { value } : 'conflict'
 }
 
 /** Cancels a running or completed saga. Returns false if it does not exist, is being stopped, or its compensation has already started. */

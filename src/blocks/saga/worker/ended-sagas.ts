@@ -22,8 +22,9 @@ import {
   readStep,
   rowKey,
 } from '../storage/saga-rows.ts'
+import { sendMessage } from '../storage/send-message.ts'
 import { deleteTombstone, putTombstone } from '../storage/tombstone.ts'
-import { replayAgain, sendMessage } from '../storage/update-saga.ts'
+import { replayAgain } from '../storage/update-saga.ts'
 import { nextCheck } from '../storage/used-id.ts'
 import { SagaTask } from './saga-task.ts'
 

@@ -26,7 +26,7 @@ import {
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import { NEVER } from '../storage/saga-rows.ts'
-import { sendMessage } from '../storage/update-saga.ts'
+import { sendMessage } from '../storage/send-message.ts'
 import { SagaTask } from './saga-task.ts'
 
 /**

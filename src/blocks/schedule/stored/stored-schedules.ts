@@ -7,6 +7,7 @@ import { callNames } from '../../../ports/key-value/names.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { combineInCallOrder, inCallOrder } from '../../core/call-order.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -80,6 +81,9 @@ export interface ListSchedulesOptions extends CallOptions {
 
 const listNames: Names<ListSchedulesOptions> = { prefix: true, after: true, limit: true, ...callNames }
 
+/** Returns the operations that change a schedule, given its rows. */
+type Plan = (rows: ScheduleRows) => Operation[]
+
 /** How the queue encodes and decodes the data of its jobs. */
 interface JobData<Data> {
   /**
@@ -135,7 +139,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const { times, settings } = parsePutOptions(this.#context, when, options)
     const jobSettings = parseJobSettings(this.#context, options)
     validateCallOptions(call)
-    const join = this.#joiner(tx, call)
+    const join = this.#joiner(id, tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
     const { firstAt } = this.#occurrences.start(times, settings, nowMs)
     const defining = this.#jobData.capture(data as Data, options).then(({ data: bytes, group: key }) => {
@@ -144,15 +148,18 @@ export class StoredSchedules<Data, SchemaInput = never> {
       return (rows: ScheduleRows): Definition => this.#inherit(definition, rows, nowMs)
     })
     if (join !== undefined) return join(defining.then((define) => ({ queue, id, define })))
-    const define = await defining
-    await this.#update(id, call, (rows) => {
-      const definition = define(rows)
-      if (rows.error === undefined && rows.definition && isSameDefinition(rows.definition, definition))
-        return []
-      const before = rows.definition ? this.#occurrences.current(rows.definition, rows.state) : rows.state
-      const state: State = this.#occurrences.current(definition, before)
-      return [putDefinition(queue, id, definition), ...this.#advance(rows, definition, state)]
-    })
+    const planning = defining.then(
+      (define): Plan =>
+        (rows) => {
+          const definition = define(rows)
+          if (rows.error === undefined && rows.definition && isSameDefinition(rows.definition, definition))
+            return []
+          const before = rows.definition ? this.#occurrences.current(rows.definition, rows.state) : rows.state
+          const state: State = this.#occurrences.current(definition, before)
+          return [putDefinition(queue, id, definition), ...this.#advance(rows, definition, state)]
+        },
+    )
+    await this.#update(id, call, planning)
   }
 
   /** Returns undefined if the schedule does not exist. */
@@ -174,7 +181,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     })
     const call = this.#callOf('delete', id, options, writeNames)
     const queue = this.#queue
-    const join = this.#joiner(options.tx, call)
+    const join = this.#joiner(id, options.tx, call)
     if (join !== undefined) return join(Promise.resolve({ queue, id, define: undefined }))
     const exists = ({ definition, error }: ScheduleRows): boolean => (definition ?? error) !== undefined
     const remove = (rows: ScheduleRows): Operation[] =>
@@ -274,6 +281,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
 
   /** Returns a function that adds a schedule write to the transaction `tx`, or undefined if `tx` is undefined. */
   #joiner(
+    id: string,
     tx: ScheduleWriteOptions['tx'],
     call: CallOptions,
   ): ((write: Promise<ScheduleWrite>) => Promise<void>) | undefined {
@@ -281,10 +289,13 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const block = { kind: 'queue', name: this.#queue.name, store: this.#context.store }
     const writesOf = (own: unknown): ScheduleWrites => joinAttempt(own, block).writeSet(ScheduleWrites)
     if (!isDureTx(tx)) {
-      return async (write) => {
-        await write
-        await new Transactions(this.#context).run((own) => writesOf(own).add(write), { ...call, tx })
-      }
+      return (request) =>
+        inCallOrder(
+          this.#context,
+          { subject: this.#subjectOf(id), request, options: { ...call, tx } },
+          (_, left) =>
+            new Transactions(this.#context).run((own) => writesOf(own).add(request), { ...left, tx }),
+        )
     }
     const writes = writesOf(tx)
     return async (write) => {
@@ -321,18 +332,26 @@ export class StoredSchedules<Data, SchemaInput = never> {
   /**
    * Updates a schedule with optimistic concurrency control: reads its rows, and commits the operations that `plan`
    * returns if the rows are unchanged; otherwise it starts over. Returns the rows that it read last.
+   *
+   * The calls of one process keep their order. Those that change nothing, such as repeats of a `put`, share a read.
    */
-  async #update(
-    id: string,
-    call: CallOptions,
-    plan: (rows: ScheduleRows) => Operation[],
-  ): Promise<ScheduleRows> {
-    for (;;) {
-      const rows = await this.#read(id, call)
-      const commit = { comparisons: rows.comparisons, operations: withoutRepeats(plan(rows)) }
-      if (commit.operations.length === 0 || (await this.#context.store.commit(commit, call)).committed)
-        return rows
-    }
+  #update(id: string, given: CallOptions, plan: Plan | Promise<Plan>): Promise<ScheduleRows> {
+    const update = { subject: this.#subjectOf(id), kind: 'update', request: plan, options: given }
+    return combineInCallOrder<Plan, ScheduleRows>(this.#context, update, async (calls, options) => {
+      const rows = await this.#read(id, options)
+      for (const call of calls) {
+        const commit = { comparisons: rows.comparisons, operations: withoutRepeats(call.request(rows)) }
+        if (commit.operations.length === 0) call.resolve(rows)
+        else {
+          if ((await this.#context.store.commit(commit, options)).committed) call.resolve(rows)
+          return
+        }
+      }
+    })
+  }
+
+  #subjectOf(id: string): string {
+    return `the schedule ${JSON.stringify(id)} of the queue ${this.#queue.name}`
   }
 
   /** Returns the operations that store a schedule's new state, and move its timer row to the next occurrence. */
