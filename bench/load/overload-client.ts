@@ -26,10 +26,10 @@ export interface OverloadResult {
 const CALLERS = 1_000
 const KEYS = 1_000_000
 /**
- * One iteration of the event loop makes at most the calls of this long, as a server reads only so much from its sockets.
+ * One iteration of the event loop makes at most this many calls, as a server reads only so much from its sockets.
  * The calls that a saturated process cannot make are missing from `made`.
  */
-const ITERATION_MS_MAX = 20
+const ITERATION_CALLS_MAX = 2_000
 
 const task: OverloadTask = JSON.parse(process.argv[2]!)
 process.on('disconnect', () => process.exit())
@@ -68,12 +68,9 @@ async function callInLoop(): Promise<never> {
 
 /** Does not wait for earlier calls, so that a slow store does not lower the load. */
 async function callAtRate(rate: number): Promise<never> {
-  let due = 0
-  for (let lastMs = performance.now(); ; await sleep(1)) {
-    const nowMs = performance.now()
-    due += (rate * Math.min(nowMs - lastMs, ITERATION_MS_MAX)) / 1_000
-    lastMs = nowMs
-    for (; due >= 1; due--) void call()
+  for (const firstMs = performance.now(); ; await sleep(1)) {
+    const dueCount = (rate * (performance.now() - firstMs)) / 1_000 - counts.made
+    for (let left = Math.min(dueCount, ITERATION_CALLS_MAX); left >= 1; left--) void call()
   }
 }
 

@@ -6,6 +6,7 @@ import type { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { inVirtualTime, type Processes } from '../testing/in-virtual-time.ts'
 import { type Capacity, limitCapacity, type Traffic } from '../testing/limit-capacity.ts'
+import { WAITERS_ACCEPTED } from './call-queue.ts'
 import { REQUESTS_MAX } from './request-window.ts'
 
 const SLOW: Capacity = { requestsPerSecond: 400, roundTripMs: 2 }
@@ -95,6 +96,20 @@ describe('in a burst', { timeout: 120_000 }, () => {
     on(FAST, async (dure, _, traffic) => {
       expect(await errorsOf(burst(10_000, (at) => increment(dure, `${at}`)))).toEqual([])
       expect(traffic.inFlightMax).toBeLessThanOrEqual(2 * REQUESTS_MAX + 10)
+    }))
+
+  test('the number of waiting calls does not grow with the overload, and a patient call still waits', () =>
+    on(SLOW, async (dure, processes) => {
+      const users = dure.keyspace('users')
+      let openCount = 0
+      const put: Call = (at) => {
+        openCount++
+        return users.put(`${at}`, at).finally(() => openCount--)
+      }
+      const { perSecond } = await offer(processes, 15 * SLOW.requestsPerSecond, put)
+      expect(perSecond).toBeGreaterThanOrEqual(0.9 * SLOW.requestsPerSecond)
+      expect(openCount).toBeLessThanOrEqual(WAITERS_ACCEPTED + REQUESTS_MAX)
+      await Promise.all(burst(1_000, (at) => users.put('patient', at, { timeoutMs: 60_000 })))
     }))
 
   test('overload on one key does not lower the rate of its transactions', () =>

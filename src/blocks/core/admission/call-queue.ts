@@ -2,7 +2,8 @@ import { Queue } from '../../../foundation/collections/queue.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
-import { aborted, type BlockRuntime } from '../block-context.ts'
+import { aborted, type BlockRuntime, sleep } from '../block-context.ts'
+import { DrainRate } from './drain-rate.ts'
 import { RequestWindow } from './request-window.ts'
 
 export const CALL_TIMEOUT_MS = 5_000
@@ -10,6 +11,10 @@ export const CALL_TIMEOUT_MS = 5_000
 export const SPARE_SHARE = 0.1
 /** Waiting calls start in groups of at least this many, so that they can share a request. */
 const GROUP_MIN = 48
+/** A queue of this length accepts any call. A longer one accepts those that it can reach in time, which bounds its memory. */
+export const WAITERS_ACCEPTED = 10_000
+/** Keeps a caller that retries at once from blocking the event loop. */
+const REFUSAL_DELAY_MS = 10
 
 /** Calls that wait for each other in a burst, such as all adds of a process. */
 export interface CallKind {
@@ -37,6 +42,7 @@ export class CallQueue {
   readonly #waiters = new Queue<Waiter>()
   /** The calls that have left the queue, and will send their request in a later microtask. */
   #startingCount = 0
+  #drainRate: DrainRate | undefined
   #lastSuccessAtMs = Number.NEGATIVE_INFINITY
 
   constructor(runtime: Pick<BlockRuntime, 'clock' | 'timer'>, kind: CallKind, onIdle: () => void) {
@@ -79,6 +85,11 @@ export class CallQueue {
     validateCallOptions({ signal, timeoutMs })
     if (signal?.aborted) throw aborted(signal)
     const { clock } = this.#runtime
+    if (this.#waiters.size === 0) this.#drainRate = new DrainRate(clock.monotonicMs())
+    if (this.#waiters.size > Math.max(WAITERS_ACCEPTED, this.#drainRate!.countWithin(timeoutMs))) {
+      await sleep(this.#runtime, Math.min(REFUSAL_DELAY_MS, timeoutMs))
+      throw this.timeoutError(timeoutMs, 'would wait')
+    }
     const waiter: Waiter = { deadlineMs: clock.monotonicMs() + timeoutMs, timeoutMs, end: undefined }
     // The call continues after an `await`, so that it keeps its own async context.
     const error = await new Promise<DureError | undefined>((resolve) => {
@@ -109,13 +120,13 @@ export class CallQueue {
   }
 
   /** The error of a call that has waited too long. */
-  timeoutError(timeoutMs: number): DureError {
+  timeoutError(timeoutMs: number, waited: 'waited' | 'would wait' = 'waited'): DureError {
     const { name, advice } = this.#kind
     const isAnswering = this.#runtime.clock.monotonicMs() - this.#lastSuccessAtMs < timeoutMs
     const store = isAnswering ? '' : ', none of which succeeded meanwhile'
     return new DureError(
       'timeout',
-      `the call was never sent, because it waited too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: limit their concurrency, raise timeoutMs, or ${advice}`,
+      `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: limit their concurrency, raise timeoutMs, or ${advice}`,
       { retryable: true },
     )
   }
@@ -130,6 +141,7 @@ export class CallQueue {
         if (this.#hasTime(first)) {
           room--
           this.#startingCount++
+          this.#drainRate!.started(this.#runtime.clock.monotonicMs())
           first.end()
         } else first.end(this.timeoutError(first.timeoutMs))
       }
