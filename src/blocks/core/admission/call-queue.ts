@@ -124,11 +124,13 @@ export class CallQueue {
     const { name, advice } = this.#kind
     const isAnswering = this.#runtime.clock.monotonicMs() - this.#lastSuccessAtMs < timeoutMs
     const store = isAnswering ? '' : ', none of which succeeded meanwhile'
-    return new DureError(
-      'timeout',
-      `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: limit their concurrency, raise timeoutMs, or ${advice}`,
-      { retryable: true },
-    )
+    const message = `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: limit their concurrency, raise timeoutMs, or ${advice}`
+    // A stack trace would double the cost of a refusal, which an overloaded process takes from its successful calls.
+    const { stackTraceLimit } = Error
+    Reflect.set(Error, 'stackTraceLimit', 0)
+    const error = new DureError('timeout', message, { retryable: true })
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+    return error
   }
 
   #advance(): void {
