@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
 import { etcd } from '../../src/entries/etcd.ts'
-import { open } from '../../src/entries/index.ts'
+import { type Claim, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { startSecuredNode } from '../access/secured-node.ts'
 import { pairedReleases } from '../promises/release/pairs.ts'
@@ -61,6 +61,35 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
       await expect.poll(logger.events, { timeout }).toContain('session-lost')
     },
   )
+
+  test('an event and a scheduled run confirm their work after a block of the event loop', async () => {
+    const engine = postgres({ url: server.url, schema: 'blocked' })
+    await using dure = await open({ engine, ...options })
+    const reports = dure.keyspace('reports')
+    const bothStarted = Promise.withResolvers<void>()
+    const calls: string[] = []
+    const report = async (name: string, claim: Claim) => {
+      if (calls.push(name) === 2) {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, livenessTimeoutMs + 1_000)
+        bothStarted.resolve()
+      }
+      await bothStarted.promise
+      await dure.transact(
+        (tx) => {
+          tx.put(reports, name, true)
+          tx.confirm(claim)
+        },
+        { timeoutMs: timeout },
+      )
+    }
+    const orders = dure.topic('orders')
+    await orders.subscribe('report', (event) => report('event', event))
+    await orders.publish(1)
+    dure.schedule('report', { everyMs: 1_000 }, (run) => calls.includes('run') || report('run', run))
+    const exists = async (name: string) => (await reports.get(name)).exists
+    await expect.poll(() => Promise.all(['event', 'run'].map(exists)), { timeout }).toEqual([true, true])
+    expect(calls.toSorted()).toEqual(['event', 'run'])
+  })
 })
 
 describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeout }, () => {

@@ -28,6 +28,8 @@ interface Probe {
   readonly dueMs: number
   /** The handlers that have ended since it was set. */
   endedCount: number
+  /** The most handlers that have run at once since then. */
+  peakCount: number
   isAnnounced: boolean
 }
 
@@ -125,6 +127,7 @@ export class HandlerPace {
     this.#window += WINDOW_GROWTH
     const running = handler()
     this.#runningCount++
+    if (this.#probe !== undefined) this.#probe.peakCount = Math.max(this.#probe.peakCount, this.#runningCount)
     // The caller gets the error.
     running.then(this.#onEnded, this.#onEnded)
     return running
@@ -153,7 +156,8 @@ export class HandlerPace {
   #startProbe(): Probe {
     const intervalMs = this.#timeoutMs / PROBES_PER_TIMEOUT
     detached(() => this.#lagProbe.timer(intervalMs, this.#onProbe))
-    return { dueMs: this.#lagProbe.clock.monotonicMs() + intervalMs, endedCount: 0, isAnnounced: false }
+    const dueMs = this.#lagProbe.clock.monotonicMs() + intervalMs
+    return { dueMs, endedCount: 0, peakCount: this.#runningCount, isAnnounced: false }
   }
 
   readonly #onProbe = (): void => {
@@ -161,7 +165,7 @@ export class HandlerPace {
     if (blockedMs > this.#iterationMs) {
       // The keep-alive, and any recovery from a lost lease, need the event loop first.
       this.#restsUntilMs = this.#runtime.clock.monotonicMs() + this.#noiseMs
-      const fitting = ((this.#runningCount + this.#probe!.endedCount) * this.#iterationMs) / blockedMs
+      const fitting = (this.#probe!.peakCount * this.#iterationMs) / blockedMs
       // Spacing does not help if one handler alone takes too long.
       if (fitting > 1) this.#window = fitting
     }

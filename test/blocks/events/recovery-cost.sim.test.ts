@@ -35,8 +35,8 @@ test.for(isLong ? [20_000, 200_000] : [16_000, 40_000])(
       const reads = countReads(store)
       outage.isDown = false
       await retry(() => expect(handled.length).toBeGreaterThan(finished + 500), { withinMs: 10_000 })
-      // The crash guard reads a row for each of the new events.
-      expect(reads.calls).toBeLessThan(1_000)
+      // An outage does not arm the crash guard, which would read a row for each of the new events.
+      expect(reads.calls).toBeLessThan(300)
       expect(reads.bytes).toBeLessThan(15 * MB)
       expect(new Set(handled).size).toBe(handled.length)
     }),

@@ -57,7 +57,8 @@ export class BusyHolders {
     const { committed } = await store.commit({
       comparisons: [{ key: missedKey, version: absent }],
       operations: [
-        { kind: 'put', key: missedKey, value: EMPTY, ttlMs: RECORD_TTL_MS },
+        // After a wait, the row must last until some worker has recovered the work, or that would wait again.
+        { kind: 'put', key: missedKey, value: EMPTY, ttlMs: waitMs > 0 ? RECORD_TTL_MS : RECORDED_MS_MAX },
         ...(waitMs > 0 ? [this.#awaitFor(holder, waitMs)] : []),
       ],
     })

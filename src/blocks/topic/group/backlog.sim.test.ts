@@ -123,6 +123,8 @@ describe.each([1, 3])('with %i partitions', (partitions) => {
       isDown = false
       await processes.sleep(70_000)
       expect(seen).toEqual({ bad: upTo(100), [NEIGHBOR]: upTo(400) })
+      // The row that says that the first member was missed expires after ten minutes.
+      await processes.sleep(10 * 60_000)
       const left = await collect(second.dure.store.range(rows.progress))
       expect(
         left
