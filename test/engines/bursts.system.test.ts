@@ -54,7 +54,8 @@ function burstSuite(start: (cleanup: AsyncDisposableStack) => Promise<Dure>): ()
   test('each put, saga start and publish has its own result', async () => {
     const users = dure.keyspace('users')
     const written = await burst((at) => users.put(`${at}`, at, PATIENT))
-    expect(new Set(written.map(({ version }) => version)).size).toBe(COUNT)
+    const stored = await users.getMany([...written.keys()].map(String), PATIENT)
+    expect(stored).toMatchObject(written.map(({ version }, value) => ({ version, value })))
     const orders = dure.saga('order', () => {})
     const runs = await burst((at) => orders.start(at, { ...PATIENT, id: `${Math.min(at, COUNT - 10)}` }))
     expect(runs.filter(({ isDuplicate }) => isDuplicate)).toHaveLength(9)
@@ -80,6 +81,18 @@ describe.runIf(requireEtcd())('bursts on etcd', { timeout }, () => {
     const cluster = cleanup.use(new EtcdCluster({ program: etcdPrograms[0]!, size: 1 }))
     await cluster.start()
     return open({ engine: etcd({ endpoints: cluster.endpoints }) })
+  })
+
+  test('puts share commits, except those with a condition', async () => {
+    const stock = client().keyspace('stock')
+    const { version } = await stock.put('taken', 0, PATIENT)
+    await stock.put('taken', 1, PATIENT)
+    using put = vi.spyOn(client().store, 'put')
+    const puts = burst((at) => stock.put(`${at}`, at, PATIENT), 5_000)
+    const stale = stock.put('taken', 2, { ...PATIENT, ifVersion: version })
+    await expect(stale).rejects.toMatchObject({ code: 'comparison-failed' })
+    await puts
+    expect(put.mock.calls.length).toBeLessThanOrEqual(1_100)
   })
 
   test.for([

@@ -32,6 +32,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import { type AdmittedKind, admit } from '../core/admission/admit.ts'
+import { putInBurst } from '../core/admission/commit-in-burst.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { inCallOrder } from '../core/call-order.ts'
 import { scopedKey } from '../core/key-scope.ts'
@@ -208,7 +209,11 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const encoding = this.#isPlain ? encodeJson(value) : this.#codec.encode(value as Value)
     const put = (bytes: Uint8Array, left: typeof call) =>
       this.#inSpan('put', () =>
-        this.#admit(this.#writeKind, left, (rest) => this.#writes.put(stored, bytes, rest)),
+        this.#admit(this.#writeKind, left, (rest) =>
+          this.#context === undefined || this.#indexes !== undefined
+            ? this.#writes.put(stored, bytes, rest)
+            : putInBurst(this.#context, this.#writeKind, { key: stored, value: bytes }, rest),
+        ),
       )
     return this.#inOrder({ key, request: encoding, call, tx: options?.tx }, put)
   }

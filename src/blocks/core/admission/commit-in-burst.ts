@@ -1,3 +1,4 @@
+import { assert } from '../../../foundation/assert.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type {
   CallOptions,
@@ -5,6 +6,8 @@ import type {
   Comparison,
   KeyValueStore,
   Operation,
+  PutOptions,
+  Written,
 } from '../../../ports/key-value/key-value-store.ts'
 import { keepsCommitOrder, sharesCallsInBursts } from '../../../ports/key-value/pipelining.ts'
 import { CommitBatcher } from '../batching/commit-batcher.ts'
@@ -14,9 +17,13 @@ import type { CallKind } from './call-queue.ts'
 
 const batchers = new WeakMap<KeyValueStore, CommitBatcher>()
 
+/** A conflict reorders the members of a batch, and a store that keeps their order sends commits together anyway. */
+const sharesCommits = (context: BlockContext, kind: CallKind): boolean =>
+  sharesCallsInBursts(context.store) && !keepsCommitOrder(context.store) && isInBurst(context, kind)
+
 /**
- * Commits like `store.commit`. While calls of this kind are queued, it may share a commit with others, and only `committed`
- * and `found` are then its own.
+ * Commits like `store.commit`. While calls of this kind are queued, it may share a commit with others, and `existed` and
+ * `numbers` then refer to the whole commit.
  */
 export function commitInBurst(
   context: BlockContext,
@@ -26,9 +33,7 @@ export function commitInBurst(
 ): Promise<CommitResult> {
   const { store, runtime } = context
   const { signal, timeoutMs } = call
-  // A conflict reorders the members of a batch, and a store that keeps their order sends commits together anyway.
-  const mayShare = sharesCallsInBursts(store) && !keepsCommitOrder(store)
-  if (!mayShare || timeoutMs === undefined || !isInBurst(context, kind)) return store.commit(change, call)
+  if (timeoutMs === undefined || !sharesCommits(context, kind)) return store.commit(change, call)
   const batcher = batchers.get(store) ?? new CommitBatcher(context)
   batchers.set(store, batcher)
   const deadlineMs = runtime.clock.monotonicMs() + timeoutMs
@@ -38,3 +43,21 @@ export function commitInBurst(
     call: () => ({ signal, timeoutMs: Math.max(1, deadlineMs - runtime.clock.monotonicMs()) }),
   })
 }
+
+/** Writes like `store.put`. While calls of this kind are queued, a put without further options may share a commit. */
+export function putInBurst(
+  context: BlockContext,
+  kind: CallKind,
+  { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
+  options: PutOptions | undefined,
+): Promise<Written> {
+  if (!sharesCommits(context, kind) || !hasOnlyTimeout(options)) return context.store.put(key, value, options)
+  const operations = [{ kind: 'put', key, value } as const]
+  return commitInBurst(context, kind, { comparisons: [], operations }, options!).then((result) => {
+    assert(result.committed, 'a commit without comparisons is applied')
+    return { version: result.version }
+  })
+}
+
+const hasOnlyTimeout = ({ signal, timeoutMs, ...others }: PutOptions = {}): boolean =>
+  signal === undefined && timeoutMs !== undefined && Object.keys(others).length === 0
