@@ -1,11 +1,5 @@
 import type { Runtime } from './runtime.ts'
 
-/** A clock and timers that measure the lag of the event loop. Its times cannot be compared with those of another clock. */
-export interface LagProbe {
-  readonly clock: { monotonicMs(): number }
-  readonly timer: Runtime['timer']
-}
-
 /** Lets a loop that never waits for I/O give way to the timers and sockets of its process. */
 export interface EventLoopShare {
   /**
@@ -15,8 +9,10 @@ export interface EventLoopShare {
    */
   readonly deferIfBusy?: (resume: () => void) => boolean
   /**
-   * In Node it ignores an application's fake timers, and does not keep the process alive. In virtual time it stands still
-   * while the process is idle, so that the clock can skip that time.
+   * A clock and timers that measure the lag of the event loop. In Node they ignore an application's fake timers, and do not
+   * keep the process alive. In virtual time they stand still while the process is idle, so use only differences of this clock.
    */
-  readonly lagProbe?: LagProbe
+  readonly lagProbe?: { readonly clock: { monotonicMs(): number }; readonly timer: Runtime['timer'] }
 }
+
+export type LagProbe = NonNullable<EventLoopShare['lagProbe']>

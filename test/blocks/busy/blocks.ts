@@ -15,7 +15,8 @@ const options = { concurrency: 20 }
 /** The same work on each block whose handlers run concurrently. */
 const BLOCKS = {
   job: {
-    work: (dure, name, handler) => dure.queue<string>(name).work((job) => handler(job.data, job), options),
+    work: (dure, name, handler) =>
+      dure.queue<string>(name).work(async (job) => void (await handler(job.data, job)), options),
     add: (dure, name, id) => dure.queue(name).add(id),
   },
   batch: {

@@ -95,8 +95,8 @@ describe.for(KINDS)('a handler of the kind %s that blocks its event loop for 15 
 
 test('recovery waits for at most two minutes, however long the block was, also if its worker restarts meanwhile', () =>
   withProcesses(async (processes) => {
-    const { add, start, calls, countOf } = workersOf(processes, 'job', (id, _claim, { process }) => {
-      if (id === 'hangs') return new Promise(() => {})
+    const { add, start, calls, countOf } = workersOf(processes, 'job', async (id, _claim, { process }) => {
+      if (id === 'hangs') await new Promise(() => {})
       if (calls.length === 1) process.compute(5 * MINUTE_MS)
     })
     await start(2)
@@ -115,7 +115,7 @@ test('recovery waits for at most two minutes, however long the block was, also i
 test('a job that waited for its turn behind a long block uses no attempt', () =>
   withProcesses(async ({ start, sleep }) => {
     const { dure, process } = start({ logger: recordingLogger() })
-    const exports = dure.queue('exports')
+    const exports = dure.queue<number, number>('exports')
     const jobs = await exports.addMany([1, 2, 3, 4, 5, 6])
     const render = ({ attempt }: { attempt: number }) => {
       process.compute(15_000)
