@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { attempts } from './attempts/application.ts'
 import { blobs } from './blobs/application.ts'
 import { cache } from './cache/application.ts'
+import { computing } from './computing/application.ts'
 import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
@@ -59,6 +60,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { topics: { ...topics, setup: breakerSetup, operation: breakerOperation } },
   { attempts },
   SAGA_MESSAGES,
+  { computing },
 ]
 const MILLION = 1_000_000
 

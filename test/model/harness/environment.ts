@@ -1,6 +1,7 @@
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
+import type { Lease } from '../../../src/ports/key-value/lease.ts'
 import { TestProcess } from '../../../src/proof/test-dure/test-process.ts'
 import { TestWorld } from '../../../src/proof/test-dure/test-world.ts'
 import { HOUR_MS } from './draw.ts'
@@ -21,6 +22,10 @@ export interface Connection {
   disconnect?(): () => void
   /** Holds back the timers, requests and keep-alives of the process, as a blocked event loop does. */
   pause?(durationMs: number): void
+  /** See `TestProcess.compute`. Do not combine it with `disconnect`, because the keep-alive after it would get through. */
+  compute?(durationMs: number): void
+  /** The leases that the process holds now. */
+  readonly leases?: ReadonlySet<Lease>
 }
 
 /** A store and a clock. */
@@ -48,6 +53,8 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
     store,
     runtime,
     kill: () => process.kill(),
+    compute: (durationMs) => process.compute(durationMs),
+    leases: store.leases,
     pause(durationMs) {
       process.pause()
       world.clock.timer(durationMs, () => {
