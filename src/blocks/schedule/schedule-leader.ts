@@ -46,6 +46,8 @@ const WAIT_MS_MAX = 30_000
 const UNWATCHED_MS = 1_000
 const RETRY_DELAY_MS = 1_000
 const RESULT_CHARACTERS_MAX = 2_000
+/** How often a process may lose one run to a blocked event loop. After the first loss the others wait, unless that cannot help. */
+const BLOCKED_LOSSES_MAX = 2
 
 interface LeaderOptions {
   readonly times: DueTimes
@@ -94,6 +96,8 @@ export class ScheduleLeader {
   /** Set while a handler runs. */
   #handler: HandlerRun | undefined
   #hold: Hold | undefined
+  /** The latest run during which a blocked event loop ended this process's lease, and how often it did. */
+  #blocked: { readonly id: string; readonly count: number } | undefined
 
   constructor(context: BlockContext, name: string, options: LeaderOptions) {
     this.#context = context
@@ -293,6 +297,7 @@ export class ScheduleLeader {
     const ending = await endingOf(
       this.#call(handler, Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })),
     )
+    if (hold.outlastsLease) this.#blocked = { id, count: this.#blockedCountOf(id) + 1 }
     const attempt = await handler.conclude(ending, async () => {
       const { version } = await this.#options.task.retry(lead.signal, () => store.get(startedRow.key))
       return version !== startedRow.version || undefined
@@ -338,15 +343,26 @@ export class ScheduleLeader {
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }
 
+  #blockedCountOf(id: string): number {
+    return this.#blocked?.id === id ? this.#blocked.count : 0
+  }
+
   #call(handler: HandlerRun, run: ScheduledRun): Promise<unknown> {
     const { id } = run
     const descriptor = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
-    const call = async (): Promise<unknown> =>
-      callAround(
+    const call = async (): Promise<unknown> => {
+      // Otherwise the processes would take the run from each other without end.
+      if (this.#blockedCountOf(id) >= BLOCKED_LOSSES_MAX)
+        throw new DureError(
+          'lease-lost',
+          `this process lost the run ${BLOCKED_LOSSES_MAX} times while its event loop was blocked, so the run is not restarted again: move CPU-bound work to a worker thread, or raise livenessTimeoutMs in open()`,
+        )
+      return callAround(
         this.#context,
         { kind: 'schedule', name: this.#name, id, key: undefined, attempt: 1 },
         { run: () => callingRun.run(handler, this.#options.run, run), claims: [run] },
       )
+    }
     this.#handler = handler
     // A run has no caller, so each one starts a new trace.
     return inSpanOf(this.#context, undefined, descriptor, () => handler.start(call, this.#options.timeoutMs))

@@ -147,6 +147,25 @@ describe('a scheduled run that blocks its event loop for 15 s', () => {
   test('is repeated once beside other processes, and the next runs are not', async () =>
     expect(await runsOf(3, render)).toEqual([2, 1, 1]))
 
+  test('fails, instead of repeating without end, if it blocks for longer than the others wait', async () => {
+    const logger = recordingLogger()
+    let count = 0
+    await withProcesses(async ({ start, sleep }) => {
+      for (const { dure, process } of [1, 2, 3].map(() => start({ logger })))
+        dure.schedule('report', { everyMs: 60 * MINUTE_MS }, async ({ signal }) => {
+          count++
+          process.compute(3 * MINUTE_MS)
+          await process.sleep(2_000)
+          signal.throwIfAborted()
+        })
+      await sleep(119 * MINUTE_MS)
+      count = 0
+      await sleep(59 * MINUTE_MS)
+    })
+    expect(count).toBe(6)
+    expect(logger.events()).toContain('handler-error')
+  })
+
   test('is recorded if it fails', async () => {
     const fail: Handler = (_id, _run, { process }) => {
       process.compute(15_000)
