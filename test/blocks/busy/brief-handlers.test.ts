@@ -55,6 +55,21 @@ describe.for(KINDS)('twenty handlers of the kind %s that compute for 0.7 s', (ki
     }))
 })
 
+test('scheduled runs that resume together are not taken while they compute for three leases', () =>
+  withProcesses(async ({ start, sleep }) => {
+    const names = [...ids('a'), ...ids('b')]
+    const calls: string[] = []
+    for (const { dure, process } of [start(), start()])
+      for (const name of names)
+        dure.schedule(name, { everyMs: 600_000 }, async () => {
+          calls.push(name)
+          await process.sleep(50)
+          process.compute(700)
+        })
+    await sleep(900_000)
+    expect(calls.sort()).toEqual(names.sort())
+  }))
+
 test('handlers that only wait reach their full concurrency soon after a single long block', () =>
   withProcesses(async (processes) => {
     const { add, start, calls } = workersOf(processes, 'job', async (id, _claim, { process }) => {

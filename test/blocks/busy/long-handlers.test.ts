@@ -112,6 +112,22 @@ test('recovery waits for at most two minutes, however long the block was, also i
     expect(countOf('hangs')).toBe(2)
   }))
 
+test.for(KINDS)(
+  'a block of the kind %s is recorded and awaited in full, although the lease ends in the middle of it',
+  (kind) =>
+    withProcesses(async (processes) => {
+      const { add, start, countOf } = workersOf(processes, kind, (_id, _claim, { process }) => {
+        for (let count = 0; count < 60; count++) process.compute(1_000)
+      })
+      await start(2)
+      for (const id of ['first', 'second']) {
+        await add(id)
+        await processes.sleep(10 * MINUTE_MS)
+      }
+      expect(['first', 'second'].map(countOf)).toEqual([2, 1])
+    }),
+)
+
 test('a job that waited for its turn behind a long block uses no attempt', () =>
   withProcesses(async ({ start, sleep }) => {
     const { dure, process } = start({ logger: recordingLogger() })

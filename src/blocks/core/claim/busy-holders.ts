@@ -47,12 +47,14 @@ export class BusyHolders {
     const { store } = this.#context
     const { where } = this.#subject
     const missedKey = this.#missedKey(holder)
-    const [record, missed, awaited] = await getMany(store, [
+    const [record, missed, awaited, held] = await getMany(store, [
       this.#recordKey,
       missedKey,
       this.#awaitedKey(holder),
+      this.#heldKey(holder),
     ])
-    if (awaited!.exists || missed!.exists) return awaited!.exists
+    if (awaited!.exists || held!.exists) return true
+    if (missed!.exists) return false
     const waitMs = Math.min(WAIT_MS_MAX, Math.ceil(WAIT_FACTOR * this.#blockedMsIn(record!.value)))
     const { committed } = await store.commit({
       comparisons: [{ key: missedKey, version: absent }],
@@ -72,7 +74,10 @@ export class BusyHolders {
 
   /** Makes recovery wait for one more liveness timeout, if `row` still shows the holder's claim. Returns whether it does. */
   async renew(holder: string, row: Comparison): Promise<boolean> {
-    const operations = [this.#awaitFor(holder, this.#timeoutMs)]
+    // This can be sent in the middle of a block. It has a row of its own, so that it cannot shorten the wait for that block.
+    const operations: Operation[] = [
+      { kind: 'put', key: this.#heldKey(holder), value: EMPTY, ttlMs: this.#timeoutMs },
+    ]
     return (await this.#context.store.commit({ comparisons: [row], operations })).committed
   }
 
@@ -96,10 +101,19 @@ export class BusyHolders {
         )
       if (foreseenMs === 0) announced.clear()
     }
-    const onStarved = (blockedMs: number): void => {
-      if (blockedMs > RECORDED_MS_MAX) return
-      for (const holder of new Set(holders()))
-        void detached(() => task.retryUntilStopped(stopping.signal, () => this.#record(holder, blockedMs)))
+    const onStarved = (soFarMs: number): void => {
+      const { runtime } = this.#context
+      const startMs = runtime.clock.monotonicMs() - soFarMs
+      const blocked = new Set(holders())
+      if (blocked.size === 0) return
+      const record = (): void => {
+        const blockedMs = Math.round(runtime.clock.monotonicMs() - startMs)
+        if (blockedMs > RECORDED_MS_MAX) return
+        for (const holder of blocked)
+          void task.retryUntilStopped(stopping.signal, () => this.#record(holder, blockedMs))
+      }
+      // Code that reads the lease's signal ends the lease in the middle of a block. A timer fires only after the block.
+      detached(() => runtime.timer(0, record))
     }
     const { pileUpListeners } = paceOf(this.#context)
     pileUpListeners.add(onPileUp)
@@ -161,6 +175,10 @@ export class BusyHolders {
 
   #missedKey(holder: string): Uint8Array {
     return this.#subject.key(`missed ${holder}`)
+  }
+
+  #heldKey(holder: string): Uint8Array {
+    return this.#subject.key(`held ${holder}`)
   }
 
   #awaitedKey(holder: string): Uint8Array {
