@@ -11,6 +11,8 @@ const plan = (...durationsMs: number[]) =>
     computeMs: fc.constantFrom(...durationsMs),
     /** What the handler awaits before it computes. */
     awaits: fc.constantFrom('nothing', 'a value', 'ten values', '50 values', 'a timer', 'the store'),
+    /** The lease can then end in the middle of the block. */
+    parts: fc.constantFrom(1, 1, 5),
     signal: fc.constantFrom('is ignored', 'is read', 'makes it throw', 'makes it return'),
     /** How long it waits afterwards, as for a request that sends the result. */
     thenWaitsMs: fc.constantFrom(0, 0, 50, 3_000),

@@ -69,15 +69,16 @@ function* briefKeepsLease(task: Task, { round }: Context): Findings {
   yield* runsOnce(task)
 }
 
-function* pileUpIsSurvived(task: Task, { round }: Context): Findings {
+function* pileUpIsSurvived(task: Task, { workers, round }: Context): Findings {
   const { name, plan, runs, outcome } = task
   if (!isBrief(round) || plan === 'crashes' || computesAtStart(plan)) return
   if (couldLoseLease(task, round)) yield APPLIED
   if (new Set(round.lostLeases).size < round.lostLeases.length)
     yield `a worker lost two leases in the round of ${name}`
-  // A worker learns of a pile-up when a handler ends. If none ends during it, it is like one long block.
+  // A worker learns of a pile-up when a handler ends. Otherwise it is one long block, which each worker may repeat.
   if (plan.thenWaitsMs === 0) yield* runsOnce(task)
-  else if (runs.length > 2 || outcome !== 'done') yield `${name} ran ${runs.length} times, and is ${outcome}`
+  else if (runs.length > workers || outcome !== 'done')
+    yield `${name} ran ${runs.length} times, and is ${outcome}`
 }
 
 function* onlyProcessRunsOnce(task: Task, { workers, round }: Context): Findings {
@@ -161,7 +162,7 @@ export const guarantees = [
   ...lawFor(KINDS, 'handlers that compute briefly keep the lease and run once', briefKeepsLease),
   ...lawFor(
     KINDS,
-    'brief handlers that resume together cost at most one lease and one repeat',
+    'brief handlers that resume together cost a worker at most one lease and one run',
     pileUpIsSurvived,
   ),
   ...lawFor(KINDS, 'in the only process, a handler that blocks runs once', onlyProcessRunsOnce),

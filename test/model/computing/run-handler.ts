@@ -62,7 +62,7 @@ async function follow(plan: Plan, process: Process, delivery: Delivery): Promise
   for (let left = SETTLED_AWAITS[plan.awaits] ?? 0; left > 0; left--) await undefined
   if (plan.awaits === 'a timer') await sleep(process, 50)
   if (plan.awaits === 'the store') await process.dure.cursor()
-  process.connection.compute!(plan.computeMs)
+  for (let part = 0; part < plan.parts; part++) process.connection.compute!(plan.computeMs / plan.parts)
   if (plan.thenWaitsMs > 0) await sleep(process, plan.thenWaitsMs)
   if (plan.signal === 'makes it throw') signal!.throwIfAborted()
   return !(plan.signal === 'makes it return' && signal!.aborted)
