@@ -17,6 +17,12 @@ const RARE_SEEDS = [
   14000183, // A run continues as new before messages that it has handled.
   14000224, // A deploy lists a message again that an operator has let the loop skip.
   14000461, // A run had stopped in the body of a message that its loop now skips.
+  15000017, // A schedule loses a run to a block, and then to a crash.
+  15000018, // An event blocks the only process.
+  15000023, // A queue loses a job to a block, and then to a crash.
+  15000025, // Many saga steps compute briefly.
+  15000053, // A scheduled run blocks the only process, and batches resume together.
+  15000136, // A saga loses a step to a block, and then to a crash.
 ]
 
 /** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */
