@@ -21,6 +21,7 @@ const MOVED_PAGES: Readonly<Record<string, string>> = {
   'docs/operating/data-safety.md': 'docs/operating/backup.md#what-each-operation-preserves',
   'docs/reference/engines.md': 'docs/reference/open.md#engines',
   'docs/guides/runtimes.md': 'docs/start/install.md#bundlers-and-runtimes',
+  'docs/learn/overload.md': 'docs/guides/services.md#circuit-breaker-bulkhead-and-fallback',
 }
 
 /** A page that forwards to `url`. The anchor of the old address replaces the default one. */

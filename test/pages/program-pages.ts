@@ -29,7 +29,6 @@ const guides = await Promise.all(
   [
     'docs/operating/dashboard.md',
     'docs/guides/indexes.md',
-    'docs/learn/overload.md',
     'docs/guides/sagas.md',
     'docs/guides/services.md',
     'docs/operating/traces.md',
