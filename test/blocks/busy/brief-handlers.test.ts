@@ -70,17 +70,52 @@ test('scheduled runs that resume together are not taken while they compute for t
     expect(calls.sort()).toEqual(names.sort())
   }))
 
-test('handlers that only wait reach their full concurrency soon after a single long block', () =>
+test('one block of the application delays a later burst of handlers that only wait by less than four seconds', () =>
   withProcesses(async (processes) => {
-    const { add, start, calls } = workersOf(processes, 'job', async (id, _claim, { process }) => {
-      await process.sleep(1_000)
-      if (id === 'heavy') process.compute(5_000)
-      await process.sleep(60_000)
-    })
+    const { add, start, calls } = workersOf(processes, 'job', (_id, _claim, { process }) =>
+      process.sleep(60_000),
+    )
     await start()
-    for (const id of ['heavy', 'a', 'b', 'c', 'd']) await add(id)
-    await processes.sleep(70_000)
+    for (const id of ['a', 'b']) await add(id)
+    await processes.sleep(1_000)
+    calls[0]!.process.compute(5_000)
+    await processes.sleep(20_000)
     await Promise.all(ids('later').map((id) => add(id)))
-    await processes.sleep(12_000)
-    expect(calls.length).toBe(25)
+    await processes.sleep(4_000)
+    expect(calls.length).toBe(22)
   }))
+
+test('a crash just after a short block is recovered within three liveness timeouts, with a warning', () =>
+  withProcesses(async (processes) => {
+    const { add, start, calls, logger } = workersOf(processes, 'job', (_id, _claim, { process }) =>
+      process.sleep(600_000),
+    )
+    await start()
+    for (const id of ids('a')) await add(id)
+    await processes.sleep(1_000)
+    await start()
+    calls[0]!.process.compute(4_000)
+    await processes.sleep(4_050)
+    calls[0]!.process.kill()
+    await processes.sleep(33_000)
+    expect(calls.length).toBe(40)
+    expect(logger.events()).toContain('recovery-delayed')
+  }))
+
+test.for(['job', 'batch', 'event'] as const)(
+  'a closing worker does not start a %s that waits for its turn',
+  (kind) =>
+    withProcesses(async (processes) => {
+      const { add, start, calls } = workersOf(processes, kind, (_id, _claim, { dure, process }) => {
+        if (calls.length === 2) void process.sleep(0).then(() => dure.close({ timeoutMs: 60_000 }))
+        process.compute(700)
+      })
+      for (const id of ids('a')) await add(id)
+      await start()
+      await processes.sleep(60_000)
+      expect(calls.length).toBeLessThanOrEqual(3)
+      await start()
+      await processes.sleep(60_000)
+      expect(calls.map(({ id }) => id).sort()).toEqual(ids('a').sort())
+    }),
+)

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { withProcesses } from '../../../src/proof/test-dure/testing/with-processes.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { type Handler, KINDS, workersOf } from './blocks.ts'
 
 const MINUTE_MS = 60_000
@@ -201,15 +202,54 @@ describe('a scheduled run that blocks its event loop for 15 s', () => {
   })
 })
 
-test('an event that blocks its event loop and fails in every attempt becomes a dead letter', () =>
-  withProcesses(async (processes) => {
-    const { add, start, calls, logger } = workersOf(processes, 'event', (_id, _event, { process }) => {
+test('an event that blocks its event loop and then fails uses its attempts, and keeps its error', () =>
+  withProcesses(async ({ start, sleep }) => {
+    const { dure, process } = start({ logger: recordingLogger() })
+    const exports = dure.topic('exports')
+    const attempts: number[] = []
+    const fail = ({ attempt }: { attempt: number }) => {
+      attempts.push(attempt)
       process.compute(15_000)
       throw new Error('out of paper')
+    }
+    await exports.subscribe('print', fail, { attempts: 3 })
+    await exports.publish(1)
+    await sleep(20 * MINUTE_MS)
+    expect(attempts).toEqual([1, 2, 3])
+    expect(await collect(exports.deadLetters('print'))).toMatchObject([
+      { error: 'out of paper', attempts: 3 },
+    ])
+  }))
+
+test.for(KINDS)('a %s that finishes while its client closes after a long block is not repeated', (kind) =>
+  withProcesses(async (processes) => {
+    const { add, start, calls } = workersOf(processes, kind, async (_id, _claim, { dure, process }) => {
+      void process.sleep(1_000).then(() => dure.close({ timeoutMs: 25_000 }))
+      process.compute(15_000)
+      await process.sleep(500)
     })
     await start()
     await add('first')
-    await processes.sleep(20 * MINUTE_MS)
-    expect(calls.length).toBeLessThan(10)
-    expect(logger.events()).toContain('dead-letter')
+    await processes.sleep(MINUTE_MS)
+    await start()
+    await processes.sleep(MINUTE_MS)
+    expect(calls.length).toBe(1)
+  }),
+)
+
+test('running jobs are kept after a long block although the store then needs two seconds to answer', () =>
+  withProcesses(async (processes) => {
+    const { add, start, calls } = workersOf(processes, 'job', async (_id, { signal }, { process }) => {
+      await process.sleep(MINUTE_MS)
+      signal.throwIfAborted()
+    })
+    await start()
+    await add('first')
+    await processes.sleep(1_000)
+    const { process } = calls[0]!
+    const get = process.store.get.bind(process.store)
+    process.store.get = (key, options) => process.sleep(2_000).then(() => get(key, options))
+    process.compute(15_000)
+    await processes.sleep(5 * MINUTE_MS)
+    expect(calls.length).toBe(1)
   }))

@@ -14,6 +14,8 @@ import type { ClaimSession } from './claim-session.ts'
 const WAIT_MS_MAX = 2 * 60_000
 /** How much longer than the recorded block the next one may be. */
 const WAIT_FACTOR = 1.5
+/** A foreseen block is a guess, and the process may crash before it takes it back. So it counts for few liveness timeouts. */
+const ANNOUNCED_TIMEOUTS_MAX = 3
 /** Longer than a day, so that a nightly job keeps its record. */
 const RECORD_TTL_MS = 2 * 24 * 60 * 60_000
 /** A process that was away for longer was suspended, and waiting would not have helped. */
@@ -53,6 +55,12 @@ export class BusyHolders {
       this.#awaitedKey(holder),
       this.#heldKey(holder),
     ])
+    if (awaited!.exists && !missed!.exists && !held!.exists)
+      logOf(this.#context).warnOnce(
+        { event: 'recovery-delayed', where },
+        `${where}: a worker has stopped responding. Its work is recovered later than usual, because it had reported a busy event loop`,
+        `recovery-delayed ${where} ${holder}`,
+      )
     if (awaited!.exists || held!.exists) return true
     if (missed!.exists) return false
     const waitMs = Math.min(WAIT_MS_MAX, Math.ceil(WAIT_FACTOR * this.#blockedMsIn(record!.value)))
@@ -92,7 +100,10 @@ export class BusyHolders {
     const announced = new Set<string>()
     const onPileUp = (foreseenMs: number): void => {
       if (foreseenMs > 0) for (const holder of holders()) announced.add(holder)
-      const waitMs = Math.min(WAIT_MS_MAX, Math.ceil(this.#timeoutMs + WAIT_FACTOR * foreseenMs))
+      const waitMs = Math.min(
+        ANNOUNCED_TIMEOUTS_MAX * this.#timeoutMs,
+        Math.ceil(this.#timeoutMs + WAIT_FACTOR * foreseenMs),
+      )
       // A retry would come too late.
       for (const holder of announced)
         detached(() => this.#context.store.commit({ operations: [this.#awaitFor(holder, waitMs)] })).then(
@@ -115,11 +126,11 @@ export class BusyHolders {
       // Code that reads the lease's signal ends the lease in the middle of a block. A timer fires only after the block.
       detached(() => runtime.timer(0, record))
     }
-    const { pileUpListeners } = paceOf(this.#context)
-    pileUpListeners.add(onPileUp)
+    const { watch } = paceOf(this.#context)
+    watch?.listeners.add(onPileUp)
     session.starvationListeners.add(onStarved)
     return () => {
-      pileUpListeners.delete(onPileUp)
+      watch?.listeners.delete(onPileUp)
       session.starvationListeners.delete(onStarved)
       stopping.abort()
     }

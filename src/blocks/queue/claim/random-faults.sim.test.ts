@@ -272,7 +272,7 @@ async function runScenario(processes: Processes, wakeUp: WakeUp, fixed: Fixed = 
   const leftRows = async (): Promise<string[]> =>
     (await collect(store.range(prefixRange(utf8('+queue\0')))))
       .map(({ key }) => text(key).split('\0').slice(2).join(' '))
-      .filter((key) => !/^(end|used|limits|gate|consumer)/.test(key))
+      .filter((key) => !/^(end|used|limits|gate|consumer|blocked missed)/.test(key))
   let progress = { count: 0, atMs: clock.monotonicMs() }
   while (clock.monotonicMs() - progress.atMs < STALL_MS_MAX && (await leftRows()).length > 0) {
     await sleep(1_000)

@@ -90,6 +90,7 @@ export class BatchCollector<Data, Result> implements Batches {
   #concurrency: number
   #running = 0
   #isHeld = false
+  #isClosing = false
   /** Whether jobs were handed back after their wait. The next batch does not wait again, or they could starve. */
   #hasWaited = false
   #starting: Promise<void> | undefined
@@ -196,6 +197,7 @@ export class BatchCollector<Data, Result> implements Batches {
 
   /** Stops waiting for batches to fill: current and future batches start with the jobs that they have. */
   flush(): void {
+    this.#isClosing = true
     this.waitMs = 0
     for (const batch of this.#batches) this.#close(batch)
   }
@@ -257,13 +259,13 @@ export class BatchCollector<Data, Result> implements Batches {
     this.#close(batch)
     this.#running++
     batch.isRunning = true
-    void arrivals[0]!.inContext(() => paceOf(this.#context).run(() => this.#call(arrivals)))
+    void arrivals[0]!.inContext(() => paceOf(this.#context).run((isLate) => this.#call(arrivals, isLate)))
   }
 
   /** Runs the handler for one batch. Never rejects. */
-  async #call(members: readonly Arrival<Data>[]): Promise<void> {
-    // While the batch waited for its turn, one of its jobs may have been cancelled or lost.
-    if (!members.every(({ mayStart }) => mayStart())) {
+  async #call(members: readonly Arrival<Data>[], isLate: boolean): Promise<void> {
+    // While the batch waited for its turn, its worker may have been closed, or one of its jobs cancelled or lost.
+    if ((isLate && this.#isClosing) || !members.every(({ mayStart }) => mayStart())) {
       for (const { outcome } of members) outcome.reject(new Unclaim(0))
       return
     }

@@ -17,7 +17,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
 import { type FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
-import { type Ending, HandlerRun, type Outcome } from '../../core/handler-run.ts'
+import { type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import type { DeliveredEvent, Event } from '../event.ts'
@@ -26,7 +26,7 @@ import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from 
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
-import { type KeptOutcomes, markDone } from './kept-outcomes.ts'
+import { type KeptFailure, type KeptOutcomes, markDone } from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
@@ -61,6 +61,8 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly compacted: (error: unknown) => void
   /** The member's running handlers, which a shutdown interrupts. */
   readonly runs: Set<HandlerRun>
+  /** Whether the member has stopped starting attempts. */
+  readonly hasStopped: () => boolean
   readonly renewOwner: (slot: Slot) => Promise<void>
 }
 
@@ -98,6 +100,8 @@ export class Delivery<Data> {
    */
   readonly #notDone: Comparison
   readonly #attempts: EventAttempts
+  /** The failure of an attempt that outlasted the previous lease. It takes the place of the next attempt. */
+  #keptFailure: KeptFailure | undefined
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
@@ -114,6 +118,8 @@ export class Delivery<Data> {
     this.#markDone = markDone(options.rows, slot.owned.slot, entry)
     this.#notDone = entry.replay ?? { key: this.#markDone.key, version: absent }
     this.isUnrecorded = options.kept.take(slot.owned.slot, entry)
+    this.#keptFailure = options.kept.takeFailure(slot.owned.slot, entry)
+    if (this.#keptFailure !== undefined) slot.failures.record(entry.event, this.#keptFailure.before)
     this.#attempts = new EventAttempts(slot.failures, entry)
     this.#notBeforeMs = this.#attempts.retryAtMs
   }
@@ -203,9 +209,13 @@ export class Delivery<Data> {
     const run = new HandlerRun(this.#context, { where: this.#options.rows.where, lease: slot.handlerSignal })
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
-    this.#attempts.runs++
+    const kept = this.#keptFailure
+    this.#keptFailure = undefined
+    this.#attempts.runs = kept?.before.runs ?? this.#attempts.runs + 1
     try {
-      const ending = await this.#runHandler(event, run)
+      const ending = await (kept
+        ? endingOf(run.run(() => Promise.reject(kept.error)))
+        : this.#runHandler(event, run))
       // A shutdown needs no fence: the member is about to give up its slots, which makes the handler's later commits fail.
       if (run.interruption?.code === 'timeout') await this.#fence(attempt)
       // Leaving the outcome of a commit unknown would force this member to fence off all commits in the slot (virtual
@@ -284,14 +294,13 @@ export class Delivery<Data> {
     const call = { kind: 'event', name: rows.topic, id, key, attempt, group: rows.group } as const
     const span = messageSpan('process', rows.topic, call)
     const handler = { run: () => this.#options.handler(event), claims: [run] }
+    // Another handler may have blocked the event loop for so long that this event is being handled elsewhere.
+    const isWithdrawn = (isLate: boolean): boolean =>
+      this.#slot.owned.hold.outlastsLease || (isLate && this.#options.hasStopped())
     runs.add(run)
     try {
       const result = await inSpanOf(this.#context, this.#entry.event.trace, span, () =>
-        run.start(async () => {
-          // Another handler may have blocked the event loop for so long that this event is being handled elsewhere.
-          this.#slot.owned.lease.signal.throwIfAborted()
-          return callAround(this.#context, call, handler)
-        }, timeoutMs),
+        run.start(async () => callAround(this.#context, call, handler), timeoutMs, isWithdrawn),
       )
       return { result }
     } catch (error) {
@@ -419,6 +428,10 @@ export class Delivery<Data> {
 
   async #failed(error: unknown, event: Event<Data>, attempt: Attempt): Promise<number | undefined> {
     const slot = this.#slot
+    if (slot.owned.hold.outlastsLease && !attempt.run.isLost) {
+      this.#attempts.refund()
+      this.#options.kept.keepFailure(slot.owned.slot, this.#entry, { error, before: this.#attempts.record() })
+    }
     // This member no longer owns the event's slot (virtual partition). The next owner repeats the attempt, and reports
     // the error if it recurs.
     if (slot.signal.aborted) return undefined

@@ -121,6 +121,7 @@ export class GroupMember<Data> implements Closable {
       health,
       compacted,
       runs: new Set(),
+      hasStopped: () => this.#hasStopped,
       renewOwner: (slot) => this.#committer.renewOwner(slot),
       succeeded: () => this.#succeeded(),
       failed: ({ id }, error, isLast) => this.#failed(id, error, isLast),
@@ -216,6 +217,7 @@ export class GroupMember<Data> implements Closable {
     this.#stop()
     await this.#membership.close()
     await this.#scheduler.close()
+    await this.#membership.storeKeptAfterBlock()
     this.#committer.close()
     for (const number of [...this.#malformed.keys()]) this.#forgetMalformed(number)
     this.#lease?.signal.removeEventListener('abort', this.#loseAll)

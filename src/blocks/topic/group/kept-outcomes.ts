@@ -5,6 +5,7 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { StoredEventLog } from '../stored-log/stored-event-log.ts'
 import type { TopicContext } from '../topic-context.ts'
+import type { FailedEvent } from './storage/failed-events.ts'
 import { type GroupRows, SLOTS } from './storage/group-rows.ts'
 
 const EMPTY = utf8('')
@@ -19,6 +20,13 @@ interface Handled {
 interface Outcome extends Handled {
   readonly slot: number
   readonly operation: Operation
+}
+
+/** An attempt that failed after a blocked event loop had ended the lease. */
+export interface KeptFailure {
+  readonly error: unknown
+  /** The event's attempts before that one. */
+  readonly before: FailedEvent
 }
 
 /** A slot (virtual partition) that this member has lost, and that no other member has acquired since. */
@@ -44,6 +52,7 @@ export class KeptOutcomes {
   readonly #rows: GroupRows
   readonly #isRunning: (slot: number) => boolean
   readonly #outcomes = new Map<string, Outcome>()
+  readonly #failures = new Map<string, KeptFailure & { readonly slot: number }>()
 
   /** `isRunning` returns whether a handler of a slot (virtual partition) is running. */
   constructor(context: TopicContext, rows: GroupRows, isRunning: (slot: number) => boolean) {
@@ -64,9 +73,23 @@ export class KeptOutcomes {
     )
   }
 
+  /** A failure is not stored, because it needs the slot. It counts if this member acquires the slot again. */
+  keepFailure(slot: number, handled: Handled, failure: KeptFailure): void {
+    this.#failures.set(idOf(markDone(this.#rows, slot, handled), handled), { ...failure, slot })
+  }
+
+  takeFailure(slot: number, handled: Handled): KeptFailure | undefined {
+    if (this.#failures.size === 0) return undefined
+    const id = idOf(markDone(this.#rows, slot, handled), handled)
+    const failure = this.#failures.get(id)
+    this.#failures.delete(id)
+    return failure
+  }
+
   /** Forgets the outcomes of the slots that other members have taken over. */
   drop(isTaken: (slot: number) => boolean): void {
-    for (const [id, { slot }] of this.#outcomes) if (isTaken(slot)) this.#outcomes.delete(id)
+    for (const kept of [this.#outcomes, this.#failures])
+      for (const [id, { slot }] of kept) if (isTaken(slot)) kept.delete(id)
   }
 
   /**

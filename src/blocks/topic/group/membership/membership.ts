@@ -15,6 +15,8 @@ import { BusyHolders } from '../../../core/claim/busy-holders.ts'
 import type { ClaimSession, Session } from '../../../core/claim/claim-session.ts'
 import { wasStarved } from '../../../core/claim/event-loop-watch.ts'
 import { Hold } from '../../../core/claim/hold.ts'
+import { errorText } from '../../../core/error-text.ts'
+import { logOf } from '../../../core/monitor.ts'
 import { waitForChange } from '../../../core/rows/wait-for-change.ts'
 import type { WorkerSetup } from '../../../core/worker-setup.ts'
 import { GroupHealth } from '../group-health.ts'
@@ -22,6 +24,7 @@ import type { KeptOutcomes } from '../kept-outcomes.ts'
 import { type GroupRows, partsOf, SLOTS } from '../storage/group-rows.ts'
 import { assignSlots } from './assign-slots.ts'
 import { GroupSessions } from './group-sessions.ts'
+import { readMembership } from './read-membership.ts'
 import { POLLED_REPLAYS_MAX, ReplayFeed } from './replay-feed.ts'
 
 /**
@@ -207,6 +210,23 @@ export class Membership {
   }
 
   /**
+   * Records, after `close`, what this member has finished under a lease that a blocked event loop has ended. After an outage it
+   * does not try, because that would hold up the shutdown.
+   */
+  async storeKeptAfterBlock(): Promise<void> {
+    if (!this.#wasStarved()) return
+    const { store } = this.#context
+    try {
+      const { owners, inUse } = await readMembership(store, this.#polledRange)
+      await this.#storeKept(owners, inUse)
+    } catch (err) {
+      const { where } = this.#rows
+      const message = `${where}: cannot record the events that this member has finished, so they will be repeated: ${errorText(err)}`
+      logOf(this.#context).warn({ event: 'hand-over-failed', where, err }, message)
+    }
+  }
+
+  /**
    * Deletes this member's membership and ownership rows, so that the group need not wait for them to expire. They are
    * looked up in the store, because a commit with an unknown outcome may have written some.
    */
@@ -270,21 +290,10 @@ export class Membership {
     const session = await this.#session.open()
     for (const [slot, { lease }] of this.#owned) if (lease !== session.lease) this.#owned.delete(slot)
     const cursor = await store.cursor()
-    const members: string[] = []
-    const owners = new Map<number, string>()
-    const inUse = new Map<number, StoredRow>()
-    const polledReplays: StoredRow[] = []
-    const orphaned: Comparison[] = []
-    for await (const row of store.range(this.#polledRange)) {
-      const [, kind, name = ''] = partsOf(row.key)
-      if (kind === 'member') members.push(name)
-      else if (kind === 'owner') {
-        const slot = Number(name)
-        owners.set(slot, text(row.value))
-        if (text(row.value) === this.#id && !this.#owned.has(slot)) orphaned.push(row)
-      } else if (kind === 'again') polledReplays.push(row)
-      else if (kind === 'used') inUse.set(Number(name), row)
-    }
+    const { members, owners, inUse, polledReplays, ownerRows } = await readMembership(
+      store,
+      this.#polledRange,
+    )
     this.#replayFeed.throwIfFailed()
     // The feed ends with the lease, because an outage may be a failover that has lost some of the rows.
     if (polledReplays.length > POLLED_REPLAYS_MAX)
@@ -298,6 +307,9 @@ export class Membership {
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // Delete ownership rows that name this member although it does not hold their slots. They remain from a commit that
     // acquired or released the slots, and whose response was lost.
+    const orphaned = [...ownerRows].flatMap(([slot, row]) =>
+      owners.get(slot) === this.#id && !this.#owned.has(slot) ? [row] : [],
+    )
     if (orphaned.length > 0)
       return void (await Promise.all(orphaned.map((owner) => this.#deleteOwners([owner]))))
     const assignment = assignSlots(SLOTS, members, owners)
