@@ -17,8 +17,6 @@ const BURST_WAITING_MIN = 3
 const WINDOW_GROWTH = 0.25
 /** A probe's delay is about a third of the time for which the event loop was busy before it. */
 const BUSY_PER_LAG = 3
-/** A handler that has waited longer is late: its worker may have been closed meanwhile. */
-const PROMPT_MS = 50
 
 /**
  * Decides when handlers start, so that their computations do not add up to a lost lease. See "Handlers that compute" in
@@ -33,6 +31,8 @@ export class HandlerPace {
   readonly #waiting: (() => void)[] = []
   /** Whether a call of `#resume` is due. */
   #isPaused = false
+  /** Whether the waiting handlers have had to let the event loop turn, so that their workers may have been closed. */
+  #areLate = false
   /** Set if the pause ends early when a handler does. */
   #pauseTimer: Timer | undefined
   #second = { endMs: Number.NEGATIVE_INFINITY, startedCount: 0, hasHeadStart: false }
@@ -64,13 +64,11 @@ export class HandlerPace {
     if (watch === undefined) return handler(false)
     if (watch.runningCount + this.#waiting.length > 0) watch.measure()
     if (this.#waiting.length === 0 && this.#admits(watch)) return this.#start(watch, handler, false)
-    const { clock } = this.#runtime
-    const lateAtMs = clock.monotonicMs() + PROMPT_MS
     const caller = new AsyncResource('dure-handler')
     return new Promise((resolve, reject) => {
       this.#waiting.push(() => {
         try {
-          resolve(caller.runInAsyncScope(() => this.#start(watch, handler, clock.monotonicMs() > lateAtMs)))
+          resolve(caller.runInAsyncScope(() => this.#start(watch, handler, this.#areLate)))
         } catch (error) {
           reject(error)
         }
@@ -84,6 +82,7 @@ export class HandlerPace {
     const waitMs = this.#waitMs(watch)
     if (waitMs > 0) this.#pauseTimer = this.#runtime.timer(Math.ceil(waitMs), this.#resume)
     this.#isPaused = waitMs > 0 || this.#runtime.deferIfBusy?.(this.#resume) === true
+    this.#areLate = this.#isPaused || (this.#areLate && this.#waiting.length > 0)
     return !this.#isPaused
   }
 

@@ -7,6 +7,8 @@ export const NOISE_SHARE = 1 / 40
 const PROBES_PER_TIMEOUT = 100
 /** Node runs all overdue timers in one pass, so only a probe that is due between two handlers' timers runs between them. */
 const CLOSE_INTERVAL_MS = 2
+/** A delay of this many intervals counts even if it is short, because a close probe sees a single handler. */
+const INTERVALS_MIN = 25
 
 /** Receives for how much longer the running handlers will probably block the event loop, and 0 when that is over. */
 export type PileUpListener = (foreseenMs: number) => void
@@ -94,14 +96,14 @@ export class PileUpWatch {
     const { blockedMs } = this
     const isNeeded = this.#onLag({ intervalMs: probe.intervalMs, blockedMs, peakCount: probe.peakCount })
     this.#foresee(probe)
-    if (this.#hasPileUp && blockedMs < this.#noiseMs) this.#announce(0)
+    if (this.#hasPileUp && !probe.isAnnounced && blockedMs < this.#noiseMs) this.#announce(0)
     this.#probe = isNeeded || this.#hasPileUp ? this.#newProbe() : undefined
   }
 
   /** Assumes that each running handler will compute as long as those that have just blocked the event loop. */
   #foresee(probe: Probe): void {
     const { blockedMs } = this
-    if (blockedMs < this.#noiseMs || probe.isAnnounced) return
+    if (blockedMs < Math.min(this.#noiseMs, INTERVALS_MIN * probe.intervalMs) || probe.isAnnounced) return
     const foreseenMs = (this.runningCount * blockedMs) / Math.max(1, probe.endedCount)
     probe.isAnnounced = foreseenMs > this.#timeoutMs / 2 && blockedMs < this.#timeoutMs
     if (probe.isAnnounced) this.#announce(foreseenMs)

@@ -82,7 +82,7 @@ test('one block of the application delays a later burst of handlers that only wa
     await processes.sleep(20_000)
     await Promise.all(ids('later').map((id) => add(id)))
     await processes.sleep(4_000)
-    expect(calls.length).toBe(22)
+    expect(calls.length).toBe(20)
   }))
 
 test('a crash just after a short block is recovered within three liveness timeouts, with a warning', () =>
