@@ -129,6 +129,7 @@ export class HandlerPace {
     // In virtual time, which has `pollTimer`, a test would see the head start.
     if (!isBurst || this.#second.hasHeadStart || this.#runtime.pollTimer !== undefined) return this.#resume()
     this.#second.hasHeadStart = true
+    this.#areLate = true
     watch.measureClosely()
     this.#pauseTimer = this.#runtime.lagProbe!.timer(HEAD_START_MS, this.#resume)
   }
