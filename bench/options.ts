@@ -82,7 +82,7 @@ Options
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
   --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-steady, postgres-clients, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-steady, postgres-clients, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
+  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-steady, postgres-clients, events, overload), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths
   --directory PATH         where data directories go (the system's temporary directory)

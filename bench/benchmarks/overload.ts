@@ -13,9 +13,11 @@ const STORES = ['PostgreSQL at 60 ms', 'PostgreSQL', 'directory', 'cluster'] as 
 const CALLS = ['add', 'transact'] as const
 const FACTORS = [1, 2, 10] as const
 const ROUND_TRIP_MS = 60
+const WARM_UP_MS = 2_000
 /** Longer than the default timeout, so that the queue has reached its final length. */
-const WARM_UP_MS = 7_000
-const SECONDS = { quick: 3, normal: 10, full: 30 } as const
+const OVERLOAD_WARM_UP_MS = 7_000
+/** The 32 runs then take about five minutes. */
+const SECONDS = 3
 
 type Store = (typeof STORES)[number]
 
@@ -35,7 +37,9 @@ export async function overload(settings: Settings): Promise<Report> {
     for (const call of CALLS) {
       const runs: Omit<Row, 'shareOfPeak'>[] = []
       for (const factor of [undefined, ...FACTORS]) {
-        const result = await measure(settings, store, { call, rate: factor && factor * runs[0]!.succeeded })
+        const rate = factor && factor * runs[0]!.succeeded
+        const warmUpMs = (factor ?? 1) > 1 ? OVERLOAD_WARM_UP_MS : WARM_UP_MS
+        const result = await measure(settings, store, { call, rate, warmUpMs })
         settings.progress(`${store}, ${call}, ${loadOf(factor)}: ${formatNumber(result.succeeded)} a second`)
         runs.push({ store, call, factor, ...result })
       }
@@ -50,12 +54,12 @@ export async function overload(settings: Settings): Promise<Report> {
 async function measure(
   settings: Settings,
   name: Store,
-  load: Pick<OverloadTask, 'call' | 'rate'>,
+  load: Pick<OverloadTask, 'call' | 'rate' | 'warmUpMs'>,
 ): Promise<OverloadResult> {
   await using cleanup = new AsyncDisposableStack()
   const store = await startStore(name, join(settings.directory, 'overload'), cleanup)
-  const durationMs = 1_000 * (settings.seconds ?? SECONDS[settings.mode])
-  const task: OverloadTask = { ...load, store, warmUpMs: WARM_UP_MS, durationMs }
+  const durationMs = 1_000 * (settings.seconds ?? SECONDS)
+  const task: OverloadTask = { ...load, store, durationMs }
   const child = cleanup.use(
     fork(new URL('../load/overload-client.ts', import.meta.url), [JSON.stringify(task)]),
   )

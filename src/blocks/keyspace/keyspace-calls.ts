@@ -6,6 +6,7 @@ export const keyspaceReads = (keyspace: string): AdmittedKind => ({
   name: `reads of the keyspace ${keyspace}`,
   advice: 'read the keys together with getMany',
   requests: 1,
+  isReadOnly: true,
   closesAs: 'keyspace.get',
 })
 

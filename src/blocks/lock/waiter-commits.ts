@@ -39,7 +39,7 @@ export class WaiterCommits {
    * never batched together, because both would find that lock's queue empty.
    */
   async acquire(
-    change: Required<Omit<Change, 'call' | 'common'>>,
+    change: Required<Omit<Change, 'call' | 'common' | 'isInBurst'>>,
     options: CallOptions,
   ): Promise<CommitResult> {
     const { store, runtime } = this.#context

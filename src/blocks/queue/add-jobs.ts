@@ -23,7 +23,11 @@ const COMMITS_IN_FLIGHT = 16
 /** Commits in flight together must fit into one request, so that they end together, and within the timeout of each. */
 const BYTES_IN_FLIGHT = 256 << 10
 
-export const ADDS: CallKind = { name: 'adds', advice: 'add the jobs together with addMany', requests: 1 }
+export const addsTo = (queue: string): CallKind => ({
+  name: `adds to the queue ${queue}`,
+  advice: 'add the jobs together with addMany',
+  requests: 1,
+})
 
 /** The jobs that were not added, each with the id of the job that has its key. */
 export type Duplicates = ReadonlyMap<NewJob, string>
@@ -51,7 +55,7 @@ export async function addJobs(
   const add = async (batch: readonly NewJob[]): Promise<void> => {
     const send = (options: CallOptions): Promise<void> =>
       (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, options)
-    await (isAdmitted ? send(call) : admit(ref.context, ADDS, call, send))
+    await (isAdmitted ? send(call) : admit(ref.context, addsTo(ref.queue), call, send))
     addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
   }
   try {
@@ -97,7 +101,7 @@ async function addBatch(
     const comparisons = keyed.map(({ unused }) => unused!)
     const result = await commitInBurst(
       ref.context,
-      ADDS,
+      addsTo(ref.queue),
       { comparisons, operations: operationsOf(batch) },
       call,
     )

@@ -22,11 +22,11 @@ import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
 import { enqueueSaga, jobOfSaga } from './storage/saga-queues.ts'
 import { checkSagaId, type Parent, type RunRecord, rowKey } from './storage/saga-rows.ts'
 
-export const STARTS: CallKind = {
-  name: 'saga starts',
+export const startsOf = (saga: string): CallKind => ({
+  name: `starts of the saga ${saga}`,
   advice: 'start several in one transaction with tx.start',
   requests: 1,
-}
+})
 
 /** The part of a saga's definition that is needed to start it. */
 export interface SagaType {
@@ -172,12 +172,12 @@ export function asJob(saga: string, { id, run, unused, operations }: SagaStart, 
  * the caller has lost the claim that it passed as `holding`.
  */
 export async function startSaga(
-  context: BlockContext,
+  { context, name }: Pick<SagaType, 'context' | 'name'>,
   { unused, operations }: SagaStart,
   { holding, ...call }: CallOptions & { readonly holding?: Comparison },
 ): Promise<boolean | undefined> {
   const comparisons = [unused, ...(holding === undefined ? [] : [holding])]
-  const result = await commitInBurst(context, STARTS, { comparisons, operations }, call)
+  const result = await commitInBurst(context, startsOf(name), { comparisons, operations }, call)
   if (result.committed) return false
   return result.found[0] === absent ? undefined : true
 }

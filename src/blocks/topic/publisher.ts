@@ -5,10 +5,9 @@ import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event
 import { headerBytes } from '../../ports/event-log/headers.ts'
 import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { admit } from '../core/admission/admit.ts'
-import type { CallKind } from '../core/admission/call-queue.ts'
+import { type AdmittedKind, admit, isInBurst } from '../core/admission/admit.ts'
 import { aborted, type BlockContext, type BlockRuntime } from '../core/block-context.ts'
-import { collectCurrentTick } from '../core/scheduling.ts'
+import { afterMicrotasks, collectCurrentTick } from '../core/scheduling.ts'
 import { type KeyedEvent, StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** Maximum number of events, and of bytes, in one append. */
@@ -22,12 +21,6 @@ const KEYS_MAX = 120
 const TIMEOUT_MS = 5_000
 /** How long the default timeout is extended while a quota delays appends. Kafka's Java client waits as long. */
 const THROTTLED_TIMEOUT_MS = 120_000
-
-const PUBLISHES: CallKind = {
-  name: 'publishes',
-  advice: 'publish several in one transaction with tx.publish',
-  requests: 1,
-}
 
 export interface PublishOptions extends CallOptions {
   /** Deduplicates the event: all calls with the same key within 24 hours publish a single event. */
@@ -51,6 +44,7 @@ export class Publisher {
   readonly #runtime: BlockRuntime
   readonly #log: EventLog
   readonly #topic: string
+  readonly #kind: AdmittedKind
   readonly #pending = new Queue<PendingEvent>()
   #isSending = false
 
@@ -59,6 +53,11 @@ export class Publisher {
     this.#runtime = context.runtime
     this.#log = context.log
     this.#topic = topic
+    this.#kind = {
+      name: `publishes to the topic ${topic}`,
+      advice: 'publish several in one transaction with tx.publish',
+      requests: 1,
+    }
   }
 
   /**
@@ -69,7 +68,7 @@ export class Publisher {
     const publish = (left: CallOptions): Promise<EventPlace> => this.#publish(event, left, idempotencyKey)
     // An external log limits its own requests, and its quotas extend the default timeout.
     return this.#log instanceof StoredEventLog
-      ? admit(this.#context, PUBLISHES, call, publish)
+      ? admit(this.#context, { ...this.#kind, isBatched: this.#isSending }, call, publish)
       : publish(call)
   }
 
@@ -136,6 +135,8 @@ export class Publisher {
         // Reject the rest of the batch. Events that were resolved or rejected above keep their result.
         for (const { reject } of batch) reject(error)
       }
+      // Let waiting calls take the room of this batch first. Otherwise every second append would be almost empty.
+      if (isInBurst(this.#context, this.#kind)) await afterMicrotasks(this.#runtime)
     }
     this.#isSending = false
   }

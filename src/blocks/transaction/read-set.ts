@@ -146,7 +146,7 @@ export class ReadSet {
   #fetch(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
     const store = this.#store
     if (this.#batcher !== undefined && keys.every((key) => this.#requests.mayShare(key))) {
-      return this.#batcher.read(keys, this.#options)
+      return this.#batcher.read(keys, this.#options, this.#requests.wasQueued)
     }
     const options = { ...this.#options(), consistency: this.#consistency, ...preferLeader }
     return keys.length === 1

@@ -263,6 +263,7 @@ export class TransactionCall<Result> {
         common: flags,
         operations,
         call: () => this.callOptions(),
+        isInBurst: this.requests.wasQueued,
       })
     }
     const { ranges } = attempt

@@ -35,6 +35,10 @@ export class TransactionRequests {
     return callQueueOf(this.#context, TRANSACTIONS).timeoutError(this.#timeoutMs)
   }
 
+  get wasQueued(): boolean {
+    return this.#wasQueued
+  }
+
   /** Whether a request for this key should be batched with those of other transactions. */
   mayShare(key: Uint8Array): boolean {
     const { store } = this.#context
@@ -44,8 +48,9 @@ export class TransactionRequests {
   send<Result>(isWrite: boolean, send: () => Promise<Result>): Promise<Result> {
     const queue = callQueueOf(this.#context, TRANSACTIONS)
     const start = (): Promise<Result> => {
+      const isFirst = !this.#hasStarted
       this.#hasStarted = true
-      return queue.track(send(), isWrite, this.#timeoutMs)
+      return queue.track(send(), isWrite, this.#timeoutMs, isFirst)
     }
     if (this.#hasStarted || queue.hasRoom) return start()
     const options = this.#options()

@@ -4,6 +4,7 @@ import type { Dure } from '../../../app/dure.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../testing/in-virtual-time.ts'
 import { type Capacity, limitCapacity, type Traffic } from '../testing/limit-capacity.ts'
 import { WAITERS_ACCEPTED } from './call-queue.ts'
@@ -80,6 +81,17 @@ describe.for(Object.entries(CALLS))('%s', { timeout: 120_000 }, ([, [callOf, req
       expect(traffic.requests).toBeLessThanOrEqual((4_000 - unsent.length) * requests + 10)
       expect(4_000 - errors.length).toBeGreaterThanOrEqual((0.5 * 5 * SLOW.requestsPerSecond) / requests)
       if (requests === 1) expect(errors).toHaveLength(unsent.length)
+    }))
+
+  test.for([2_600, 4_550])('a burst succeeds after a pause of %i ms', (pauseMs) =>
+    on({ requestsPerSecond: 100_000, roundTripMs: 2, pauseMs }, async (dure) => {
+      expect(await errorsOf(burst(2_000, callOf(dure)))).toEqual([])
+    }),
+  )
+
+  test('a burst that takes 90% of its timeout succeeds', () =>
+    on(SLOW, async (dure) => {
+      expect(await errorsOf(burst((4.5 * SLOW.requestsPerSecond) / requests, callOf(dure)))).toEqual([])
     }))
 
   test('five times the capacity does not lower the rate of successful calls', () =>
@@ -195,6 +207,58 @@ describe('in a burst', { timeout: 120_000 }, () => {
       expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(3_500)
       expect(endedCount).toBeLessThan(8_000)
       await Promise.all(calls)
+    }))
+
+  test.for<[string, (dure: Dure, name: string, at: number, options?: CallOptions) => Promise<unknown>]>([
+    ['topic', (dure, name, at, options) => dure.topic(name).publish(at, options)],
+    ['queue', (dure, name, at, options) => dure.queue(name).add(at, options)],
+    ['saga', (dure, name, at, options) => dure.saga(name, () => {}).start(at, { id: `${at}`, ...options })],
+  ])('an import into one %s does not fail a call to another', ([, call]) =>
+    on(SLOW, async (dure, { sleep }) => {
+      const importing = burst(3_000, (at) => call(dure, 'history', at, { timeoutMs: 60_000 }))
+      await sleep(100)
+      await Promise.all([call(dure, 'orders', 0), ...importing])
+    }),
+  )
+
+  test.for([60, 700])('the appends of a topic are full at a round trip of %i ms', (roundTripMs) =>
+    on({ ...FAST, roundTripMs }, async (dure, _, traffic) => {
+      const orders = dure.topic('orders')
+      await orders.publish(0)
+      traffic.requests = 0
+      expect(await errorsOf(burst(5_500, (at) => orders.publish(at)))).toEqual([])
+      expect(traffic.requests).toBe(6)
+    }),
+  )
+
+  test('a write that was never sent names the held write lock, and a read does not', () =>
+    on({ ...FAST, isDown: () => true }, async (dure) => {
+      Object.assign(dure.store, { writeObstacle: 'session 7 holds the write lock' })
+      const users = dure.keyspace('users')
+      const lastErrorOf = async (call: Call) => (await errorsOf(burst(2_000, call))).at(-1)!.message
+      expect(await lastErrorOf((at) => users.put(`${at}`, at))).toMatch(
+        /never sent.*: session 7 holds the write lock$/,
+      )
+      expect(await lastErrorOf((at) => users.get(`${at}`))).toMatch(/never sent.*getMany$/)
+    }))
+
+  test('transactions with a signal share requests, and a signal ends only its own call', () =>
+    on(FAST, async (dure, _, traffic) => {
+      Object.assign(dure.store, { sharesCallsInBursts: true })
+      const counts = dure.keyspace<number>('counts')
+      const stop = new AbortController()
+      const commit = dure.store.commit.bind(dure.store)
+      dure.store.commit = (change, options) => {
+        if (change.operations.some(({ key }) => text(key).includes('k2500'))) stop.abort()
+        return commit(change, options)
+      }
+      const calls = burst(3_000, (at) =>
+        dure.transact(async (tx) => tx.put(counts, `k${at}`, (await tx.get(counts, `k${at}`)).value ?? 0), {
+          signal: (at === 2_500 ? stop : new AbortController()).signal,
+        }),
+      )
+      expect(await errorsOf(calls)).toMatchObject([{ code: 'aborted', outcome: 'unknown' }])
+      expect(traffic.requests).toBeLessThan(2 * REQUESTS_MAX + 300)
     }))
 
   test('close waits for the reads in the queue', () =>

@@ -10,15 +10,18 @@ const queuesByStore = new WeakMap<KeyValueStore, Map<string, CallQueue>>()
 export interface AdmittedKind extends CallKind {
   /** Set if `dure.close` does not wait for these calls otherwise: the name under which it does while they are queued. */
   readonly closesAs?: string
+  /** Whether the call shares its request with those in flight. Fewer of them would not be faster, so it never counts as slow. */
+  readonly isBatched?: boolean
 }
 
 /** Returns the queue of a kind. Do not keep it: it is dropped when it is idle. */
-export function callQueueOf({ store, runtime }: BlockContext, kind: CallKind): CallQueue {
+export function callQueueOf(context: BlockContext, kind: CallKind): CallQueue {
+  const { store } = context
   let queues = queuesByStore.get(store)
   if (queues === undefined) queuesByStore.set(store, (queues = new Map()))
   const known = queues.get(kind.name)
   if (known !== undefined) return known
-  const queue: CallQueue = new CallQueue(runtime, kind, () => {
+  const queue: CallQueue = new CallQueue(context, kind, () => {
     if (queues.get(kind.name) === queue) queues.delete(kind.name)
   })
   queues.set(kind.name, queue)
@@ -42,7 +45,7 @@ export function admit<Options extends CallOptions | undefined, Result>(
   // The store rejects options that are not an object. An SQL transaction may hold the lock that the others wait for.
   if (!isOptions(options) || (options as SqlCallOptions | undefined)?.tx) return send(options)
   const queue = callQueueOf(context, kind)
-  const timeoutMs = options?.timeoutMs ?? CALL_TIMEOUT_MS
+  const timeoutMs = kind.isBatched ? Number.POSITIVE_INFINITY : (options?.timeoutMs ?? CALL_TIMEOUT_MS)
   if (queue.hasRoom) return queue.track(send(options), true, timeoutMs)
   const queued = queue.enqueue(options ?? {}, (leftMs) =>
     queue.track(send({ ...options, timeoutMs: leftMs }), true, timeoutMs),

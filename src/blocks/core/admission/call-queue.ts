@@ -1,8 +1,9 @@
 import { Queue } from '../../../foundation/collections/queue.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { writeObstacleOf } from '../../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
-import { aborted, type BlockRuntime, sleep } from '../block-context.ts'
+import { aborted, type BlockContext, sleep } from '../block-context.ts'
 import { DrainRate } from './drain-rate.ts'
 import { RequestWindow } from './request-window.ts'
 
@@ -16,14 +17,16 @@ export const WAITERS_ACCEPTED = 10_000
 /** Keeps a caller that retries at once from blocking the event loop. */
 const REFUSAL_DELAY_MS = 10
 
-/** Calls that wait for each other in a burst, such as all adds of a process. */
+/** Calls that wait for each other in a burst, such as the adds of a process to one queue. */
 export interface CallKind {
-  /** Identifies the queue, and names its calls in errors, such as `adds`. */
+  /** Identifies the queue, and names its calls in errors, such as `transactions`. */
   readonly name: string
   /** How to do the same work in fewer calls, such as `use addMany`. */
   readonly advice: string
   /** How many requests a typical call makes, one after another. */
   readonly requests: number
+  /** Whether the calls only read, so that a held write lock does not explain their wait. */
+  readonly isReadOnly?: boolean
 }
 
 interface Waiter {
@@ -35,7 +38,8 @@ interface Waiter {
 
 /** Makes the calls of one kind wait, in the order of their arrival, while too many of their requests are in flight. */
 export class CallQueue {
-  readonly #runtime: Pick<BlockRuntime, 'clock' | 'timer'>
+  readonly #store: BlockContext['store']
+  readonly #runtime: BlockContext['runtime']
   readonly #kind: CallKind
   readonly #onIdle: () => void
   readonly #window = new RequestWindow()
@@ -44,8 +48,10 @@ export class CallQueue {
   #startingCount = 0
   #drainRate: DrainRate | undefined
   #lastSuccessAtMs = Number.NEGATIVE_INFINITY
+  #hasLastRequestTimedOut = false
 
-  constructor(runtime: Pick<BlockRuntime, 'clock' | 'timer'>, kind: CallKind, onIdle: () => void) {
+  constructor({ store, runtime }: BlockContext, kind: CallKind, onIdle: () => void) {
+    this.#store = store
     this.#runtime = runtime
     this.#kind = kind
     this.#onIdle = onIdle
@@ -56,20 +62,30 @@ export class CallQueue {
     return this.#window.room > 0 && this.#waiters.size === 0 && this.#startingCount === 0
   }
 
-  /** Counts a request until it ends, and returns the same promise. `timeoutMs` is that of the whole call. */
-  track<Result>(response: Promise<Result>, isWrite: boolean, timeoutMs: number): Promise<Result> {
+  /**
+   * Counts a request until it ends, and returns the same promise. `timeoutMs` is that of the whole call, and `isFirst` says
+   * whether this is its first request.
+   */
+  track<Result>(
+    response: Promise<Result>,
+    isWrite: boolean,
+    timeoutMs: number,
+    isFirst = true,
+  ): Promise<Result> {
     const { clock } = this.#runtime
     const request = this.#window.sent(clock.monotonicMs(), isWrite, timeoutMs)
-    const end = (hasSucceeded: boolean): void => {
+    const end = (hasSucceeded: boolean, error?: unknown): void => {
       const nowMs = clock.monotonicMs()
       if (hasSucceeded) this.#lastSuccessAtMs = nowMs
+      this.#hasLastRequestTimedOut = error instanceof DureError && error.code === 'timeout'
+      if (isFirst) this.#drainRate?.ended(nowMs)
       this.#window.ended(request, nowMs, hasSucceeded, this.#waiters.size > 0)
       this.#advance()
     }
     // The caller gets the error from the returned promise.
     response.then(
       () => end(true),
-      () => end(false),
+      (error) => end(false, error),
     )
     return response
   }
@@ -121,10 +137,12 @@ export class CallQueue {
 
   /** The error of a call that has waited too long. */
   timeoutError(timeoutMs: number, waited: 'waited' | 'would wait' = 'waited'): DureError {
-    const { name, advice } = this.#kind
+    const { name, advice, isReadOnly } = this.#kind
     const isAnswering = this.#runtime.clock.monotonicMs() - this.#lastSuccessAtMs < timeoutMs
     const store = isAnswering ? '' : ', none of which succeeded meanwhile'
-    const message = `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: limit their concurrency, raise timeoutMs, or ${advice}`
+    const obstacle = isReadOnly ? undefined : writeObstacleOf(this.#store)
+    const remedy = obstacle ?? `limit their concurrency, raise timeoutMs, or ${advice}`
+    const message = `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: ${remedy}`
     // A stack trace would double the cost of a refusal, which an overloaded process takes from its successful calls.
     const { stackTraceLimit } = Error
     Reflect.set(Error, 'stackTraceLimit', 0)
@@ -137,13 +155,13 @@ export class CallQueue {
     const waiters = this.#waiters
     let room = this.#window.room - this.#startingCount
     if (room < Math.min(GROUP_MIN, waiters.size)) room = 0
+    const backlog = waiters.size + this.#startingCount + this.#window.count
     for (let first = waiters.first; first !== undefined; first = waiters.first) {
       if (first.end !== undefined) {
         if (room <= 0) return
-        if (this.#hasTime(first)) {
+        if (this.#hasTime(first, backlog)) {
           room--
           this.#startingCount++
-          this.#drainRate!.started(this.#runtime.clock.monotonicMs())
           first.end()
         } else first.end(this.timeoutError(first.timeoutMs))
       }
@@ -153,11 +171,17 @@ export class CallQueue {
   }
 
   /**
-   * Whether the call would probably end in time, with one request to spare. Otherwise it would use the store's capacity
-   * only to end as `unknown`. A call with half of its time left always starts, so that the latency is measured again.
+   * Whether the call should start. `backlog` is the number of calls that wait or are in flight. If the store may serve
+   * them all in time, there is no overload, and a high latency may be that of a single pause.
+   *
+   * Otherwise the call needs one request to spare, or it would use the store's capacity only to end as `unknown`. A call
+   * with half of its time left always starts, so that the latency is measured again.
    */
-  #hasTime({ deadlineMs, timeoutMs }: Waiter): boolean {
+  #hasTime({ deadlineMs, timeoutMs }: Waiter, backlog: number): boolean {
+    const leftMs = deadlineMs - this.#runtime.clock.monotonicMs()
+    if (leftMs > 0 && !this.#hasLastRequestTimedOut && backlog <= this.#drainRate!.countWithin(leftMs))
+      return true
     const neededMs = Math.min((this.#kind.requests + 1) * this.#window.latencyMs, timeoutMs / 2)
-    return deadlineMs - this.#runtime.clock.monotonicMs() > Math.max(neededMs, timeoutMs * SPARE_SHARE)
+    return leftMs > Math.max(neededMs, timeoutMs * SPARE_SHARE)
   }
 }

@@ -39,6 +39,7 @@ export function commitInBurst(
   const deadlineMs = runtime.clock.monotonicMs() + timeoutMs
   return batcher.commit({
     ...change,
+    isInBurst: true,
     names: [...change.comparisons, ...change.operations].map(({ key }) => text(key)),
     call: () => ({ signal, timeoutMs: Math.max(1, deadlineMs - runtime.clock.monotonicMs()) }),
   })
@@ -51,7 +52,8 @@ export function putInBurst(
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
   options: PutOptions | undefined,
 ): Promise<Written> {
-  if (!sharesCommits(context, kind) || !hasOnlyTimeout(options)) return context.store.put(key, value, options)
+  if (!sharesCommits(context, kind) || !hasOnlyCallOptions(options))
+    return context.store.put(key, value, options)
   const operations = [{ kind: 'put', key, value } as const]
   return commitInBurst(context, kind, { comparisons: [], operations }, options!).then((result) => {
     assert(result.committed, 'a commit without comparisons is applied')
@@ -59,5 +61,5 @@ export function putInBurst(
   })
 }
 
-const hasOnlyTimeout = ({ signal, timeoutMs, ...others }: PutOptions = {}): boolean =>
-  signal === undefined && timeoutMs !== undefined && Object.keys(others).length === 0
+const hasOnlyCallOptions = ({ signal: _, timeoutMs, ...others }: PutOptions = {}): boolean =>
+  timeoutMs !== undefined && Object.keys(others).length === 0

@@ -1,11 +1,11 @@
 const SAMPLE_MS = 1_000
-/** The first sample may include the loop that made the calls, or the opening of a connection. */
+/** The first sample may include the loop that made the calls, another pause, or the opening of a connection. */
 const SAMPLES_MIN = 2
 
-/** Measures how fast calls leave a queue that is never empty. */
+/** Measures how fast the store responds to the calls of a queue that is never empty. */
 export class DrainRate {
   #sampleStartMs: number
-  #startedCount = 0
+  #endedCount = 0
   #sampleCount = 0
   #bestPerMs = 0
 
@@ -13,18 +13,18 @@ export class DrainRate {
     this.#sampleStartMs = nowMs
   }
 
-  started(nowMs: number): void {
+  ended(nowMs: number): void {
     const elapsedMs = nowMs - this.#sampleStartMs
     if (elapsedMs >= SAMPLE_MS) {
-      this.#bestPerMs = Math.max(this.#bestPerMs, this.#startedCount / elapsedMs)
+      this.#bestPerMs = Math.max(this.#bestPerMs, this.#endedCount / elapsedMs)
       this.#sampleCount++
       this.#sampleStartMs = nowMs
-      this.#startedCount = 0
+      this.#endedCount = 0
     }
-    this.#startedCount++
+    this.#endedCount++
   }
 
-  /** How many calls would start in this time at the best rate so far. Infinite until that is known. */
+  /** How many calls would get a response in this time at the best rate so far. Infinite until that is known. */
   countWithin(durationMs: number): number {
     return this.#sampleCount < SAMPLES_MIN ? Number.POSITIVE_INFINITY : this.#bestPerMs * durationMs
   }

@@ -1,12 +1,16 @@
-import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
+import { DureError, type ErrorCode, type Outcome } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
+import { aborted } from '../block-context.ts'
 import { collectCurrentTick } from '../scheduling.ts'
 
 /** A store call that can be batched with the calls of other callers. */
 export interface BatchedCall {
   /** Returns this caller's abort signal and remaining timeout. It may throw if the caller's deadline has passed. */
   readonly call: () => CallOptions
+  /** In a burst, a call joins a batch even if it has a signal. The signal then ends only its wait, and not the request. */
+  readonly isInBurst?: boolean
 }
 
 export interface Footprint {
@@ -59,10 +63,12 @@ const REFUSALS: readonly ErrorCode[] = ['invalid', 'unsupported', 'forbidden']
 export class CallBatcher<Call extends BatchedCall, Result> {
   readonly #clock: Clock
   readonly #send: Send<Call, Result>
+  readonly #outcomeIfAborted: Outcome
   #open: Batch<Call, Result> | undefined
   #suspendedUntilMs: number | undefined
 
-  constructor(clock: Clock, send: Send<Call, Result>) {
+  constructor(clock: Clock, send: Send<Call, Result>, outcomeIfAborted: Outcome = 'unknown') {
+    this.#outcomeIfAborted = outcomeIfAborted
     this.#clock = clock
     this.#send = send
   }
@@ -70,8 +76,9 @@ export class CallBatcher<Call extends BatchedCall, Result> {
   add(request: Call, footprint: Footprint): Promise<Result> {
     return new Promise((resolve, reject) => {
       const { signal, timeoutMs } = request.call()
-      // A call with an abort signal is sent alone, because its signal would abort the whole batch.
-      if (signal !== undefined || timeoutMs === undefined || this.#isSuspended)
+      // A signal can abort only a request that no other call shares.
+      const needsOwnRequest = signal !== undefined && (signal.aborted || !request.isInBurst)
+      if (needsOwnRequest || timeoutMs === undefined || this.#isSuspended)
         return resolve(this.sendAlone(request))
       let batch = this.#open
       if (batch === undefined || !hasRoom(batch, footprint, timeoutMs)) {
@@ -79,7 +86,8 @@ export class CallBatcher<Call extends BatchedCall, Result> {
         this.#open = batch
         void this.#flush(batch)
       }
-      batch.members.push({ request, resolve, reject })
+      const member = { request, resolve, reject }
+      batch.members.push(signal === undefined ? member : this.#abortable(member, signal))
       batch.keyCount += footprint.keyCount
       for (const name of footprint.names) batch.names.add(name)
     })
@@ -87,6 +95,18 @@ export class CallBatcher<Call extends BatchedCall, Result> {
 
   async sendAlone(request: Call): Promise<Result> {
     return (await this.#send([request], request.call()))[0]!
+  }
+
+  /** Rejects a member as soon as its signal is aborted. Its response is then ignored. */
+  #abortable({ request, resolve, reject }: Member<Call, Result>, signal: AbortSignal): Member<Call, Result> {
+    const abort = (): void => {
+      const { code, message, cause } = aborted(signal)
+      reject(new DureError(code, message, { cause, outcome: this.#outcomeIfAborted }))
+    }
+    signal.addEventListener('abort', abort)
+    const response = withResolvers<Result | Promise<Result>>()
+    void response.promise.then(resolve, reject).then(() => signal.removeEventListener('abort', abort))
+    return { request, resolve: response.resolve, reject: response.reject }
   }
 
   get #isSuspended(): boolean {

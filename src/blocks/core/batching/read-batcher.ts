@@ -19,11 +19,11 @@ export class ReadBatcher {
 
   constructor({ store, runtime }: Pick<BlockContext, 'store' | 'runtime'>) {
     this.#store = store
-    this.#calls = new CallBatcher(runtime.clock, (reads, options) => this.#send(reads, options))
+    this.#calls = new CallBatcher(runtime.clock, (reads, options) => this.#send(reads, options), 'failed')
   }
 
-  read(keys: readonly Uint8Array[], call: () => CallOptions): Promise<readonly Stored[]> {
-    return this.#calls.add({ keys, call }, { keyCount: keys.length, names: NO_NAMES })
+  read(keys: readonly Uint8Array[], call: () => CallOptions, isInBurst = false): Promise<readonly Stored[]> {
+    return this.#calls.add({ keys, call, isInBurst }, { keyCount: keys.length, names: NO_NAMES })
   }
 
   async #send(reads: readonly BatchedRead[], call: CallOptions): Promise<(readonly Stored[])[]> {

@@ -6,6 +6,8 @@ import type { BlockRuntime } from '../block-context.ts'
 export interface Capacity {
   readonly requestsPerSecond: number
   readonly roundTripMs: number
+  /** No response arrives for this long at first, as if the event loop were blocked. */
+  readonly pauseMs?: number
   /** Requests for these keys get no response, as if their partition were down. */
   readonly isDown?: (key: Uint8Array) => boolean
 }
@@ -21,11 +23,11 @@ export interface Traffic {
 export function limitCapacity(
   store: ReferenceStore,
   runtime: BlockRuntime,
-  { requestsPerSecond, roundTripMs, isDown }: Capacity,
+  { requestsPerSecond, roundTripMs, pauseMs = 0, isDown }: Capacity,
 ): Traffic {
   const traffic: Traffic = { requests: 0, inFlightMax: 0 }
   let inFlight = 0
-  let freeAtMs = 0
+  let freeAtMs = runtime.clock.monotonicMs() + pauseMs
   for (const method of ['get', 'getMany', 'put', 'commit'] as const) {
     const serve = store[method].bind(store) as (...args: unknown[]) => Promise<unknown>
     const limited = (...args: unknown[]): Promise<unknown> =>

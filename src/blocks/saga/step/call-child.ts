@@ -106,7 +106,7 @@ async function startChild(
     if (created.status === 'rejected') throw created.reason
     record = { ...(await scheduler.begin(call, record, { ...fields, child })), child }
     const start = startOf(kind.name, child.id, created.value.run, created.value.input)
-    const isTaken = await request(() => startSaga(kind.context, start, { holding: journal.claimed.claim }))
+    const isTaken = await request(() => startSaga(kind, start, { holding: journal.claimed.claim }))
     if (isTaken) continue
     // The branch may have lost while the child was being started.
     if (hasLost(call.frame.branch)) await scheduler.write(call, () => abandonChild(scheduler, call))
