@@ -231,7 +231,7 @@ describe('in a burst', { timeout: 120_000 }, () => {
     }),
   )
 
-  test('a write that was never sent names the held write lock, and a read does not', () =>
+  test('a write that was never sent names the held write lock, and otherwise the last timeout', () =>
     on({ ...FAST, isDown: () => true }, async (dure) => {
       Object.assign(dure.store, { writeObstacle: 'session 7 holds the write lock' })
       const users = dure.keyspace('users')
@@ -239,7 +239,7 @@ describe('in a burst', { timeout: 120_000 }, () => {
       expect(await lastErrorOf((at) => users.put(`${at}`, at))).toMatch(
         /never sent.*: session 7 holds the write lock$/,
       )
-      expect(await lastErrorOf((at) => users.get(`${at}`))).toMatch(/never sent.*getMany$/)
+      expect(await lastErrorOf((at) => users.get(`${at}`))).toMatch(/never sent.*last of them, no response$/)
     }))
 
   test('transactions with a signal share requests, and a signal ends only its own call', () =>

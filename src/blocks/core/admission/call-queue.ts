@@ -48,7 +48,8 @@ export class CallQueue {
   #startingCount = 0
   #drainRate: DrainRate | undefined
   #lastSuccessAtMs = Number.NEGATIVE_INFINITY
-  #hasLastRequestTimedOut = false
+  /** The error of the last request that ended, if it timed out. */
+  #lastTimeout: DureError | undefined
 
   constructor({ store, runtime }: BlockContext, kind: CallKind, onIdle: () => void) {
     this.#store = store
@@ -77,7 +78,7 @@ export class CallQueue {
     const end = (hasSucceeded: boolean, error?: unknown): void => {
       const nowMs = clock.monotonicMs()
       if (hasSucceeded) this.#lastSuccessAtMs = nowMs
-      this.#hasLastRequestTimedOut = error instanceof DureError && error.code === 'timeout'
+      this.#lastTimeout = error instanceof DureError && error.code === 'timeout' ? error : undefined
       if (isFirst) this.#drainRate?.ended(nowMs)
       this.#window.ended(request, nowMs, hasSucceeded, this.#waiters.size > 0)
       this.#advance()
@@ -140,7 +141,9 @@ export class CallQueue {
     const { name, advice, isReadOnly } = this.#kind
     const isAnswering = this.#runtime.clock.monotonicMs() - this.#lastSuccessAtMs < timeoutMs
     const store = isAnswering ? '' : ', none of which succeeded meanwhile'
-    const obstacle = isReadOnly ? undefined : writeObstacleOf(this.#store)
+    // A store forgets its obstacle when the last blocked request times out.
+    const lastError = this.#lastTimeout && `for the last of them, ${this.#lastTimeout.message}`
+    const obstacle = (isReadOnly ? undefined : writeObstacleOf(this.#store)) ?? lastError
     const remedy = obstacle ?? `limit their concurrency, raise timeoutMs, or ${advice}`
     const message = `the call was never sent, because it ${waited} too long for its timeout of ${Math.round(timeoutMs)} ms behind other ${name} of this process${store}: ${remedy}`
     // A stack trace would double the cost of a refusal, which an overloaded process takes from its successful calls.
@@ -179,7 +182,7 @@ export class CallQueue {
    */
   #hasTime({ deadlineMs, timeoutMs }: Waiter, backlog: number): boolean {
     const leftMs = deadlineMs - this.#runtime.clock.monotonicMs()
-    if (leftMs > 0 && !this.#hasLastRequestTimedOut && backlog <= this.#drainRate!.countWithin(leftMs))
+    if (leftMs > 0 && this.#lastTimeout === undefined && backlog <= this.#drainRate!.countWithin(leftMs))
       return true
     const neededMs = Math.min((this.#kind.requests + 1) * this.#window.latencyMs, timeoutMs / 2)
     return leftMs > Math.max(neededMs, timeoutMs * SPARE_SHARE)
