@@ -1,6 +1,8 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { Dure } from '../../src/app/dure.ts'
+import { REQUESTS_MAX } from '../../src/blocks/core/admission/request-window.ts'
 import { inVirtualTime, type Processes } from '../../src/blocks/core/testing/in-virtual-time.ts'
+import { limitCapacity } from '../../src/blocks/core/testing/limit-capacity.ts'
 import { addLatency } from '../../src/blocks/core/testing/store-latency.ts'
 import type { StandardSchema } from '../../src/blocks/keyspace/standard-schema.ts'
 
@@ -201,3 +203,138 @@ test('a decision that is aborted while it waits does not let the next one overta
     await expect(second).rejects.toMatchObject({ code: 'aborted', outcome: 'failed' })
     expect(await Promise.all([first, third])).toEqual([[1], [1, 3]])
   }))
+
+describe('a caller that computes after its calls', () => {
+  test('does not use up the timeout of a put, and a delete does not overtake it', () =>
+    inVirtualTime(async ({ start }) => {
+      const { dure, store } = start()
+      const [put, remove] = [vi.spyOn(store, 'put'), vi.spyOn(store, 'delete')]
+      const calls = [dure.keyspace('rows').put('a', 1), dure.keyspace('rows').delete('a')] as const
+      expect([put.mock.calls.length, remove.mock.calls.length]).toEqual([0, 0])
+      expect((await Promise.all(calls))[1]).toMatchObject({ existed: true })
+      const alone = dure.keyspace('rows').delete('a')
+      expect(remove).toHaveBeenCalledTimes(2)
+      await alone
+    }))
+
+  test.each([undefined, 1_000])('does not use up the timeoutMs %s of ordered calls', (timeoutMs) =>
+    inVirtualTime(async (processes) => {
+      const { clock } = processes.runtime
+      let blockedMs = 0
+      const monotonicMs = (): number => clock.monotonicMs() + blockedMs
+      const { dure, store } = processes.start({}, { clock: { ...clock, monotonicMs } })
+      addLatency(store, processes)
+      const rows = dure.keyspace<number>('rows', { indexes })
+      const cache = dure.cache<number>('pages', { ttlMs: 60_000 })
+      const queue = dure.queue<number>('digests')
+      const options = timeoutMs === undefined ? {} : { timeoutMs }
+      const calls = range(5).flatMap((at) => [
+        rows.put(`${at}`, at, options),
+        rows.delete(`${at}`, options),
+        cache.set('home', at, options),
+        cache.delete('home', options),
+        queue.schedules.put('a', hourly, at, options),
+        queue.pause(options),
+      ])
+      blockedMs = 40_000
+      await Promise.all(calls)
+    }),
+  )
+})
+
+describe('repeated calls that change nothing do not run in turn', () => {
+  const options = { timeoutMs: 2_000 }
+
+  test('conditional puts and deletes of an indexed key', () =>
+    inVirtualTime(async (processes) => {
+      const { dure, store } = processes.start()
+      const rows = dure.keyspace<number>('rows', { indexes })
+      const { version: ifVersion } = await rows.put('a', -1)
+      addLatency(store, processes, 60)
+      const puts = range(500).map((at) =>
+        rows.put('a', at, { ...options, ifVersion }).catch(({ code }) => code),
+      )
+      const deletes = range(500).map(() => rows.delete('a', options))
+      expect((await Promise.all(puts)).filter((code) => code === 'comparison-failed')).toHaveLength(499)
+      expect((await Promise.all(deletes)).filter(({ existed }) => existed)).toHaveLength(1)
+    }))
+
+  test('cancellations of a run', () =>
+    inVirtualTime(async (processes) => {
+      const { dure, store } = processes.start()
+      const run = await dure.saga('order', async () => {}).start(0, { id: 'a' })
+      addLatency(store, processes, 60)
+      const cancelled = await Promise.all(range(500).map(() => run.cancel('late', options)))
+      expect(new Set(cancelled)).toEqual(new Set([true]))
+    }))
+})
+
+test('puts of an indexed key without timeoutMs wait while the store answers', () =>
+  inVirtualTime(async (processes) => {
+    const { dure, store } = processes.start()
+    const rows = dure.keyspace<number>('rows', { indexes })
+    addLatency(store, processes, 60)
+    await Promise.all(range(100).map((at) => rows.put('a', at)))
+    expect((await rows.get('a')).value).toBe(99)
+  }))
+
+describe('a burst beyond the limit of calls in flight', () => {
+  const COUNT = 3 * REQUESTS_MAX
+
+  test('debounced adds of one key take two commits', () =>
+    inVirtualTime(async (processes) => {
+      const { dure, store } = processes.start()
+      const latency = addLatency(store, processes, 100)
+      const debounce = { key: 'document', delayMs: 60_000 }
+      await Promise.all(range(COUNT).map((at) => dure.queue('titles').add(at, { debounce })))
+      expect(latency.writes).toBe(2)
+    }))
+
+  const calls: Record<string, (dure: Dure, id: string) => Promise<unknown>> = {
+    'debounced adds': (dure, key) => dure.queue('titles').add(1, { debounce: { key, delayMs: 60_000 } }),
+    sends: (dure, id) =>
+      dure
+        .saga('order', async () => {})
+        .get(id)
+        .send('paid', 1),
+  }
+
+  test.each(Object.keys(calls))('%s for different keys wait while the store answers', (title) =>
+    inVirtualTime(async ({ start, runtime }) => {
+      const { dure, store } = start()
+      const orders = dure.saga('order', async () => {})
+      if (title === 'sends') for (const id of range(COUNT)) await orders.start(0, { id: `${id}` })
+      const traffic = limitCapacity(store, runtime, { requestsPerSecond: 1_000, roundTripMs: 2 })
+      await Promise.all(range(COUNT + 100).map((at) => calls[title]!(dure, `${at % COUNT}`)))
+      expect(traffic.inFlightMax).toBeLessThanOrEqual(REQUESTS_MAX)
+    }),
+  )
+
+  test('decisions that do not fit are never sent, and the others succeed', () =>
+    inVirtualTime(async ({ start, runtime }) => {
+      const { dure, store } = start()
+      const streams = dure.eventStore<number, number>('sums', { initial: 0, evolve: (sum, add) => sum + add })
+      Object.assign(store, { prefersSharedCalls: undefined })
+      limitCapacity(store, runtime, { requestsPerSecond: 500, roundTripMs: 2 })
+      const decide = (id: number) =>
+        streams
+          .decide(`${id}`, () => [1])
+          .then(
+            () => 'done',
+            ({ outcome }) => outcome,
+          )
+      const results = await Promise.all(range(COUNT).map(decide))
+      expect(results.filter((result) => result === 'done').length).toBeGreaterThan(1_000)
+    }))
+
+  test('decisions that wait for other decisions take no room', () =>
+    inVirtualTime(async ({ start }) => {
+      const streams = start().dure.eventStore<number, number>('sums', {
+        initial: 0,
+        evolve: (sum, add) => sum + add,
+      })
+      const decide = (id: number) =>
+        streams.decide(`outer-${id}`, async () => [await streams.decide(`inner-${id}`, () => [1])])
+      expect(new Set(await Promise.all(range(REQUESTS_MAX + 100).map(decide)))).toEqual(new Set([1]))
+    }))
+})

@@ -138,3 +138,31 @@ test('a call in an SQL transaction waits only for those of that transaction', ()
     expect(await inTransaction).toEqual([['done at 210', 'done at 410']])
     expect(await blocked).toBe('done at 410')
   }))
+
+test('the time that an earlier call takes to prepare is not silence of the store', () =>
+  inVirtualTime(async (processes) => {
+    const { send } = setUp(processes)
+    const slow = processes.sleep(8_000).then(() => 'slow')
+    expect(await Promise.all([send(slow), send('quick')])).toEqual(['done at 8200', 'done at 8200'])
+  }))
+
+test('a blocked event loop is not silence of the store', () =>
+  inVirtualTime(async (processes) => {
+    const { runtime, sleep } = processes
+    let blockedMs = 0
+    const clock = { ...runtime.clock, monotonicMs: () => runtime.clock.monotonicMs() + blockedMs }
+    const { alone } = setUp({ ...processes, runtime: { ...runtime, clock } })
+    const timeOut = () =>
+      sleep(3_000).then(() => Promise.reject(new DureError('timeout', 'it was read late')))
+    const calls = [alone(timeOut), alone(() => sleep(10))]
+    await sleep(1_500)
+    blockedMs = 6_000
+    expect(await Promise.all(calls)).toEqual(['timeout failed at 9000', 'done at 9010'])
+  }))
+
+test('an attempt of several slow requests is not silence of the store', () =>
+  inVirtualTime(async (processes) => {
+    const { alone } = setUp(processes)
+    const calls = [alone(() => processes.sleep(8_000)), alone(() => processes.sleep(8_000))]
+    expect(await Promise.all(calls)).toEqual(['done at 8000', 'done at 16000'])
+  }))

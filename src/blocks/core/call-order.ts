@@ -3,23 +3,31 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Timer } from '../../runtime/runtime.ts'
+import { type AdmittedKind, admit } from './admission/admit.ts'
 import type { BlockContext, BlockRuntime } from './block-context.ts'
 import { hasCode } from './classify-error.ts'
 import { whenAborted } from './when-aborted.ts'
 
-/** A call without `timeoutMs` waits until the store has not answered the calls before it for this long. */
+/** Once an attempt has timed out, a call without `timeoutMs` fails if the store has not answered for this long. */
 const SILENCE_MS_MAX = 5_000
 /** While the store answers, it waits at most this long, so that lasting overload does not exhaust the memory. */
 const WAIT_MS_MAX = 30_000
+/** The longest interval between two checks of such a call. A check that is this late reveals a blocked event loop. */
+const CHECK_MS = 1_000
 
 /** A call that must take effect after this client's earlier calls with the same subject. */
 export interface OrderedCall<Request> {
   /** What the call changes, such as `the saga orders/7`. It identifies the queue of calls, and appears in errors. */
   readonly subject: string
-  /** The call keeps its position while this is pending, for example during validation. If it rejects, so does the call. */
+  /**
+   * The call keeps its position while this is pending, for example during validation, and its timeout starts afterwards.
+   * If it rejects, so does the call.
+   */
   readonly request: Request | Promise<Request>
   /** With `tx`, the call waits only for those of its transaction, because others may be waiting for that to end. */
   readonly options: CallOptions & { readonly tx?: unknown }
+  /** In a burst, each attempt waits behind those of this kind. It must then wait only for the store. */
+  readonly admittedAs?: AdmittedKind | undefined
 }
 
 export interface CombinedCall<Request, Result> {
@@ -43,7 +51,10 @@ interface Queue {
   readonly calls: Set<QueuedCall>
   /** The call whose attempts are running. It may have timed out meanwhile. */
   leader: QueuedCall | undefined
+  isAttempting: boolean
   answeredAtMs: number
+  /** Whether the store did not answer the last attempt. */
+  isSilent: boolean
   readonly remove: () => void
 }
 
@@ -64,13 +75,13 @@ export function inCallOrder<Request, Result>(
 
 /** Like `inCallOrder`, but adjacent waiting calls of the same `kind` share the `attempt` of the first. */
 export function combineInCallOrder<Request, Result>(
-  { store, runtime }: Context,
+  context: Context,
   call: OrderedCall<Request> & { readonly kind: string | undefined },
   attempt: Attempt<Request, Result>,
 ): Promise<Result> {
   const { tx } = call.options
-  const queue = queueOf(typeof tx === 'object' && tx !== null ? tx : store, call.subject)
-  return new QueuedCall(runtime, queue, call).run(attempt as Attempt<unknown, unknown>) as Promise<Result>
+  const queue = queueOf(typeof tx === 'object' && tx !== null ? tx : context.store, call.subject)
+  return new QueuedCall(context, queue, call).run(attempt as Attempt<unknown, unknown>) as Promise<Result>
 }
 
 function queueOf(owner: object, subject: string): Queue {
@@ -78,7 +89,14 @@ function queueOf(owner: object, subject: string): Queue {
   let queue = queues.get(subject)
   if (queue === undefined) {
     const remove = (): void => void queues.delete(subject)
-    queue = { calls: new Set(), leader: undefined, answeredAtMs: Number.NEGATIVE_INFINITY, remove }
+    queue = {
+      calls: new Set(),
+      leader: undefined,
+      isAttempting: false,
+      answeredAtMs: Number.NEGATIVE_INFINITY,
+      isSilent: false,
+      remove,
+    }
     queues.set(subject, queue)
   }
   return queue
@@ -86,10 +104,14 @@ function queueOf(owner: object, subject: string): Queue {
 
 class QueuedCall implements CombinedCall<unknown, unknown> {
   request: unknown
+  readonly #context: Context
   readonly #runtime: BlockRuntime
   readonly #queue: Queue
   readonly #call: OrderedCall<unknown> & { readonly kind: string | undefined }
-  readonly #startMs: number
+  #startMs = 0
+  /** Before this time, the call waited for its own process, and not for the store. */
+  #delayedUntilMs = 0
+  #checkAtMs = Number.POSITIVE_INFINITY
   readonly #result = withResolvers<unknown>()
   /** `alone` means that the store enforces the call's own timeout and signal, and so reports its exact outcome. */
   #state: 'preparing' | 'ready' | 'taken' | 'alone' | 'settled' = 'preparing'
@@ -99,14 +121,14 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
   #stopListening: (() => void) | undefined
 
   constructor(
-    runtime: BlockRuntime,
+    context: Context,
     queue: Queue,
     call: OrderedCall<unknown> & { readonly kind: string | undefined },
   ) {
-    this.#runtime = runtime
+    this.#context = context
+    this.#runtime = context.runtime
     this.#queue = queue
     this.#call = call
-    this.#startMs = runtime.clock.monotonicMs()
   }
 
   run(attempt: Attempt<unknown, unknown>): Promise<unknown> {
@@ -119,8 +141,11 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
         (value) => this.#prepared(value),
         (error: unknown) => this.reject(error),
       )
-    else this.#prepared(request)
-    if (queue.leader !== this) this.#watchLimits()
+    else {
+      this.#prepared(request)
+      // The caller may go on computing, and no attempt can end before it yields.
+      void Promise.resolve().then(() => this.#startTimeout())
+    }
     void this.#lead(attempt)
     return this.#result.promise
   }
@@ -139,7 +164,13 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
     if (this.#state !== 'preparing') return
     this.request = request
     this.#state = 'ready'
+    this.#startTimeout()
+    if (this.#queue.leader !== this) this.#watchLimits()
     this.#wake?.()
+  }
+
+  #startTimeout(): void {
+    this.#startMs = this.#delayedUntilMs = this.#runtime.clock.monotonicMs()
   }
 
   #leave(): void {
@@ -154,7 +185,7 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
   async #lead(attempt: Attempt<unknown, unknown>): Promise<void> {
     const queue = this.#queue
     while (this.#state !== 'settled') {
-      if (queue.leader === this && this.#state === 'ready') await this.#attempt(attempt)
+      if (queue.leader === this && this.#state === 'ready') await this.#attemptWhenAdmitted(attempt)
       else await new Promise<void>((resolve) => (this.#wake = resolve))
     }
     if (queue.leader !== this) return
@@ -163,23 +194,55 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
     else queue.leader.#wake?.()
   }
 
-  async #attempt(attempt: Attempt<unknown, unknown>): Promise<void> {
-    const batch = this.#batch()
-    if (batch.length > 1) this.#watchLimits()
-    if (this.#timer !== undefined) this.#checkLimits()
-    if (this.#state === 'settled') return
-    if (batch.length === 1) this.#state = 'alone'
-    const calls = { [Symbol.iterator]: () => QueuedCall.#take(batch) }
-    let isAnswered = true
+  async #attemptWhenAdmitted(attempt: Attempt<unknown, unknown>): Promise<void> {
+    const { admittedAs, options } = this.#call
     try {
-      await attempt(calls, this.#optionsOf(batch))
+      if (admittedAs === undefined) return await this.#attempt(attempt, false)
+      const waitedMs = this.#timer === undefined ? 0 : this.#runtime.clock.monotonicMs() - this.#startMs
+      const timeoutMs = Math.max(1, (options.timeoutMs ?? WAIT_MS_MAX) - waitedMs)
+      let hasWaited = false
+      const admitted = admit(this.#context, admittedAs, { signal: options.signal, timeoutMs }, () =>
+        this.#attempt(attempt, hasWaited),
+      )
+      hasWaited = true
+      await admitted
     } catch (error) {
-      isAnswered = !hasCode(error, 'timeout') && !hasCode(error, 'unavailable')
+      // An attempt that fails has rejected its own calls, so this has an effect only if the call was not admitted.
+      this.reject(error)
+    }
+  }
+
+  async #attempt(attempt: Attempt<unknown, unknown>, hasWaited: boolean): Promise<void> {
+    const queue = this.#queue
+    if (hasWaited) {
+      this.#delayedUntilMs = this.#runtime.clock.monotonicMs()
+      this.#watchLimits()
+    }
+    let batch: QueuedCall[] = []
+    queue.isAttempting = true
+    try {
+      if (this.#timer !== undefined) this.#checkLimits()
+      if (this.#state === 'ready') batch = this.#batch()
+      if (batch.length > 1) this.#watchLimits()
+      if (this.#state === 'settled') return
+      if (batch.length === 1) this.#state = 'alone'
+      await attempt({ [Symbol.iterator]: () => QueuedCall.#take(batch) }, this.#optionsOf(batch))
+      this.#recordAnswer(true)
+    } catch (error) {
+      this.#recordAnswer(!hasCode(error, 'timeout') && !hasCode(error, 'unavailable'))
       const taken = batch.filter((call) => call.#state === 'taken')
       for (const call of taken.length > 0 ? taken : batch) call.reject(error)
+      // Admission counts the failure.
+      if (this.#state === 'settled') throw error
+    } finally {
+      queue.isAttempting = false
+      for (const call of batch) if (call.#state !== 'settled') call.#state = 'ready'
     }
+  }
+
+  #recordAnswer(isAnswered: boolean): void {
+    this.#queue.isSilent = !isAnswered
     if (isAnswered) this.#queue.answeredAtMs = this.#runtime.clock.monotonicMs()
-    for (const call of batch) if (call.#state !== 'settled') call.#state = 'ready'
   }
 
   #batch(): QueuedCall[] {
@@ -205,11 +268,13 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
     const { signal, timeoutMs } = this.#call.options
     if (this.#timer === undefined) return { signal, timeoutMs }
     const { clock } = this.#runtime
-    const deadlineMs = batch.reduce((latestMs, call) => Math.max(latestMs, call.#deadlineMs), 0)
+    const leftMsOf = (call: QueuedCall, nowMs: number): number =>
+      Number.isFinite(call.#deadlineMs) ? call.#deadlineMs - nowMs : SILENCE_MS_MAX
     return {
       signal: batch.length === 1 ? signal : undefined,
       get timeoutMs(): number {
-        return Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
+        const nowMs = clock.monotonicMs()
+        return Math.ceil(batch.reduce((leftMs, call) => Math.max(leftMs, leftMsOf(call, nowMs)), 1))
       },
     }
   }
@@ -217,11 +282,12 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
   get #deadlineMs(): number {
     const { timeoutMs } = this.#call.options
     if (timeoutMs !== undefined) return this.#startMs + timeoutMs
-    return Math.max(this.#startMs, this.#queue.answeredAtMs) + SILENCE_MS_MAX
+    if (!this.#queue.isSilent) return Number.POSITIVE_INFINITY
+    return Math.max(this.#delayedUntilMs, this.#queue.answeredAtMs) + SILENCE_MS_MAX
   }
 
   #watchLimits(): void {
-    if (this.#timer !== undefined) return
+    if (this.#timer !== undefined || this.#state === 'settled') return
     const { signal, timeoutMs } = this.#call.options
     try {
       validateCallOptions({ signal, timeoutMs })
@@ -229,7 +295,7 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
       return this.reject(error)
     }
     this.#checkLimits()
-    if (signal && this.#state !== 'settled')
+    if (signal && this.#timer !== undefined)
       this.#stopListening = whenAborted(signal, () => this.#checkLimits())
   }
 
@@ -238,12 +304,15 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
     if (this.#state === 'alone' || this.#state === 'settled') return
     const { subject, options } = this.#call
     const nowMs = this.#runtime.clock.monotonicMs()
-    const isCapped = options.timeoutMs === undefined && this.#state !== 'taken'
-    const leftMs = Math.min(this.#deadlineMs, isCapped ? this.#startMs + WAIT_MS_MAX : Infinity) - nowMs
+    if (!this.#queue.isAttempting || nowMs - this.#checkAtMs >= CHECK_MS) this.#delayedUntilMs = nowMs
+    const limitMs = options.timeoutMs ?? WAIT_MS_MAX + (this.#state === 'taken' ? SILENCE_MS_MAX : 0)
+    const leftMs = Math.min(this.#deadlineMs, this.#startMs + limitMs) - nowMs
     const isAborted = options.signal?.aborted === true
     this.#timer?.cancel()
     if (!isAborted && leftMs > 0) {
-      this.#timer = this.#runtime.timer(Math.ceil(leftMs), () => this.#checkLimits())
+      const delayMs = Math.ceil(options.timeoutMs === undefined ? Math.min(leftMs, CHECK_MS) : leftMs)
+      this.#checkAtMs = nowMs + delayMs
+      this.#timer = this.#runtime.timer(delayMs, () => this.#checkLimits())
       return
     }
     const outcome = this.#state === 'taken' ? 'unknown' : 'failed'

@@ -12,6 +12,7 @@ import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-v
 import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
+import { type AdmittedKind, admit, callQueueOf } from '../core/admission/admit.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { aborted, unlessAborted } from '../core/block-context.ts'
 import { inCallOrder } from '../core/call-order.ts'
@@ -59,6 +60,8 @@ interface Decision<State, Event> {
   /** Returns the options for the next store call, with the remaining time. */
   readonly call: () => CallOptions
   readonly contender: Contender
+  /** Sends a request. In a burst the first one waits, and the others only count, so `decide` itself takes no room. */
+  readonly request: <Result>(kind: 'read' | 'write', send: () => Promise<Result>) => Promise<Result>
 }
 
 interface Appended<State> {
@@ -100,6 +103,7 @@ export class StreamWriter<State, Event> {
   readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
   readonly #tables: PriorityTables | undefined
+  readonly #decisions: AdmittedKind
 
   constructor(
     context: TopicContext,
@@ -113,6 +117,11 @@ export class StreamWriter<State, Event> {
     this.#reader = reader
     this.#counts = counts
     this.#tables = priorityTablesFor(context)
+    this.#decisions = {
+      name: `decisions of the event store ${name}`,
+      advice: 'return several events from each decision',
+      requests: 2,
+    }
     const { operation } = context.log
     assert(operation !== undefined, 'the events of an event store are in the store')
     this.#publish = (events) => operation(name, events)
@@ -164,6 +173,13 @@ export class StreamWriter<State, Event> {
       throw new DureError('timeout', message, { retryable: true })
     }
     const contender: Contender = new Contender(this.#context, this.#tables, { callOptions: call, within })
+    let isAdmitted = false
+    const request: Decision<State, Event>['request'] = (kind, send) => {
+      if (isAdmitted)
+        return callQueueOf(this.#context, this.#decisions).track(send(), kind === 'write', timeoutMs, false)
+      isAdmitted = true
+      return admit(this.#context, this.#decisions, call(), send)
+    }
     const decision = {
       decide,
       holding: [...claimsOf(holding)],
@@ -172,6 +188,7 @@ export class StreamWriter<State, Event> {
       ifLength,
       call,
       contender,
+      request,
     }
     // Concurrent calls of this process would conflict and retry.
     const subject = `the stream ${JSON.stringify(stream)} of the event store ${this.#name}`
@@ -212,21 +229,29 @@ export class StreamWriter<State, Event> {
   async #decide(
     stream: string,
     rows: StreamRows,
-    { decide, holding, claims, idempotencyRow, ifLength, call, contender }: Decision<State, Event>,
+    { decide, holding, claims, idempotencyRow, ifLength, call, contender, request }: Decision<State, Event>,
   ): Promise<State> {
     const { store } = this.#context
     const reader = this.#reader
     const head = [{ keyspace: STREAMS + this.#name, key: rows.head }]
     const used: OrderedAttempt = { writes: head, usedRows: { reads: head, ranges: [], writes: head } }
+    const hasChanged = async ({ version }: Folded<State>): Promise<boolean> =>
+      (await request('read', () => store.get(rows.head, call()))).version !== version
     for (let attempt = 0; ; attempt++) {
       contender.startAttempt()
       const cached = reader.cached(rows)
-      const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
+      const before =
+        cached !== undefined && attempt === 0
+          ? cached
+          : await request('read', () => reader.load(rows, call()))
       if (before.isRemoving) {
         await finishRemoval(store, rows, call)
         continue
       }
-      if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
+      if (
+        idempotencyRow !== undefined &&
+        (await request('read', () => store.get(idempotencyRow, call()))).exists
+      ) {
         const repeated = await this.#loadRepeated(rows, idempotencyRow, call)
         if (repeated === undefined) continue
         return reader.stateOf(rows, repeated, call)
@@ -244,12 +269,11 @@ export class StreamWriter<State, Event> {
         events = await this.#encode(Array.isArray(decided) ? decided : await decided)
       } catch (error) {
         // The application's function may have thrown only because the cached state was stale. If so, run it again.
-        if (isFresh || !(await this.#hasChanged(rows, before, call()))) throw error
+        if (isFresh || !(await hasChanged(before))) throw error
         continue
       }
       if (events.length === 0 && idempotencyRow === undefined) {
-        if (isFresh || !(await this.#hasChanged(rows, before, call())))
-          return reader.stateOf(rows, before, call)
+        if (isFresh || !(await hasChanged(before))) return reader.stateOf(rows, before, call)
         continue
       }
       const { after, operations, published } = await this.#append(rows, before, { events, call })
@@ -261,7 +285,7 @@ export class StreamWriter<State, Event> {
       const send: SendCommit = (operations, common) => {
         const change = { names: [stream], comparisons, common, operations, published, call }
         const sendNow = () => this.#commits.commit(change)
-        return holding.length === 0 ? sendNow() : commitHolding(holding, sendNow)
+        return request('write', holding.length === 0 ? sendNow : () => commitHolding(holding, sendNow))
       }
       const result = await contender.commit(used, { comparisons, operations }, send)
       if (result?.committed) {
@@ -370,9 +394,5 @@ export class StreamWriter<State, Event> {
       )
       return undefined
     }
-  }
-
-  async #hasChanged(rows: StreamRows, { version }: Folded<State>, call: CallOptions): Promise<boolean> {
-    return (await this.#context.store.get(rows.head, call)).version !== version
   }
 }

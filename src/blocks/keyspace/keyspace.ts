@@ -34,13 +34,11 @@ import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import { type AdmittedKind, admit } from '../core/admission/admit.ts'
 import { putInBurst } from '../core/admission/commit-in-burst.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { inCallOrder } from '../core/call-order.ts'
 import { scopedKey } from '../core/key-scope.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
 import { decodeEntry, type Entry } from './entry.ts'
-import { TIMEOUT_MS } from './indexes/index-call.ts'
 import type { IndexSet } from './indexes/index-set.ts'
 import { IndexedWrites } from './indexes/indexed-writes.ts'
 import { KeyspaceIndex } from './indexes/keyspace-index.ts'
@@ -69,6 +67,7 @@ import type { StandardSchema } from './standard-schema.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
 import { encodeJson, type ValueCodec } from './value-codec.ts'
+import { type KeyWrite, runInOrder, sendAfterYield, sendInOrder } from './write-order.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
 export type AnyIndexes = any
@@ -85,15 +84,6 @@ export interface KeyspaceHandle<Value> {
   encode(value: Value): Uint8Array | Promise<Uint8Array>
   /** Decodes a value, or throws `corrupt`. Returns a promise if the schema is asynchronous. */
   read(key: string, bytes: Uint8Array): Value | Promise<Value>
-}
-
-interface OrderedWrite<Options> {
-  readonly key: string
-  /** The encoded value of a put, or the stored key of a delete. */
-  readonly request: Uint8Array | Promise<Uint8Array>
-  readonly call: Options | undefined
-  /** The transaction as the caller passed it, because `call` has a new wrapper each time. */
-  readonly tx: unknown
 }
 
 /**
@@ -207,7 +197,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
     const encoding = this.#isPlain ? encodeJson(value) : this.#codec.encode(value as Value)
-    const put = (bytes: Uint8Array, left: typeof call) =>
+    const send = (bytes: Uint8Array, left: typeof call): Promise<Written> =>
       this.#inSpan('put', () =>
         this.#admit(this.#writeKind, left, (rest) =>
           this.#context === undefined || this.#indexes !== undefined
@@ -215,7 +205,15 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
             : putInBurst(this.#context, this.#writeKind, { key: stored, value: bytes }, rest),
         ),
       )
-    return this.#inOrder({ key, request: encoding, call, tx: options?.tx }, put)
+    return this.#inOrder({
+      keyspace: this.name,
+      key,
+      verb: 'put',
+      request: encoding,
+      call,
+      tx: options?.tx,
+      send,
+    })
   }
 
   /**
@@ -266,9 +264,17 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const write = (): Promise<Deleted> => {
       const stored = this.#key(key)
       const call = this.#writeOptions(options)
-      return this.#inOrder({ key, request: stored, call, tx: options?.tx }, (_, left) =>
-        this.#admit(this.#writeKind, left, (rest) => this.#writes.delete(stored, rest)),
-      )
+      const send = (request: Uint8Array, left: typeof call): Promise<Deleted> =>
+        this.#admit(this.#writeKind, left, (rest) => this.#writes.delete(request, rest))
+      return this.#inOrder({
+        keyspace: this.name,
+        key,
+        verb: 'delete',
+        request: stored,
+        call,
+        tx: options?.tx,
+        send,
+      })
     }
     return this.#inFlight('keyspace.delete', this.#inSpan('delete', write))
   }
@@ -456,29 +462,13 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return { ...copy, tx: sqlTransactionOf(tx, this.#store) }
   }
 
-  /**
-   * Sends the puts and deletes of a key in the order of their calls, however long their encoding takes. A write with
-   * indexes also waits until the previous one has ended, because that one may have to be repeated.
-   */
-  #inOrder<Options extends CallOptions, Result>(
-    { key, request, call, tx }: OrderedWrite<Options>,
-    write: (bytes: Uint8Array, call: Options | undefined) => Promise<Result>,
-  ): Promise<Result> {
-    const isIndexed = this.#indexes !== undefined
+  #inOrder<Options extends WriteOptions, Result>(write: KeyWrite<Options, Result>): Promise<Result> {
+    const { call } = write
     // The store rejects options that are not an object.
     const isMalformed = call !== undefined && (typeof call !== 'object' || !call || Array.isArray(call))
-    if (this.#context === undefined || isMalformed || (this.#isPlain && !isIndexed))
-      return request instanceof Uint8Array
-        ? write(request, call)
-        : Promise.resolve(request).then((bytes) => write(bytes, call))
-    const subject = `the key ${JSON.stringify(key)} of the keyspace ${this.name}`
-    const { signal, timeoutMs = isIndexed ? TIMEOUT_MS : undefined } = call ?? {}
-    const ordered = { subject, request, options: { signal, timeoutMs, tx } }
-    const send = (bytes: Uint8Array, left: CallOptions) => write(bytes, { ...call, ...left } as Options)
-    if (isIndexed) return inCallOrder(this.#context, ordered, send)
-    // The promise is wrapped, so that the next call does not wait for the response.
-    const sending = inCallOrder(this.#context, ordered, (bytes, left) => ({ sent: send(bytes, left) }))
-    return sending.then(({ sent }) => sent)
+    if (this.#context === undefined || isMalformed) return sendAfterYield(this.#store, write)
+    if (this.#indexes !== undefined) return runInOrder(this.#context, write)
+    return this.#isPlain ? sendAfterYield(this.#store, write) : sendInOrder(this.#context, write)
   }
 
   #inFlight<Result>(name: string, call: Promise<Result>): Promise<Result> {

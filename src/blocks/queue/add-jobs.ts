@@ -53,9 +53,10 @@ export async function addJobs(
   const duplicates = new Map<NewJob, string>()
   let addedCount = 0
   const add = async (batch: readonly NewJob[]): Promise<void> => {
-    const send = (options: CallOptions): Promise<void> =>
-      (batch[0]!.always === undefined ? addBatch : addMerging)(ref, batch, duplicates, options)
-    await (isAdmitted ? send(call) : admit(ref.context, addsTo(ref.queue), call, send))
+    const send = (options: CallOptions): Promise<void> => addBatch(ref, batch, duplicates, options)
+    // Debounced adds pass admission once they have been combined.
+    if (batch[0]!.always !== undefined) await addMerging(ref, batch, duplicates, call)
+    else await (isAdmitted ? send(call) : admit(ref.context, addsTo(ref.queue), call, send))
     addedCount += batch.filter((job) => job.always !== undefined || !duplicates.has(job)).length
   }
   try {

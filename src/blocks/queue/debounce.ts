@@ -12,6 +12,7 @@ import type {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { absent } from '../../ports/key-value/version.ts'
+import type { AdmittedKind } from '../core/admission/admit.ts'
 import { expectRecheck } from '../core/await-idle.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { combineInCallOrder, inCallOrder } from '../core/call-order.ts'
@@ -122,6 +123,12 @@ export function debounceWrites(
   }
 }
 
+const debouncedAdds = (queue: string): AdmittedKind => ({
+  name: `debounced adds to the queue ${queue}`,
+  advice: 'use fewer debounce keys',
+  requests: 3,
+})
+
 interface DebouncedAdd {
   readonly id: string
   readonly operations: readonly Operation[]
@@ -147,7 +154,7 @@ export function addDebounced(
   const { key } = job.unused
   const { key: name } = job.stored.debounce!
   const subject = `the debounce key ${JSON.stringify(name)} of the queue ${queue}`
-  const add = { subject, kind: 'add', request: job, options: given }
+  const add = { subject, kind: 'add', request: job, options: given, admittedAs: debouncedAdds(queue) }
   return combineInCallOrder<DebouncedAdd, string>(context, add, async (calls, options) => {
     const { value, version } = await store.get(key, options)
     // Merge only if the job that the `next` row points to still exists. Workers of older Dure releases leave that row

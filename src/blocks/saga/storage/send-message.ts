@@ -1,6 +1,7 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
+import type { AdmittedKind } from '../../core/admission/admit.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { type Attempt, type CombinedCall, combineInCallOrder } from '../../core/call-order.ts'
 import { KEYS_MAX, type Message, withMessage } from './inbox.ts'
@@ -20,6 +21,12 @@ import {
 
 /** Each question with a key adds a row to the commit, which also needs room for the rows of the run. */
 const QUESTIONS_PER_COMMIT = 100
+
+const sendsTo = (saga: string): AdmittedKind => ({
+  name: `sends to the saga ${saga}`,
+  advice: 'send fewer, larger messages',
+  requests: 4,
+})
 
 export interface SendCall extends RunCall {
   readonly key: string | undefined
@@ -67,7 +74,9 @@ export async function sendMessage(
   const request: Send = { ...call, message, conflicts: 0 }
   if (commit === undefined) {
     const kind = deliverFirst === undefined ? 'send' : 'deliver and send'
-    const queued = { subject: subjectOf(saga, id), kind, request, options }
+    // Only the application's sends deliver first. Those of workers must not wait behind a burst of them.
+    const admittedAs = deliverFirst && sendsTo(saga)
+    const queued = { subject: subjectOf(saga, id), kind, request, options, admittedAs }
     return combineInCallOrder(context, queued, sendTogether(target, deliverFirst))
   }
   const decide = (snapshot: Snapshot) => append(target, snapshot, [request], options)

@@ -30,6 +30,8 @@ import { requestedStop, stopKey } from './stop-request.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
 export const ATTEMPTS_MAX = 100
+/** Of concurrent repeats of an update, one commits in the first attempt, and the others change nothing in the second. */
+const CONCURRENT_ATTEMPTS = 2
 /** Long enough for another worker to recover a run whose worker has died. */
 const SUSPENSION_WAIT_MS = 20_000
 
@@ -75,10 +77,10 @@ export const subjectOf = (saga: string, id: string): string =>
 /**
  * Updates a saga without claiming it, by optimistic concurrency control. Returns undefined if the saga does not exist.
  *
- * The updates of one process run in the order of their calls. Otherwise only one of them would commit in each round of
- * retries. An update with its own `commit` does not wait, because it is part of a transaction or of another update.
+ * After repeated conflicts, the updates of one process run in turn. Otherwise only one of them would commit in each round
+ * of retries. An update with its own `commit` does not wait, because it is part of a transaction or of another update.
  */
-export function updateSaga<Value>(
+export async function updateSaga<Value>(
   context: BlockContext,
   saga: string,
   id: string,
@@ -86,17 +88,26 @@ export function updateSaga<Value>(
   decide: Decide<Value>,
   ownCommit?: Commit,
 ): Promise<Value | undefined> {
-  const update = async (options: CallOptions): Promise<Value | undefined> => {
+  const update = async (
+    options: CallOptions,
+    attemptsMax: number,
+  ): ReturnType<typeof attemptUpdate<Value>> => {
     const commit = ownCommit ?? (async (changes) => (await context.store.commit(changes, options)).committed)
-    for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
+    for (let attempts = 0; attempts < attemptsMax; attempts++) {
       const ended = await attemptUpdate(context, saga, id, { identity, options, decide, commit })
-      if (ended !== 'conflict') return ended.value
+      if (ended !== 'conflict') return ended
     }
-    throw tooManyUpdates(saga, id)
+    return 'conflict'
   }
-  if (ownCommit !== undefined) return update(given)
-  const call = { subject: subjectOf(saga, id), request: undefined, options: given }
-  return inCallOrder(context, call, (_, options) => update(options))
+  let ended = await update(given, ownCommit === undefined ? CONCURRENT_ATTEMPTS : ATTEMPTS_MAX)
+  if (ended === 'conflict' && ownCommit === undefined) {
+    const call = { subject: subjectOf(saga, id), request: undefined, options: given }
+    ended = await inCallOrder(context, call, (_, options) =>
+      update(options, ATTEMPTS_MAX - CONCURRENT_ATTEMPTS),
+    )
+  }
+  if (ended === 'conflict') throw tooManyUpdates(saga, id)
+  return ended.value
 }
 
 export const tooManyUpdates = (saga: string, id: string): DureError =>
@@ -193,6 +204,8 @@ export async function cancelSaga(
     }
     switch (phase) {
       case 'running':
+        if (inbox.cancel === reason && (isClaimed || run.dueAt <= Math.ceil(context.runtime.clock.wallMs())))
+          return [undefined, true]
         return [{ inbox: { cancelledAt, ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
       case 'stuck':
         return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]
