@@ -2,7 +2,7 @@
 // entries only re-export it, so a program has one copy of every class. Nothing is minified: stack traces show the source's names.
 import { writeFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
-import { dirname, join, relative, resolve, sep } from 'node:path'
+import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { rolldown } from 'rolldown'
 import { esmEntries } from './esm-entries.js'
 import { entryNames, manifest, src } from './layout.js'
@@ -48,7 +48,9 @@ export async function bundle(dist) {
     plugins: [
       await embedWriterThread(),
       relocate(),
-      deferRoutedDatabase,
+      defer('sql/database-factory.ts', 'sql/routed-database.ts', 'createRoutedDatabase'),
+      defer('app/dure.ts', 'cluster/client/partitions/recover-keyspace.ts', 'recoverKeyspace'),
+      defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
       readCommandIndex,
       importKafka,
       esmEntries,
@@ -116,23 +118,31 @@ function relocate() {
   return { name: 'relocate', transform: { filter: { code: 'import.meta' }, handler } }
 }
 
-const ROUTED_DATABASE = 'chunks/routed-database.cjs'
-
-/** Few applications route SQL, but `dure.databases` is synchronous and cannot use `import()`. So its first call requires the code. */
-const deferRoutedDatabase = {
-  name: 'defer-routed-database',
-  buildStart() {
-    this.emitFile({ type: 'chunk', id: join(src, 'sql/routed-database.ts'), fileName: ROUTED_DATABASE })
-  },
-  resolveId: {
-    filter: { id: /^\.\.?\/(chunks\/)?routed-database\.(ts|cjs)$/ },
-    handler: (id) => (id.endsWith('.ts') ? '\0routed-database' : { id, external: 'absolute' }),
-  },
-  load: {
-    filter: { id: /^\0routed-database$/ },
-    handler: () =>
-      `export const createRoutedDatabase = (...args) => require('../${ROUTED_DATABASE}').createRoutedDatabase(...args)`,
-  },
+/**
+ * Makes the first call of a function from `importer` require its module. That is for rarely used code whose caller cannot use
+ * `import()`, because it is synchronous or runs in virtual time.
+ */
+function defer(importer, path, functionName) {
+  const name = basename(path, '.ts')
+  const chunk = `chunks/${name}.cjs`
+  return {
+    name: `defer-${name}`,
+    buildStart() {
+      this.emitFile({ type: 'chunk', id: join(src, path), fileName: chunk })
+    },
+    resolveId: {
+      filter: { id: new RegExp(`/${name}\\.(ts|cjs)$`) },
+      handler(id, from) {
+        if (id.endsWith('.cjs')) return { id, external: 'absolute' }
+        return from === join(src, importer) ? `\0${name}` : null
+      },
+    },
+    load: {
+      filter: { id: new RegExp(`^\0${name}$`) },
+      handler: () =>
+        `export const ${functionName} = (...args) => require('../${chunk}').${functionName}(...args)`,
+    },
+  }
 }
 
 const COMMAND_INDEX = 'command-index.cjs'

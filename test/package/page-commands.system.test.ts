@@ -87,8 +87,10 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
 })
 
 test('no start page has other commands', async () => {
+  // test/stack runs the commands of this section.
+  const withoutStacks = (page: string) => page.replace(/^## Bundlers and runtimes$.*?(?=^## |(?!.))/ms, '')
   const commandsIn = async (paths: readonly string[]) =>
-    new Set((await Promise.all(paths.map(readPage))).flatMap(commandsOf))
+    new Set((await Promise.all(paths.map(readPage))).map(withoutStacks).flatMap(commandsOf))
   // without-native-code.system.test.ts runs this one.
   const install = 'npm install --omit=optional ./dure-<version>.tgz pg'
   const tested = await commandsIn([LOCAL_CLUSTER, QUICK_START])
