@@ -1,6 +1,6 @@
 import { NEVER, type RunRecord, type StepRecord } from '../../storage/saga-rows.ts'
 
-const TIMES = new Set(['beganAt', 'endedAt', 'occurredAt', 'untilMs', 'rank'])
+const TIMES = new Set(['beganAt', 'endedAt', 'keyUsedAt', 'occurredAt', 'untilMs', 'rank'])
 
 /** Formats a time since the start as `minutes:seconds`. A rank may add a fraction of a millisecond, such as `+1/1024`. */
 export function describeTime(elapsedMs: number): string {
@@ -10,7 +10,12 @@ export function describeTime(elapsedMs: number): string {
   return `${pad(elapsedMs / 60_000, 2)}:${pad((elapsedMs / 1_000) % 60, 2)}${millis}${fraction}`
 }
 
-const describeValue = (value: unknown): string => JSON.stringify(value).replaceAll('"', '')
+/** Leaves out the details of errors, whose stacks depend on the source files. */
+export const describeValue = (value: unknown): string =>
+  `${JSON.stringify(value, (field, inner) => (/^details$|^stack$/.test(field) ? undefined : inner))}`.replaceAll(
+    '"',
+    '',
+  )
 
 /** Prints every stored field of each step, so that any change to the format of the journal shows. */
 export function describeRecords(
@@ -19,7 +24,8 @@ export function describeRecords(
   startMs: number,
 ): string[] {
   const describeField = ([field, value]: [string, unknown]): string => {
-    if (value === true) return field
+    if (value === true || field === 'errorDetails') return field
+    if (field === 'undoFailures') return `${field}=${(value as { readonly count: number }).count}`
     if (!TIMES.has(field)) return `${field}=${describeValue(value)}`
     return `${field}=${value === NEVER ? 'never' : describeTime(Number(value) - startMs)}`
   }

@@ -1,4 +1,6 @@
+import type { Saga } from '../../saga.ts'
 import type { SagaSteps } from '../../steps.ts'
+import type { Handlers } from './handlers.ts'
 
 /** A line of a script, with the lines that are indented below it. */
 export interface Statement {
@@ -12,7 +14,11 @@ export interface Scope {
   readonly startMs: number
   /** The number of the loop's message, which makes the names in its body unique. */
   readonly suffix: string
-  handle(step: string, durationMs: number): Promise<void>
+  readonly handlers: Handlers
+  /** The saga that `call` starts. Its input is its script. */
+  readonly child: Saga<readonly Statement[], void>
+  /** The results that this execution of the function has received, by step. */
+  readonly variables: Record<string, string>
   /** Called when the function gets an event. */
   see(event: string): void
 }
@@ -37,6 +43,10 @@ export function parseScript(lines: readonly string[]): Statement[] {
  * Runs a script as a saga function. Statements:
  *
  * - `step pay 2s`: a step whose handler takes that long.
+ *   With `stoppable`, it returns early when its signal aborts. With `undo` or `undo=2s`, it has a compensation.
+ *   With either, it returns the number of its call. `attempts=1` limits its attempts, which are 10 seconds apart.
+ * - `call approval`: a child, with its script below it.
+ * - `try`: ignores a failure of the statements below it. `throw`: fails with an error that `undoOn` does not list.
  * - `sleep pause 5m`, `sleep-until end 1h`, `receive paid`; `receive late paid` takes the message `paid` as the step `late`.
  * - `messages changes add remove`: a loop over these names, with its body below it.
  * - `race name`, `all`: each line below it is `branch key`, with its statements below that.
@@ -50,8 +60,15 @@ async function runStatement({ words: [kind, label, ...rest], body }: Statement, 
   const name = `${label}${scope.suffix}`
   switch (kind) {
     case 'step':
-      await steps.step(name, () => scope.handle(name, parseDuration(rest[0])))
+      await runStep(name, rest, scope)
       return see(name)
+    case 'call':
+      await steps.call(name, scope.child, body)
+      return see(name)
+    case 'try':
+      return runScript(body, scope).catch(() => see('a failure, and continues'))
+    case 'throw':
+      throw new Error('a bug')
     case 'sleep':
       await steps.sleep(name, parseDuration(rest[0]))
       return see(name)
@@ -76,4 +93,21 @@ async function runStatement({ words: [kind, label, ...rest], body }: Statement, 
     default:
       throw new Error(`${kind} is not a statement`)
   }
+}
+
+async function runStep(name: string, [duration, ...words]: readonly string[], scope: Scope): Promise<void> {
+  const { steps, handlers, variables } = scope
+  const options = new Map(words.map((word) => word.split('=') as [string, string | undefined]))
+  const work = { name, durationMs: parseDuration(duration), isStoppable: options.has('stoppable') }
+  const undoWork = { name, durationMs: parseDuration(options.get('undo')), variables }
+  const hasResult = work.isStoppable || options.has('undo')
+  const result = await steps.step<string | undefined>(
+    name,
+    (step) => handlers.run(step, { ...work, hasResult }),
+    {
+      ...(options.has('undo') && { undo: (step) => handlers.undo(step, undoWork) }),
+      ...(options.has('attempts') && { attempts: Number(options.get('attempts')), backoffMs: 10_000 }),
+    },
+  )
+  if (result !== undefined) variables[name] = result
 }
