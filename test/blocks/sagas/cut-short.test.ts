@@ -32,7 +32,7 @@ test('an undo finds the result in its variable if a retry could not repeat the s
   await run.cancel()
   await deploy(trip)
   await dure.advance(HOUR)
-  expect([calls, undone, await stateOf(run)]).toEqual([1, ['partial booking'], 'undone'])
+  expect([calls, undone, await stateOf(run)]).toEqual([1, ['partial booking', undefined], 'undone'])
 })
 
 class SoldOut extends Error {}
@@ -72,7 +72,7 @@ async function retried(repeat: () => never, { hasFallback = false, hasUndo = tru
   return { dure, run, undone, logged }
 }
 
-const BOTH_PARTIAL = ['book: partial booking', 'quote: partial booking']
+const BOTH_PARTIAL = ['book: partial booking', 'book: undefined', 'quote: partial booking']
 
 const throwing = (error: Error) => (): never => {
   throw error
@@ -106,7 +106,12 @@ test('an undo finds the earlier result in its variable if the run is retried fro
 test('the undos of other steps see how the function has handled a failed repetition', async () => {
   const { dure, undone } = await retried(throwing(new SoldOut()), { hasFallback: true })
   await dure.advance(MINUTE)
-  expect(undone).toEqual(['pay: waiting list', 'book: partial booking', 'quote: waiting list'])
+  expect(undone).toEqual([
+    'pay: waiting list',
+    'book: partial booking',
+    'book: waiting list',
+    'quote: waiting list',
+  ])
 })
 
 test('an undo finds the earlier result of a step that has no undo of its own', async () => {

@@ -161,16 +161,20 @@ export class Journal {
 
   /** Returns a copy for a replay that writes nothing, in which these steps have not ended. */
   withOpenSteps(orders: readonly number[]): Journal {
+    const open = new Set(orders)
+    return this.withSteps((record) => (open.has(record.order) ? { ...record, end: undefined } : record))
+  }
+
+  /** A copy with changed records, for a replay that writes nothing. */
+  withSteps(change: (record: StepRecord) => StepRecord): Journal {
     const copy = new Journal(
       this.#context,
       this.claimed,
       this.#run,
       emptyInbox(this.claimed.saga, this.claimed.id),
     )
-    const open = new Set(orders)
     copy.input = this.input
-    for (const [name, record] of this.steps)
-      copy.steps.set(name, open.has(record.order) ? { ...record, end: undefined } : record)
+    for (const [name, record] of this.steps) copy.steps.set(name, change(record))
     return copy
   }
 

@@ -200,6 +200,8 @@ export interface StepRecord {
   readonly isCutShort?: true | undefined
   /** What a step had returned when it was cut short. Until its repetition succeeds, a compensation gets this result. */
   readonly earlier?: StepEnd | undefined
+  /** Whether the undo has run for `earlier`, so that only the repetition is left to compensate. Releases before 0.8 ignore it. */
+  readonly isEarlierUndone?: true
   readonly beganAt: number
   /** Whether it began before the replay was back where the run had stopped, as one that new code inserts does. */
   readonly isAdded?: boolean | undefined

@@ -100,9 +100,14 @@ export async function findCompensations(
   const unrepeated = journal.withOpenSteps(reopened.map(([, { order }]) => order))
   const second = await replayCompensations(replayer, unrepeated, { needed })
   const compensations = new Map(actual.compensations)
+  // The repetition itself is compensated like any step that has not returned.
+  const repeated = needed.filter((name) => journal.steps.get(name)!.earlier)
+  const withoutEarlier = journal.withSteps((record) => ({ ...record, earlier: undefined }))
+  const third = await replayCompensations(replayer, withoutEarlier, { needed: repeated })
   for (const name of needed) {
     const undo = second.compensations.get(name)
-    if (undo !== undefined) compensations.set(name, undo)
+    const ofRepetition = third.compensations.get(name) ?? actual.compensations.get(name)
+    if (undo !== undefined) compensations.set(name, { ...undo, ofRepetition })
   }
   return { compensations, handledFailures: actual.handledFailures, failed: actual.failed }
 }
