@@ -44,7 +44,7 @@ export interface SendOptions extends CallOptions, Partial<JoinOptions> {
 export interface RetrySagaOptions extends CallOptions {
   /** Compensates this step and those that began after it, and repeats them with new keys. */
   readonly from?: string | undefined
-  /** With `from`: the run gets the messages of those steps again, in order. By default they are dropped, with a warning. */
+  /** With `from`: the run and its new children get the messages of those steps again, in order. By default they are dropped, with a warning. */
   readonly keepMessages?: boolean | undefined
   /**
    * Lets changed code fail the run, end it or begin a new wait before it is back where the run had stopped, and skip the

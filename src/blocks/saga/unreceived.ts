@@ -2,6 +2,7 @@ import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value
 import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { withoutIds } from './attempt/call-handler.ts'
+import { unwrapped } from './storage/child-messages.ts'
 import { type Inbox, type Message, readInbox } from './storage/inbox.ts'
 import { returnedMessages } from './storage/next-generation.ts'
 import { rowKey, type StepRecord } from './storage/saga-rows.ts'
@@ -22,7 +23,9 @@ interface Progress {
 }
 
 const messagesLeft = (progress: Progress): Message[] =>
-  [...returnedMessages(progress), ...progress.inbox.messages].filter(({ name }) => !name.startsWith('\0'))
+  [...returnedMessages(progress), ...unwrapped(progress.inbox.messages)].filter(
+    ({ name }) => !name.startsWith('\0'),
+  )
 
 interface EndedRun {
   readonly saga: string

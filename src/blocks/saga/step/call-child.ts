@@ -14,6 +14,7 @@ import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storag
 import { abandonChild } from './abandon-child.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkChild, compensationOf } from './check-steps.ts'
+import { keptMessagesFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
 import { awaitMessage } from './receive-step.ts'
 
 /** Implements `steps.call`: starts a child saga, and waits for the message that reports its end. */
@@ -45,6 +46,8 @@ export function callChild<Input, Result>(
     if (existing !== undefined && hasLost(call.frame.branch))
       await scheduler.write(call, () => abandonChild(scheduler, call))
     const record = await startChild(scheduler, call, existing, kind, input)
+    if (!scheduler.isDryRun && keptMessagesFor(scheduler.journal, name) !== undefined)
+      await scheduler.write(call, () => releaseKeptMessages(scheduler.context, scheduler.journal, name))
     const end = await awaitMessage(scheduler, call, record, {
       names: [endMessage(name)],
       read: async ({ data }) => ({
@@ -105,7 +108,11 @@ async function startChild(
     if (hasStarted) return { ...(await scheduler.begin(call, record, fields)), child }
     if (created.status === 'rejected') throw created.reason
     record = { ...(await scheduler.begin(call, record, { ...fields, child })), child }
-    const start = startOf(kind.name, child.id, created.value.run, created.value.input)
+    const start = withFirstInbox(
+      startOf(kind.name, child.id, created.value.run, created.value.input),
+      kind.name,
+      keptMessagesFor(journal, step),
+    )
     const isTaken = await request(() => startSaga(kind, start, { holding: journal.claimed.claim }))
     if (isTaken) continue
     // The branch may have lost while the child was being started.

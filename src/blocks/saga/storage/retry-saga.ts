@@ -1,6 +1,9 @@
+import { namedList } from '../../../foundation/text/counted.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { logOf } from '../../core/monitor.ts'
+import { type ChildMessages, readChildMessages } from './child-messages.ts'
 import type { Inbox } from './inbox.ts'
 import { readSteps } from './remaining-effects.ts'
 import { putReply, replyKey } from './replies.ts'
@@ -14,6 +17,7 @@ import {
   type Progress,
   type RunRecord,
   rootOf,
+  type StepRecord,
 } from './saga-rows.ts'
 import {
   logDropped,
@@ -40,6 +44,14 @@ interface Rewind {
   readonly taken: readonly TakenMessage[]
   /** The `replyTo` of the questions among them that have no reply. */
   readonly unanswered: readonly string[]
+  /** The steps that no earlier retry repeats already. */
+  readonly repeated: readonly (readonly [string, StepRecord])[]
+}
+
+interface Rewound extends Rewind {
+  readonly children: ChildMessages
+  /** Whether the inbox has room for the messages of the children. */
+  readonly hasRoom: boolean
 }
 
 /** Resumes a stuck saga. Its worker then changes the journal (`worker/repair.ts`). Returns false if it is not stuck. */
@@ -49,7 +61,7 @@ export async function retrySaga(
   id: string,
   { from, keepMessages, acceptChanges, isBulk, ...call }: RetryCall = {},
 ): Promise<boolean> {
-  const retried = await updateSaga<Rewind | boolean>(context, saga, id, call, async ({ run, inbox }) => {
+  const retried = await updateSaga<Rewound | boolean>(context, saga, id, call, async ({ run, inbox }) => {
     const update = resumed(context, run)
     if (update === undefined) return [undefined, false]
     const frontier = acceptChanges ? await waived(context, { saga, id, run }, call) : undefined
@@ -74,12 +86,18 @@ export async function retrySaga(
       frontier,
       scopesUndo: true,
     }
-    const kept = keepMessages &&
-      rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
-    return [{ run: next, ...kept, more: [markRepaired(saga, id)] }, rewind]
+    const children = await readChildMessages(context.store, { saga, id, run }, rewind.repeated, call)
+    const own = keepMessages && rewind.taken.length > 0 ? refilled(inbox, rewind, `${saga}/${id}`) : inbox
+    const all = { ...own, messages: [...own.messages, ...children.inboxes] }
+    const hasRoom = sizeOf(all) <= DATA_BYTES_MAX
+    const kept = keepMessages && { inbox: hasRoom ? all : own }
+    return [
+      { run: next, ...kept, more: [markRepaired(saga, id)] },
+      { ...rewind, children, hasRoom },
+    ]
   })
   if (typeof retried !== 'object') return retried ?? false
-  if (keepMessages) warnOfAssumedNames(context, saga, id, retried)
+  if (keepMessages) warnOfUnkept(context, saga, id, retried)
   else await dropMessages(context, saga, id, retried)
   return true
 }
@@ -92,18 +110,21 @@ function rewindTo(from: string, { run, steps }: Progress): Rewind {
     if (order >= fromOrder) fromOrder = Math.min(fromOrder, firstOrder)
   const round = 1 + Math.max(run.round ?? 0, ...records.map((record) => record.round ?? 0))
   // An earlier retry that is stuck in its compensations has already kept or dropped the messages of its steps.
-  const taken = takenMessages(steps).filter(
-    ({ record }) => rootOf(steps, record).order >= fromOrder && !isRepeated({ run, steps }, record),
-  )
+  const isNewlyRepeated = (record: StepRecord): boolean =>
+    rootOf(steps, record).order >= fromOrder && !isRepeated({ run, steps }, record)
+  const taken = takenMessages(steps).filter(({ record }) => isNewlyRepeated(record))
+  const repeated = [...steps].filter(([, record]) => isNewlyRepeated(record))
   const unanswered = taken.flatMap(({ step, message }) =>
     steps.has(replyStepOf(step)) ? [] : (message.replyTo ?? []),
   )
-  return { fromOrder, round, taken, unanswered }
+  return { fromOrder, round, taken, unanswered, repeated }
 }
+
+const sizeOf = (inbox: Inbox): number => Buffer.byteLength(JSON.stringify(inbox))
 
 function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
   const next = withTakenMessages(inbox, taken)
-  const sizeBytes = Buffer.byteLength(JSON.stringify(next))
+  const sizeBytes = sizeOf(next)
   if (sizeBytes <= DATA_BYTES_MAX) return next
   return refuseArgument(
     `the saga ${name} was not retried, because its inbox would have ${sizeBytes} bytes with the messages to keep`,
@@ -111,13 +132,33 @@ function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
   )
 }
 
-function warnOfAssumedNames(context: BlockContext, saga: string, id: string, { taken }: Rewind): void {
+/** Names the messages that a retry with `keepMessages` may not deliver again. */
+function warnOfUnkept(
+  context: BlockContext,
+  saga: string,
+  id: string,
+  { taken, children, hasRoom }: Rewound,
+): void {
   logDropped(
     context,
     { saga, id },
-    taken.filter(({ isNameAssumed }) => isNameAssumed),
+    [...taken, ...(hasRoom ? children.taken : [])].filter(({ isNameAssumed }) => isNameAssumed),
     (messages) =>
       `the retry assumes the names of ${messages} that a release before 0.7 received. If such a step has sentAs, send its message again`,
+  )
+  logDropped(
+    context,
+    { saga, id },
+    hasRoom ? [] : children.taken,
+    (messages) =>
+      `the retry drops ${messages} that children had received, because the run's inbox takes at most ${DATA_BYTES_MAX} bytes. Send what is still needed to the new children`,
+  )
+  if (children.unknown.length === 0) return
+  const where = `saga ${saga}/${id}`
+  const named = children.unknown.map(([step, reason]) => `${step} (its child ${reason})`)
+  logOf(context).warn(
+    { event: 'message-dropped', where, steps: children.unknown.map(([step]) => step) },
+    `${where}: the retry cannot keep any messages of the ${namedList('step', named)}. Send what is still needed to the new children`,
   )
 }
 
@@ -125,12 +166,12 @@ async function dropMessages(
   context: BlockContext,
   saga: string,
   id: string,
-  { taken, unanswered }: Rewind,
+  { taken, unanswered, children }: Rewound,
 ): Promise<void> {
   logDropped(
     context,
     { saga, id },
-    taken,
+    [...taken, ...children.taken],
     (messages) =>
       `the retry drops ${messages} that the run had received. Send what is still needed again, with new idempotency keys; a retry with keepMessages does that itself`,
   )
