@@ -46,6 +46,28 @@ test('acceptChanges skips the handled messages in every later replay, and no oth
   expect(logged('message-dropped')).toMatchObject([{ steps: ['changes 2'] }])
 })
 
+test('a skipped turn yields its message in every replay, although the loop does not list the name', async () => {
+  const { dure, send, deploy, define, run, state, logged } = await startLoop(before)
+  await send('add tv')
+  await dure.advance(HOUR)
+  expect(await run.skip('changes 2', { name: 'discount', value: 10 })).toBe(true)
+  await send('discount 99', 'add tea')
+  expect((await define(before).checkReplay()).problems).toEqual([])
+  await deploy(before)
+  await send('checkout')
+  expect((await state()).result).toEqual(['add tv', 'discount 10', 'add tea'])
+  expect(logged('message-dropped')).toEqual([])
+})
+
+test('a loop does not yield the result of a skip that is not a message', async () => {
+  const { dure, send, run, state } = await startLoop(before)
+  await send('add tv')
+  await dure.advance(HOUR)
+  await run.skip('changes 2', 'discount')
+  await send('checkout')
+  expect((await state()).state).toBe('stuck')
+})
+
 test('old code can compensate a run that has handled a new message', async () => {
   const undone: unknown[] = []
   const { send, deploy, run, settle } = await startLoop(after)

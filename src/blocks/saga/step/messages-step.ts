@@ -8,7 +8,7 @@ import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { MessagesOptions, SagaMessage } from '../steps.ts'
 import { encodeResult } from '../storage/journal.ts'
 import { putReply, replyKey } from '../storage/replies.ts'
-import { NEVER } from '../storage/saga-rows.ts'
+import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { logDropped, replyStepOf, type Turn } from '../storage/taken-messages.ts'
 import { checkMessages } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
@@ -85,13 +85,22 @@ function takeMessage(
     const taken = await scheduler.decode<Turn | undefined>(call, end)
     if (taken === undefined) return undefined
     if (existing?.isDropped) return 'skipped'
-    if (!names.includes(taken.name)) {
+    if (!names.includes(taken.name) && !isFromOperator(existing, taken)) {
       await skipUnlisted(scheduler, call, taken)
       return 'skipped'
     }
     if (taken.replyTo !== undefined) scheduler.mailbox.questions.set(replyStepOf(step), taken.replyTo)
     return { ...taken, value: await scheduler.decode(call, { result: taken.value }, schemaOf(taken.name)) }
   })
+}
+
+/**
+ * Whether `run.skip` has supplied the turn's message, so that no other code has ever listed its name. In every release, `skip`
+ * moves the deadline to the step's end, and stores no time of sending.
+ */
+function isFromOperator(record: StepRecord | undefined, { name }: Turn): boolean {
+  if (record?.endedAt === undefined || typeof name !== 'string') return false
+  return record.occurredAt === undefined && record.untilMs === Math.floor(record.endedAt)
 }
 
 /**

@@ -276,7 +276,7 @@ export async function skipStep(
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
     // Also set `untilMs` to now. Workers of earlier Dure versions ignore `end` on a sleep step, and sleep until
-    // `untilMs`.
+    // `untilMs`. A message loop recognizes a skipped turn by that, and by the absence of `occurredAt`.
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
     const next: StepRecord = isUndoing
       ? { ...record, undo: 'done' }
