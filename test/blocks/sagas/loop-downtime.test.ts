@@ -71,10 +71,56 @@ async function afterDowntime(kind: 'child' | 'failing step' | 'slow step', endsA
   return { handled, warnings: logged('saga-catching-up').length }
 }
 
-test.each(['child', 'failing step', 'slow step'] as const)(
-  'a late %s delays a loop by at most a minute',
-  async (kind) => {
-    expect(await afterDowntime(kind, 30 * DAY)).toEqual({ handled: ['silver', 'gold'], warnings: 0 })
+test.each(['child', 'failing step'] as const)('a late %s delays a loop by at most a minute', async (kind) => {
+  expect(await afterDowntime(kind, 30 * DAY)).toEqual({ handled: ['silver', 'gold'], warnings: 0 })
+})
+
+test('a loop waits for a late step that is running, and the run says so', async () => {
+  expect(await afterDowntime('slow step', 30 * DAY)).toEqual({ handled: [], warnings: 1 })
+})
+
+const payments = [
+  { settleMs: 3 * MINUTE, result: 'shipped', delayMs: 3 * MINUTE },
+  { settleMs: 8 * MINUTE, result: 'unpaid', delayMs: 5 * MINUTE },
+].flatMap((payment) => [true, false].map((isRace) => ({ ...payment, isRace })))
+
+test.each(payments)(
+  'a step of $settleMs ms gets the five minutes that it would have had before a message (in a race: $isRace)',
+  async ({ settleMs, result, delayMs, isRace }) => {
+    const { dure } = await start()
+    let handledAtMs = 0
+    const order = dure.saga(
+      'order',
+      async (steps) => {
+        let state = 'unpaid'
+        async function pay() {
+          await steps.receive('card')
+          await steps.step('settle', () => dure.sleep(settleMs), { timeoutMs: 10 * MINUTE })
+          state = 'shipped'
+          if (isRace) await steps.receive('refund')
+        }
+        let seen: string | undefined
+        async function serve() {
+          for await (const _ of steps.messages('requests', ['ship'])) break
+          seen = state
+          await steps.step('note', () => void (handledAtMs = Date.now()))
+        }
+        await (isRace ? steps.race('life', { pay, serve }) : Promise.all([pay(), serve()]))
+        return seen
+      },
+      options,
+    )
+    const worker = await order.work()
+    const run = await order.start(undefined, { id: 'a' })
+    await dure.advance(2 * MINUTE)
+    await worker.close()
+    await run.send('card').then(() => dure.advance(5 * MINUTE))
+    await run.send('ship').then(() => dure.advance(MINUTE))
+    const resumedAtMs = Date.now()
+    await order.work()
+    await dure.advance(30 * MINUTE)
+    expect(await run.result({ waitMs: 0 })).toBe(result)
+    expect(handledAtMs - resumedAtMs).toBeCloseTo(delayMs, -3)
   },
 )
 

@@ -10,28 +10,52 @@ interface Program {
   readonly periodMs: number
   readonly invoice: 'child' | 'jobs' | 'step'
   readonly invoiceMs: number
-  /** Whether a third branch has a periodic timer. Only such a timer may hold messages for longer, with a warning. */
+  /** Whether a third branch has a periodic timer. Such a timer may hold messages for longer, with a warning. */
   readonly hasReminders: boolean
 }
 
 interface History {
   readonly questions: { readonly sentAtMs: number; readonly answer: Answer<number> }[]
   readonly uptimes: { readonly fromMs: number; toMs: number }[]
-  readonly isHeldByTimer: boolean
+  readonly program: Program
+  /** Whether the run has logged `saga-catching-up`. */
+  readonly hasWarned: boolean
+  /** For each question: how many invoices had been sent when the loop got it. */
+  readonly invoicesSeen: readonly number[]
 }
 
-/** A minute, and the time to take over from a worker that has died. */
-const ANSWER_MS_MAX = MINUTE_MS + 35 * SECOND_MS
+/** The time to take over from a worker that has died. */
+const TAKEOVER_MS_MAX = 35 * SECOND_MS
+const ANSWER_MS_MAX = MINUTE_MS + TAKEOVER_MS_MAX
 
 const guarantees = defineGuarantees<History>('saga-messages', {
-  *'another branch delays a loop by at most a minute'({ questions, uptimes, isHeldByTimer }) {
-    if (isHeldByTimer) return
+  *'another branch delays a loop by at most a minute, or by its running step'(history) {
+    const { questions, uptimes, program, hasWarned } = history
+    if (program.hasReminders && hasWarned) return
+    const stepMs = program.invoice === 'step' && hasWarned ? program.invoiceMs : 0
+    const waitMsMax = Math.max(ANSWER_MS_MAX, stepMs + TAKEOVER_MS_MAX)
     for (const [id, { sentAtMs, answer }] of questions.entries()) {
       yield APPLIED
       for (const { fromMs, toMs } of uptimes) {
         const waitedMs = Math.min(toMs, answer.atMs ?? Date.now()) - Math.max(fromMs, sentAtMs)
-        if (waitedMs > ANSWER_MS_MAX) yield `question ${id} waited for ${waitedMs} ms while a worker was up`
+        if (waitedMs > waitMsMax) yield `question ${id} waited for ${waitedMs} ms while a worker was up`
       }
+    }
+  },
+
+  *'a message does not overtake a step that would have ended before it'(history) {
+    const { questions, uptimes, program, invoicesSeen } = history
+    const { invoice, invoiceMs, periodMs } = program
+    const settled = uptimes.find(({ fromMs, toMs }) => toMs - fromMs > TAKEOVER_MS_MAX)
+    if (invoice !== 'step' || settled === undefined) return
+    const latestDueMs = settled.fromMs + TAKEOVER_MS_MAX + periodMs
+    // A step that is repeated holds nothing back, so the first worker that could begin the invoice must also end it.
+    const { fromMs, toMs } = uptimes.find((each) => each.toMs >= uptimes[0]!.fromMs + periodMs)!
+    if (toMs < Math.max(fromMs + TAKEOVER_MS_MAX, latestDueMs) + invoiceMs) return
+    for (const [id, { sentAtMs }] of questions.entries()) {
+      if (sentAtMs <= latestDueMs + invoiceMs) continue
+      yield APPLIED
+      if (invoicesSeen[id] === 0) yield `question ${id} was handled before the first invoice had been sent`
     }
   },
 
@@ -60,19 +84,20 @@ export const subscription: Workload<Program, Operation> = {
     const { advance } = deployment.environment
     const questions: History['questions'] = []
     const uptimes: History['uptimes'] = []
+    const invoicesSeen: number[] = []
     const client = await deployment.connect()
     if (program.invoice === 'child') await defineInvoice(client).work()
     if (program.invoice === 'jobs')
       await client.dure
         .queue<number>('invoices')
         .work(({ data }) => client.sleep(data), { timeoutMs: HOUR_MS })
-    const run = await define(client, program).start(null, { id: 'run' })
+    const run = await define(client, program, invoicesSeen).start(null, { id: 'run' })
     await deployment.play<Operation>([{ kind: 'up' }, ...operations, { kind: 'up' }], async (operation) => {
       switch (operation.kind) {
         case 'up':
           if (!deployment.isDown) return
           uptimes.push({ fromMs: Date.now(), toMs: Infinity })
-          return deployment.startWorker((process) => define(process, program).work())
+          return deployment.startWorker((process) => define(process, program, invoicesSeen).work())
         case 'down':
           if (!deployment.isDown) uptimes.at(-1)!.toMs = Date.now()
           return deployment.endWorkers(operation.exit)
@@ -89,8 +114,8 @@ export const subscription: Workload<Program, Operation> = {
     const untilMs = 2 * Date.now() - uptimes[0]!.fromMs + ANSWER_MS_MAX
     while (Date.now() < untilMs && questions.some(({ answer }) => answer.atMs === undefined))
       await advance(MINUTE_MS)
-    const isHeldByTimer = program.hasReminders && deployment.logged('saga-catching-up').length > 0
-    verify(guarantees, { questions, uptimes, isHeldByTimer })
+    const hasWarned = deployment.logged('saga-catching-up').length > 0
+    verify(guarantees, { questions, uptimes, program, hasWarned, invoicesSeen })
   },
 }
 
@@ -100,6 +125,7 @@ const defineInvoice = ({ dure }: Process): Saga<number, void> =>
 function define(
   process: Process,
   { join, periodMs, invoice, invoiceMs, hasReminders }: Program,
+  invoicesSeen: number[],
 ): Saga<null, void> {
   const child = defineInvoice(process)
   const queue = process.dure.queue<number>('invoices')
@@ -111,13 +137,18 @@ function define(
         jobs: (name: string) => steps.jobs(name, queue, [invoiceMs]),
         step: (name: string) => steps.step(name, () => process.sleep(invoiceMs), { timeoutMs: HOUR_MS }),
       }[invoice]
+      let invoices = 0
       const changes = async (): Promise<void> => {
-        for await (const message of steps.messages('changes', ['plan'])) await message.reply(message.number)
+        for await (const message of steps.messages('changes', ['plan'])) {
+          invoicesSeen[message.number - 1] = invoices
+          await message.reply(message.number)
+        }
       }
       const billing = async (): Promise<void> => {
         for (let period = 1; ; period++) {
           await steps.sleep(`period ${period}`, periodMs)
           await send(`invoice ${period}`)
+          invoices++
         }
       }
       const reminders = async (): Promise<void> => {

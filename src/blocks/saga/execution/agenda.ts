@@ -3,7 +3,7 @@ import { isRacing, type PendingCall } from './call-frame.ts'
 
 const END_POSITION = Number.MIN_SAFE_INTEGER
 export const TIMER_POSITION = Number.POSITIVE_INFINITY
-/** How long a `steps.messages` loop waits for a handler, a child or a fan-out that began late. */
+/** How long a `steps.messages` loop waits for a child, a fan-out or the retries of a step that began late. */
 export const LOOP_DELAY_MS_MAX = 60_000
 
 /** When something happened or will happen: a step's end, a message or a timer. */
@@ -41,7 +41,10 @@ export interface Event extends EventTime {
 }
 
 /** The end of a step that began late, and has not ended yet. */
-type LateStep = EventTime & { readonly isTimer?: boolean }
+interface LateStep extends EventTime {
+  /** When a loop stops waiting for it. A running handler has no such limit, because its timeout ends it. */
+  readonly loopLimitMs?: number
+}
 
 /** The parts of a step's record that say when its wait ends. */
 export type Deadline = Partial<Pick<StepRecord, 'beganAt' | 'lagMs' | 'order' | 'untilMs'>> &
@@ -67,6 +70,12 @@ export const endEventTime = (
 
 const timeOf = ({ realMs, lagMs = 0 }: EventTime): number => (realMs === NEVER ? NEVER : realMs - lagMs)
 
+/** A loop does not wait for a late timer at all, because a periodic one would delay every reply. */
+function loopLimitOf({ kind }: Waiter, { realMs, beganAt = NEVER, failingSinceMs }: EventTime): number {
+  const isTimer = realMs < NEVER && kind !== 'retry'
+  return isTimer ? 0 : (failingSinceMs ?? beganAt) + LOOP_DELAY_MS_MAX
+}
+
 function precedes(left: Event, right: Event): boolean {
   const orderOf = ({ waiter }: Event): number => waiter.order ?? 0
   return (left.atMs - right.atMs || left.position - right.position || orderOf(left) - orderOf(right)) < 0
@@ -83,8 +92,8 @@ export class Agenda {
   /** The time of the latest event that the function has seen. */
   clockMs = 0
   /**
-   * How many `steps.messages` loops the function is in. While there is one, only timers give a late step all its time.
-   * Otherwise every reply could be delayed for as long as the downtime has lasted.
+   * How many `steps.messages` loops the function is in. While there is one, only timers give a late wait all its time.
+   * Such a wait may never end, so every reply could otherwise be delayed for as long as the downtime has lasted.
    */
   loops = 0
   #originMs: number
@@ -155,7 +164,7 @@ export class Agenda {
       laterAtMs = Math.min(laterAtMs, time.realMs)
       // Only in a race, where the order decides the winner, do events wait for a late timer or child.
       if (time.lagMs && isRacing(waiter.call.frame.branch))
-        late.push({ ...time, isTimer: time.realMs < NEVER && waiter.kind !== 'retry' })
+        late.push({ ...time, loopLimitMs: loopLimitOf(waiter, time) })
     }
     return { first, late, laterAtMs }
   }
@@ -165,12 +174,11 @@ export class Agenda {
     const atMs = timeOf(event)
     const isPatient = this.loops === 0 || event.position === TIMER_POSITION
     let untilMs = event.realMs
-    for (const { realMs, lagMs = 0, beganAt = NEVER, failingSinceMs, isTimer } of late) {
-      if (isTimer && !isPatient) continue
+    for (const { realMs, lagMs = 0, beganAt = NEVER, loopLimitMs = NEVER } of late) {
       // A handler that ends in the millisecond in which the late step began was not overdue then.
       if (atMs > beganAt || (atMs === beganAt && event.position === END_POSITION)) continue
       if (realMs !== NEVER && realMs - lagMs >= atMs) continue
-      const latestMs = isPatient ? NEVER : (failingSinceMs ?? beganAt) + LOOP_DELAY_MS_MAX
+      const latestMs = isPatient ? NEVER : loopLimitMs
       untilMs = Math.max(untilMs, Math.min(realMs === NEVER ? atMs + lagMs : realMs, latestMs))
     }
     return untilMs

@@ -190,7 +190,7 @@ export class StepScheduler {
     this.calls.warnOnce(
       'saga-catching-up',
       'messages',
-      `the run ${this.journal.claimed.id} is catching up after downtime, and may handle no message for ${Math.ceil(delayMs / 60_000)} minutes: an overdue timer comes first, and waits for a step that began late. Timers with steps.sleepUntil catch up at once`,
+      `the run ${this.journal.claimed.id} is catching up after downtime, and may handle no message for ${Math.ceil(delayMs / 60_000)} minutes: a step that began late gets the time that it would have had before those messages, or before an overdue timer that precedes them. Timers with steps.sleepUntil catch up at once`,
     )
   }
 
