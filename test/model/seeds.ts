@@ -13,6 +13,7 @@ const RARE_SEEDS = [
   8000036, // A generated saga replies to a question.
   10000250, // A worker crashes between the claim and the start of a debounced job that has no delay.
   12000084, // A member loses its lease just after it has handled a replayed dead letter.
+  14000070, // One saga asks another in a burst, after that one has asked it.
   14000089, // An overdue timer holds a loop's messages while a late handler runs.
   14000183, // A run continues as new before messages that it has handled.
   14000224, // A deploy lists a message again that an operator has let the loop skip.

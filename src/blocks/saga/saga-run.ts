@@ -205,7 +205,7 @@ export class SagaRun<Result = unknown> {
     const key = idempotencyKey && scopedMessageKey(rowKey(this.#saga, 'in', this.id), idempotencyKey)
     const question = { saga: this.#saga, id: this.id, identity: this.#identity, message: sent, key }
     const asking = ask(this.#context, { ...question, waitMs, signal })
-    return (await lendingSlot(this.#context, this.#saga, asking)) as Reply
+    return (await lendingSlot(this.#context, question, asking)) as Reply
   }
 
   /** Cancels the saga if and only if the transaction commits. A worker of the saga applies the cancellation. */

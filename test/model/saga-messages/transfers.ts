@@ -22,6 +22,8 @@ interface Transfer {
   readonly answer: Answer<string>
   /** The keys of the steps that have credited it. */
   readonly credits: Set<string>
+  /** For a transfer of the last burst, in which only one saga asks: the worker's limit, and when the payer's handler ran. */
+  readonly oneWay?: { readonly concurrency: number; fromMs?: number; toMs?: number }
 }
 
 const PAYERS = 8
@@ -35,6 +37,18 @@ const guarantees = defineGuarantees<readonly Transfer[]>('saga-messages', {
       yield APPLIED
       if ((answer.atMs ?? Infinity) > sentAtMs + TRANSFER_MS_MAX)
         yield `transfer ${id} was not answered in time`
+    }
+  },
+
+  *'a worker keeps its concurrency while no sagas wait for each other'(history) {
+    const handlers = history.flatMap(({ oneWay }) => oneWay ?? [])
+    for (const { concurrency, fromMs: atMs = Infinity } of handlers) {
+      yield APPLIED
+      const running = handlers.filter(
+        ({ fromMs = Infinity, toMs = Infinity }) => fromMs <= atMs && atMs < toMs,
+      )
+      if (running.length > concurrency)
+        yield `${running.length} handlers ran with a concurrency of ${concurrency}`
     }
   },
 
@@ -77,6 +91,11 @@ export const transfers: Workload<Program, Operation> = {
     const payers = await Promise.all(
       times(PAYERS, (at) => sagas[at % sagas.length]!.start(null, { id: `payer ${at}` })),
     )
+    const pay = (payer: number, payee: number, fields: Pick<Transfer, 'oneWay'> = {}): void => {
+      const id = history.length
+      const answer = deployment.follow(id, payers[payer]!.ask<string>('pay', { id, payee }))
+      history.push({ sentAtMs: Date.now(), answer, credits: new Set(), ...fields })
+    }
     await deployment.startWorker(work)
     await advance(SECOND_MS)
     await deployment.play(operations, async (operation) => {
@@ -87,14 +106,16 @@ export const transfers: Workload<Program, Operation> = {
           await deployment.startWorker(work)
           return deployment.endWorkers(operation.exit, 1)
         case 'pay':
-          for (const [payer, payee] of operation.payees.entries()) {
-            const id = history.length
-            const answer = deployment.follow(id, payers[payer]!.ask<string>('pay', { id, payee }))
-            history.push({ sentAtMs: Date.now(), answer, credits: new Set() })
-          }
+          for (const [payer, payee] of operation.payees.entries()) pay(payer, payee)
       }
     })
     await advance(TRANSFER_MS_MAX)
+    if (program.sagas === 2) {
+      deployment.record('> the payers of the first saga pay')
+      for (let payer = 0; payer < PAYERS; payer += 2)
+        pay(payer, 0, { oneWay: { concurrency: program.concurrency } })
+      await advance(TRANSFER_MS_MAX)
+    }
     verify(guarantees, history)
   },
 }
@@ -116,8 +137,16 @@ function define(
         ])) {
           const receipt = await steps.step(`${name} ${number}`, async ({ key }) => {
             const payee = sagas[(at + 1) % sagas.length]!.get(`payee ${value.payee}`)
-            if (name === 'pay')
-              return payee.ask<string>('credit', value, { idempotencyKey: key, waitMs: program.waitMs })
+            if (name === 'pay') {
+              const { oneWay } = history[value.id]!
+              if (oneWay) oneWay.fromMs = Date.now()
+              const credit = await payee.ask<string>('credit', value, {
+                idempotencyKey: key,
+                waitMs: program.waitMs,
+              })
+              if (oneWay) oneWay.toMs = Date.now()
+              return credit
+            }
             await sleep(program.creditMs)
             history[value.id]!.credits.add(key)
             return key

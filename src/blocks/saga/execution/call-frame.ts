@@ -39,7 +39,7 @@ export interface HandlerCall {
   readonly step: string
   readonly isCompensation: boolean
   readonly signal: AbortSignal
-  readonly claimed: Pick<ClaimedSaga, 'lendSlot' | 'saga'>
+  readonly claimed: Pick<ClaimedSaga, 'lendSlot' | 'saga' | 'session'>
   isOver: boolean
 }
 
