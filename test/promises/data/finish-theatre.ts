@@ -32,8 +32,9 @@ export async function finishTheatre(store: KeyValueStore): Promise<Dure> {
     'booking/retried/seats',
     'recording/crashed/render',
     'undo booking/cancelled/seats of some seats',
-    // The repetition of this step has failed, so its undo gets the result of the aborted call.
+    // The repetition of this step has failed, so its undo is called for the aborted call, and then for the repetition.
     'undo booking/repeating/seats of some seats',
+    'undo booking/repeating/seats of undefined',
   ])
   return dure
 }
