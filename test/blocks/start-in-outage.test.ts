@@ -182,3 +182,20 @@ test('a worker with perKey rejects a refusal that arrives after its access check
     const queue = dure.queue('mails', { key: String, perKey: { concurrency: 1 } })
     await expect(queue.work(() => {})).rejects.toThrow('wrong password')
   }))
+
+test('a process that declared a schedule during an outage does not revive it after its removal', () =>
+  inVirtualTime(async (processes) => {
+    let runs = 0
+    const declare = (dure: Dure) => dure.schedule('report', { everyMs: 1_000 }, () => void runs++)
+    const leader = declare(processes.start({ logger: recordingLogger() }).dure)
+    await processes.sleep(2_000)
+    const { dure, outage } = startInOutage(processes)
+    declare(dure)
+    await processes.sleep(2_000)
+    outage.isDown = false
+    await processes.sleep(5_000)
+    await leader.remove()
+    runs = 0
+    await processes.sleep(20_000)
+    expect(runs).toBe(0)
+  }))

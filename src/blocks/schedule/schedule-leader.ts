@@ -82,7 +82,7 @@ export class ScheduleLeader {
    * The version of the schedule's removal marker (tombstone) when this process declared the schedule. Only a later
    * removal stops the schedule in this process.
    */
-  #knownRemoval: Promise<Version | undefined>
+  readonly #knownRemoval: Promise<Version | undefined>
   /**
    * When this process became the leader. If this process changes the schedule's cron expression or interval, the old
    * definition applies to runs missed before this time, and the new definition to later runs.
@@ -107,11 +107,11 @@ export class ScheduleLeader {
       where: `schedule ${name}`,
       key: (row) => rowKey(name, 'blocked', row),
     })
-    this.#knownRemoval = readTombstone(context.store, name).then(
-      ({ version }) => version,
-      // The error can be ignored: the leader reads the tombstone again, and reports any failure then.
-      () => undefined,
-    )
+    this.#knownRemoval = retryUntilStopped(context.runtime, () => readTombstone(context.store, name), {
+      signal: this.#draining.signal,
+      // The election reports an outage, and the leader reads the tombstone again, and reports any other failure.
+      onFailure: () => RETRY_DELAY_MS,
+    }).then((tombstone) => tombstone?.version)
   }
 
   /** Runs the schedule while this process leads it. Never rejects. */
@@ -176,7 +176,6 @@ export class ScheduleLeader {
     const { record, row } = await readScheduleRow(store, this.#name)
     const tombstone = await readTombstone(store, this.#name)
     const known = (await this.#knownRemoval) ?? tombstone.version
-    this.#knownRemoval = Promise.resolve(known)
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
     const timetable = await this.#timetable(record)
     const nowMs = runtime.clock.wallMs()
