@@ -1,9 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
+import { type KeptAlive, keepAliveAge } from '../../ports/key-value/keep-alive-age.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
 
 /** A lease in an external system, renewed until it is released or lost. */
-export class HeldLease implements Lease {
+export class HeldLease implements Lease, KeptAlive {
   /** Identifies the store that granted the lease. */
   readonly owner: unknown
   readonly id: string
@@ -13,6 +14,7 @@ export class HeldLease implements Lease {
   readonly ttlMs: number
   readonly #controller = new AbortController()
   readonly #check: () => void
+  readonly #renewedAtMs: () => number | undefined
   readonly #revoke: (options: CallOptions | undefined) => Promise<void>
   #release: Promise<void> | undefined
 
@@ -24,6 +26,8 @@ export class HeldLease implements Lease {
     readonly ttlMs: number
     /** Checks the clock, and marks the lease as lost if it has expired. */
     readonly check: () => void
+    /** When the latest acknowledged keep-alive was sent, by `performance.now()`. Undefined once the lease has ended. */
+    readonly renewedAtMs: () => number | undefined
     readonly revoke: (options: CallOptions | undefined) => Promise<void>
   }) {
     this.owner = parts.owner
@@ -32,6 +36,7 @@ export class HeldLease implements Lease {
     this.token = parts.token
     this.ttlMs = parts.ttlMs
     this.#check = parts.check
+    this.#renewedAtMs = parts.renewedAtMs
     this.#revoke = parts.revoke
   }
 
@@ -42,6 +47,11 @@ export class HeldLease implements Lease {
   get signal(): AbortSignal {
     if (!this.#controller.signal.aborted) this.#check()
     return this.#controller.signal
+  }
+
+  [keepAliveAge](): number {
+    const nowMs = performance.now()
+    return nowMs - (this.#renewedAtMs() ?? nowMs)
   }
 
   /** Aborts the holder's signal. Further calls have no effect. */

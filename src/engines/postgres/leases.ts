@@ -92,6 +92,7 @@ export class Leases {
       token: id as FencingToken,
       ttlMs,
       check: () => this.#loseIfExpired(lease),
+      renewedAtMs: (): number | undefined => this.#held.get(lease)?.fromMs,
       revoke: async (options: CallOptions | undefined) => {
         signal?.removeEventListener('abort', release)
         this.#drop(lease)

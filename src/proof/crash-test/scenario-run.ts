@@ -1,4 +1,5 @@
 import { type Around, checkAround } from '../../blocks/core/around.ts'
+import { AFTER_OUTAGE_MS, startsReconnectWait } from '../../blocks/core/claim/reconnect-wait.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import type { Logger } from '../../foundation/logger.ts'
@@ -263,6 +264,7 @@ class ScenarioRun<World, Result> {
     write: Write,
     statements?: readonly string[],
   ): Interception {
+    if (write.some(startsReconnectWait)) this.#recoverIn(AFTER_OUTAGE_MS)
     const described = statements === undefined ? describeWrite(write) : describeSql(statements, write)
     if (described === undefined || this.#isChecking) return { after: () => false }
     const { faults, expected, writesMax } = this.#plan

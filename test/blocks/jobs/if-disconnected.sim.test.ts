@@ -86,6 +86,62 @@ test.for(kinds)('with continue, a %s that another worker has taken aborts when t
   }),
 )
 
+test.for(kinds)('with continue, a %s is kept beside a worker that has seen no outage', (kind) =>
+  inVirtualTime(async (processes) => {
+    const { ends, handle } = streaming(processes, 2 * MINUTE)
+    const { store, dure } = processes.start({ logger: recordingLogger() })
+    const outage = withOutages(store)
+    await starts[kind](dure, handle, CONTINUE)
+    // The second outage ends the row that the worker has renewed after the first. The other workers lack the option.
+    for (const _ of range(2)) {
+      await processes.sleep(1_000)
+      outage.isDown = true
+      await processes.sleep(11_000)
+      await starts[kind](processes.start().dure, handle, {})
+      await processes.sleep(4_000)
+      outage.isDown = false
+      await processes.sleep(20_000)
+    }
+    await processes.sleep(2 * MINUTE)
+    expect(ends).toEqual(['finished'])
+  }),
+)
+
+test.for([
+  { holder: CONTINUE, other: {}, endsAfter13s: [] },
+  { holder: {}, other: CONTINUE, endsAfter13s: ['finished'] },
+])(
+  'only the option of a crashed worker delays the recovery of its job: %j',
+  ({ holder, other, endsAfter13s }) =>
+    inVirtualTime(async (processes) => {
+      const { ends, handle } = streaming(processes, 10 * MINUTE)
+      const first = processes.start()
+      await starts.job(first.dure, handle, holder)
+      await processes.sleep(500)
+      await starts.job(processes.start().dure, handle, other)
+      first.kill()
+      await processes.sleep(13_000)
+      expect(ends).toEqual(endsAfter13s)
+      await processes.sleep(8_000)
+      expect(ends).toEqual(['finished'])
+    }),
+)
+
+test('workers that each live for three seconds recover the job of a crashed worker with continue', () =>
+  inVirtualTime(async (processes) => {
+    const { ends, handle } = streaming(processes, 10 * MINUTE)
+    const first = processes.start()
+    await starts.job(first.dure, handle, CONTINUE)
+    await processes.sleep(500)
+    first.kill()
+    for (const _ of range(8)) {
+      const worker = await starts.job(processes.start().dure, handle, CONTINUE)
+      await processes.sleep(3_000)
+      await worker.close()
+    }
+    expect(ends).toEqual(['finished'])
+  }))
+
 test.for(kinds)('a kept %s passes on when its process dies', (kind) =>
   inVirtualTime(async (processes) => {
     const { ends, handle } = streaming(processes, 10 * MINUTE)
@@ -96,7 +152,7 @@ test.for(kinds)('a kept %s passes on when its process dies', (kind) =>
     await processes.sleep(20_000)
     expect(ends).toEqual([])
     first.kill()
-    await processes.sleep(13_000)
+    await processes.sleep(13_000 + 8_000)
     expect(ends[0]).toBe('finished')
   }),
 )

@@ -9,7 +9,7 @@ import { never } from '../harness/handler.ts'
 import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { topics } from '../topics/application.ts'
-import { type Operation, OUTAGE_AFTER_MS, operation, type Setup, setup } from './generator.ts'
+import { type Operation, OUTAGE_AFTER_MS, type Outage, operation, type Setup, setup } from './generator.ts'
 import { guarantees, type Task } from './guarantees.ts'
 import { runHandler } from './run-handler.ts'
 
@@ -52,6 +52,8 @@ class AttemptsApplication implements Application<Operation> {
   #clock: Process | undefined
   #operations = 0
   #isRemoved = false
+  /** When the further worker started. There is at most one. */
+  #joinedMs: number | undefined
 
   constructor(world: World, setup: Setup) {
     this.#world = world
@@ -81,21 +83,14 @@ class AttemptsApplication implements Application<Operation> {
     this.#schedules.set(process, schedule)
   }
 
-  async apply({ work, outageMs, worker, calmMs }: Operation): Promise<void> {
+  async apply({ work, outage, calmMs }: Operation): Promise<void> {
     if (++this.#operations > OPERATIONS_MAX) return
     const { workers } = this.#world
     for (const { kind, plan } of work)
       await this.#add({ name: `${kind} ${this.#tasks.length}`, kind, plan, runs: [] })
     await this.#sleep(OUTAGE_AFTER_MS)
     // A process that resumes would renew its leases in spite of the outage.
-    if (outageMs > 0 && !workers.some(({ isPaused }) => isPaused)) {
-      const reconnect = this.#world.cutOff(
-        worker === undefined ? workers : [pick(workers, worker)!],
-        outageMs,
-      )
-      await this.#sleep(outageMs)
-      reconnect()
-    }
+    if (outage !== undefined && !workers.some(({ isPaused }) => isPaused)) await this.#cutOff(outage)
     await this.#sleep(calmMs)
   }
 
@@ -123,7 +118,12 @@ class AttemptsApplication implements Application<Operation> {
     const letters = (await collect(this.#topic.deadLetters('group'))).map(({ data }) => data)
     for (const [number, task] of this.#tasks.entries())
       if (task.kind === 'event' && !letters.includes(number)) task.done = { by: undefined }
-    verify(guarantees, { world: this.#world, setup: this.#setup, tasks: this.#tasks })
+    verify(guarantees, {
+      world: this.#world,
+      setup: this.#setup,
+      tasks: this.#tasks,
+      joinedMs: this.#joinedMs,
+    })
   }
 
   async cleanUp(): Promise<void> {
@@ -155,6 +155,32 @@ class AttemptsApplication implements Application<Operation> {
       this.#pending.delete(task)
     }
     return void follow()
+  }
+
+  async #cutOff(outage: Outage): Promise<void> {
+    const { durationMs, worker, keepAliveAgesMs, reconnectDelaysMs, newWorkerAfterMs } = outage
+    const { workers } = this.#world
+    const affected = worker === undefined ? [...workers] : [pick(workers, worker)!]
+    const durationsMs = affected.map((_, at) => durationMs + reconnectDelaysMs[at]!)
+    const reconnect = this.#world.cutOff(affected, Math.max(...durationsMs), keepAliveAgesMs)
+    await Promise.all([
+      ...affected.map((process, at) => this.#sleep(durationsMs[at]!).then(() => reconnect(process))),
+      newWorkerAfterMs !== undefined &&
+        this.#joinedMs === undefined &&
+        this.#sleep(Math.max(0, durationMs + newWorkerAfterMs)).then(() => this.#join(-newWorkerAfterMs)),
+    ])
+  }
+
+  /** Starts a further worker, for which the store is unreachable during the first `outageMs`. */
+  async #join(outageMs: number): Promise<void> {
+    const { workers } = this.#world
+    const process = await this.#world.spawn(`worker ${workers.length}`)
+    this.#world.log(`${process.name} joins`)
+    this.#joinedMs = Date.now()
+    workers.push(process)
+    if (outageMs > 0) void this.#sleep(outageMs).then(process.connection.disconnect?.())
+    await this.start(process)
+    process.state = 'up'
   }
 
   async #sleep(durationMs: number): Promise<void> {

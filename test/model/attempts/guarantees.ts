@@ -30,9 +30,14 @@ interface History {
   readonly world: World
   readonly setup: Setup
   readonly tasks: readonly Task[]
+  /** When a further worker started, if one did. */
+  readonly joinedMs: number | undefined
 }
 
 const CAN_CONTINUE: readonly Kind[] = ['job', 'batch', 'step', 'compensation']
+
+/** A lease whose last keep-alive has failed still lasts this long, so a handler can start under it after the outage. */
+const LAST_OF_LEASE_MS = 1_000
 
 /** The outages and pauses that began while the handler ran. */
 const outagesOf = ({ outages }: World, { start, end = Infinity }: Run) =>
@@ -57,7 +62,10 @@ function* outageAbortsNothing({ name, plan, runs }: Task, { world, setup }: Hist
   }
 }
 
-function* finishedIsKept({ name, kind, runs }: Task, { world, setup }: History): Findings {
+function* finishedIsKept(
+  { name, kind, runs }: Task,
+  { world, setup, joinedMs = -Infinity }: History,
+): Findings {
   const continues = setup.ifDisconnected === 'continue' && CAN_CONTINUE.includes(kind)
   // Another job of the batch may have read its signal.
   if (kind === 'batch' && !continues) return
@@ -66,7 +74,12 @@ function* finishedIsKept({ name, kind, runs }: Task, { world, setup }: History):
     if (!run.hasFinished || !isUndisputed(world, run, next?.start ?? run.end!)) continue
     const outages = outagesOf(world, run)
     // Other workers may take work that still runs, without a lease, after the outage.
-    if (!continues && world.workers.length > 1 && outages.some(({ toMs }) => toMs < run.endMs)) continue
+    const outlastsOutage = world.outages.some(
+      ({ toMs }) => run.startMs - LAST_OF_LEASE_MS < toMs && toMs < run.endMs,
+    )
+    if (!continues && world.workers.length > 1 && outlastsOutage) continue
+    // A worker that has seen no outage cannot tell its end from a crash.
+    if (!continues && run.startMs <= joinedMs && joinedMs <= (next?.startMs ?? run.endMs)) continue
     if (outages.length > 0) yield APPLIED
     if (next !== undefined) yield `${name} ran again`
   }

@@ -1,7 +1,10 @@
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
+import { keepAliveAge } from '../../../src/ports/key-value/keep-alive-age.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../src/ports/key-value/lease.ts'
+import type { ReferenceLease } from '../../../src/ports/key-value/reference/reference-lease.ts'
+import type { LagProbe } from '../../../src/proof/test-dure/lag-probe.ts'
 import { TestProcess } from '../../../src/proof/test-dure/test-process.ts'
 import { TestWorld } from '../../../src/proof/test-dure/test-world.ts'
 import { HOUR_MS } from './draw.ts'
@@ -18,8 +21,8 @@ export interface Connection {
   readonly runtime: BlockRuntime
   /** Afterwards no timer of the runtime fires, and no call to the store returns. */
   kill(): void
-  /** Fails all calls to the store and lets the leases expire, until the result is called. That must be after they have expired. */
-  disconnect?(): () => void
+  /** Fails all calls to the store until the result is called. The latest keep-alives were sent `keepAliveAgeMs` ago. */
+  disconnect?(keepAliveAgeMs?: number): () => void
   /** Holds back the timers, requests and keep-alives of the process, as a blocked event loop does. */
   pause?(durationMs: number): void
   /** See `TestProcess.compute`. Do not combine it with `disconnect`, because the keep-alive after it would get through. */
@@ -49,6 +52,22 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
     },
   })
   const { store, runtime } = process
+  /** Virtual leases send no keep-alives, so this does what an engine does when they fail. The result resumes them. */
+  const stopKeepAlives = (lease: ReferenceLease, ageMs: number): (() => void) => {
+    const sentMs = world.clock.nowMs - ageMs
+    world.model.renew(lease.id, lease.ttlMs - ageMs)
+    Object.assign(lease, { [keepAliveAge]: () => world.clock.nowMs - sentMs })
+    // A client gives up its lease before the store does.
+    const givingUp = runtime.timer(0.9 * lease.ttlMs - ageMs, () => {
+      store.leases.delete(lease)
+      world.clock.timer(0.1 * lease.ttlMs, () => lease.checkExpiry(Infinity))
+    })
+    return () => {
+      givingUp.cancel()
+      Object.assign(lease, { [keepAliveAge]: () => 0 })
+      if (store.leases.has(lease) && !process.isDead) lease.pin()
+    }
+  }
   return {
     store,
     runtime,
@@ -63,14 +82,15 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
         for (const lease of [...store.leases]) lease.pin()
       })
     },
-    disconnect() {
+    disconnect(keepAliveAgeMs) {
       isConnected = false
-      for (const lease of store.leases) {
-        lease.unpin(false)
-        // A client gives up its lease before the store does.
-        runtime.timer(0.9 * lease.ttlMs, () => lease.abandon())
+      // A session reads the age on the timers of its lag probe, which otherwise stand still.
+      if (keepAliveAgeMs !== undefined) (runtime.lagProbe as LagProbe).expect(0)
+      const resumes = [...store.leases].map((lease) => stopKeepAlives(lease, keepAliveAgeMs ?? 0))
+      return () => {
+        isConnected = true
+        for (const resume of resumes) resume()
       }
-      return () => (isConnected = true)
     },
   }
 }

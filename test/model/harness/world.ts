@@ -165,20 +165,31 @@ export class World {
     this.exit(process)
   }
 
-  /** Makes the store unreachable for these workers, where the environment can. Call the result after `durationMs`. */
-  cutOff(workers: readonly Process[], durationMs: number): () => void {
+  /**
+   * Makes the store unreachable for these workers, where the environment can. The result reconnects one of them, or by default
+   * all. The last must be reconnected after `durationMs`.
+   */
+  cutOff(
+    workers: readonly Process[],
+    durationMs: number,
+    keepAliveAgesMs: readonly number[] = [],
+  ): (only?: Process) => void {
     const affected = workers.filter(({ state, connection }) => state !== 'gone' && connection.disconnect)
     if (affected.length === 0) return () => {}
     const line = this.log(`the store is unreachable for ${affected.map(({ name }) => name).join(', ')}`)
     const [fromMs, toMs] = [Date.now(), Date.now() + durationMs]
     this.outages.push({ line, fromMs, toMs, isGeneral: affected.length === this.workers.length })
     this.crashes.push({ atMs: toMs, line, by: undefined })
-    const reconnects = affected.map(({ connection }) => connection.disconnect!())
+    const reconnects = new Map(
+      affected.map((each, at) => [each, each.connection.disconnect!(keepAliveAgesMs[at])]),
+    )
     for (const process of affected) process.isCutOff = true
-    return () => {
-      this.log('the store is reachable again')
-      for (const process of affected) process.isCutOff = false
-      for (const reconnect of reconnects) reconnect()
+    return (only) => {
+      this.log(`the store is reachable again${only ? ` for ${only.name}` : ''}`)
+      for (const process of only ? [only] : affected) {
+        process.isCutOff = false
+        reconnects.get(process)?.()
+      }
     }
   }
 

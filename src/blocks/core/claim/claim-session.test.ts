@@ -1,5 +1,6 @@
 import { getMaxListeners } from 'node:events'
 import { expect, test } from 'vitest'
+import { keepAliveAge } from '../../../ports/key-value/keep-alive-age.ts'
 import { Locks } from '../../lock/lock.ts'
 import { inVirtualTime } from '../testing/in-virtual-time.ts'
 import { ClaimSession } from './claim-session.ts'
@@ -40,5 +41,20 @@ test('a session that only locks use ends when it is idle, and never while it has
     await locks.run('a', () => {})
     await session.open()
     expect(isOpenAfter(60_000)).toBe(true)
+    await session.close()
+  }))
+
+test('an overdue keep-alive counts as an outage, although the lease survives', () =>
+  inVirtualTime(async ({ start, runtime, sleep }) => {
+    const session = new ClaimSession({ store: start().store, runtime })
+    const { lease } = await session.open()
+    const graceAfter = async (ageMs: number, durationMs: number): Promise<number> => {
+      Object.assign(lease, { [keepAliveAge]: () => ageMs })
+      await sleep(durationMs)
+      return session.outageGraceMs
+    }
+    expect(await graceAfter(5_000, 2_000)).toBe(0)
+    expect(await graceAfter(6_000, 2_000)).toBeGreaterThanOrEqual(8_000)
+    expect(await graceAfter(0, 9_000)).toBe(0)
     await session.close()
   }))

@@ -1,5 +1,6 @@
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import type { IfDisconnected } from '../../core/claim/hold.ts'
 import type { Batches } from '../job-handler.ts'
 import type { MalformedRow, QueueRef, StoredJob } from '../job-rows.ts'
 import type { PerKey } from '../keys/key-limits.ts'
@@ -10,6 +11,7 @@ import type { ConcurrencySlots } from './concurrency-slots.ts'
 export interface ClaimerOptions extends QueueRef {
   readonly session: ClaimSession
   readonly where: string
+  readonly ifDisconnected?: IfDisconnected | undefined
   readonly perSecond?: number | undefined
   /** The per-key limits that this worker was started with, or `stored` if it does not know the queue's options. */
   readonly perKey: PerKey | 'stored' | undefined

@@ -54,7 +54,7 @@ export async function markClaimed(
 ): Promise<ClaimedJob | undefined> {
   const { key, version, session } = job
   const marked = { ...job, isRecovering: state === 'waiting' }
-  const holder = { session, worker: claimId(`r${version}`, runtime.clock.wallMs()) }
+  const holder = { session, worker: claimId(`r${version}`, runtime.clock.wallMs(), job.continues) }
   const put = putRunning(queue, { ...marked, begun: job.begun - 1 }, holder)
   const result = await store.commit({ comparisons: [{ key, version }], operations: [put] })
   if (result.committed) return { ...marked, version: result.version }

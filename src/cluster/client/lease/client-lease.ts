@@ -1,17 +1,18 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
+import { type KeptAlive, keepAliveAge } from '../../../ports/key-value/keep-alive-age.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../../ports/key-value/lease.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Client } from '../client.ts'
 import type { RunCall } from '../run-call.ts'
 import { leaseString } from './lease-string.ts'
-import { type GrantedLease, leaseDoubtful, type RenewedLease } from './renewed-lease.ts'
+import { aliveUntil, type GrantedLease, leaseDoubtful, type RenewedLease } from './renewed-lease.ts'
 
 const RELEASE_TIMEOUT_MS = 5_000
 
 /** Implements the key-value store's `Lease` interface for a lease that the client's `LeaseRenewer` keeps alive. */
-export class ClientLease implements Lease {
+export class ClientLease implements Lease, KeptAlive {
   readonly id: string
   readonly token: FencingToken
   readonly ttlMs: number
@@ -45,6 +46,10 @@ export class ClientLease implements Lease {
       if (this.#reason !== undefined) this.#controller.abort(this.#reason)
     }
     return this.#controller.signal
+  }
+
+  [keepAliveAge](): number {
+    return aliveUntil(this.#runtime.clock.monotonicMs(), this.ttlMs) - this.#renewed.aliveUntilMs
   }
 
   /** The lease id for a put command. Throws `lease-lost` if the lease is known to have ended. */

@@ -17,6 +17,8 @@ export interface KeptLease {
    * Checks right now whether the lease has expired, without relying on timers, which fire late after a process pause.
    */
   check(): void
+  /** When the latest acknowledged keep-alive was sent. */
+  renewedAtMs(): number
   /** Stops the keep-alives without revoking the lease. */
   stop(): void
   /** Sends one keep-alive now. Resolves to false if the lease has ended or may have expired. */
@@ -67,6 +69,7 @@ export class LeaseKeeper {
     this.#schedule(entry)
     return {
       check: () => void this.#isExpired(entry),
+      renewedAtMs: () => entry.livesFromMs,
       stop: () => this.#remove(entry),
       renew: () =>
         new Promise((resolve) => {

@@ -99,6 +99,7 @@ export class Leases {
       token,
       ttlMs,
       check: () => this.#held.get(lease)?.check(),
+      renewedAtMs: (): number | undefined => this.#held.get(lease)?.renewedAtMs(),
       revoke: async (options) => {
         signal?.removeEventListener('abort', release)
         this.#drop(lease)
