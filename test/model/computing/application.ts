@@ -89,7 +89,11 @@ class ComputingApplication implements Application<Operation> {
   }
 
   async check(): Promise<void> {
-    verify(guarantees, { workers: this.#world.workers.length, rounds: this.#rounds })
+    verify(guarantees, {
+      continues: this.#setup.ifDisconnected === 'continue',
+      workers: this.#world.workers.length,
+      rounds: this.#rounds,
+    })
   }
 
   async cleanUp(): Promise<void> {

@@ -9,6 +9,8 @@ const LEASE_MS = 10_000
 /** A lease, and the poll that finds it ended. */
 const RECOVERY_MS_MAX = LEASE_MS + 2_000
 const WAIT_MS_MAX = 120_000
+/** With `ifDisconnected: 'continue'`, a worker gets this long to reconnect. Events and schedules lack that option. */
+const RECONNECT_MS = 8_000
 
 /** One call of a handler. The times are those that its process sees. */
 export interface Run {
@@ -38,11 +40,13 @@ export interface Round {
 }
 
 interface History {
+  readonly continues: boolean
   readonly workers: number
   readonly rounds: readonly Round[]
 }
 
 interface Context {
+  readonly continues: boolean
   readonly workers: number
   readonly round: Round
   readonly earlier: readonly Round[]
@@ -138,7 +142,8 @@ function* recoveredWithin(limitMs: number, { name, plan, runs }: Task, { crashes
 }
 
 function* crashIsRecoveredPromptly(task: Task, context: Context): Findings {
-  if (!mayHaveLostWork(task, context)) yield* recoveredWithin(RECOVERY_MS_MAX, task, context.round)
+  const waitMs = context.continues && task.kind !== 'event' && task.kind !== 'schedule' ? RECONNECT_MS : 0
+  if (!mayHaveLostWork(task, context)) yield* recoveredWithin(RECOVERY_MS_MAX + waitMs, task, context.round)
 }
 
 function* crashAfterLossIsRecovered(task: Task, context: Context): Findings {
@@ -150,10 +155,11 @@ function* crashAfterLossIsRecovered(task: Task, context: Context): Findings {
 const lawFor = (kinds: readonly Kind[], law: string, check: (task: Task, context: Context) => Findings) =>
   kinds.flatMap((kind) =>
     defineGuarantees<History>('computing', {
-      *[`${law} (${kind})`]({ workers, rounds }: History) {
+      *[`${law} (${kind})`]({ continues, workers, rounds }: History) {
         for (const [at, round] of rounds.entries())
           for (const task of round.tasks)
-            if (task.kind === kind) yield* check(task, { workers, round, earlier: rounds.slice(0, at) })
+            if (task.kind === kind)
+              yield* check(task, { continues, workers, round, earlier: rounds.slice(0, at) })
       },
     }),
   )
