@@ -105,7 +105,7 @@ export class TestPostgres implements AsyncDisposable {
           ...settings,
           shared_buffers: '16MB',
           // Allow many connections, because a test may open many Dure clients, each with up to ten.
-          max_connections: 300,
+          max_connections: 600,
           // Two-phase commit across several databases needs prepared transactions.
           max_prepared_transactions: 100,
           wal_keep_size: '64MB',
