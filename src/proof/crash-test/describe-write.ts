@@ -16,7 +16,7 @@ export interface Described {
 }
 
 /**
- * Describes a write for the test's report. Returns undefined if the write changes only Dure's internal `+session` rows;
+ * Describes a write for the test's report. Returns undefined if the write only records which processes are alive;
  * no fault is injected at such a write.
  */
 export function describeWrite(write: Write): Described | undefined {
@@ -36,9 +36,12 @@ export function describeWrite(write: Write): Described | undefined {
   return { text: joined('text'), shape: joined('shape') }
 }
 
-/** These rows vanish with their process, so a crash around their write is like one before it. */
-const isOfSession = ([space, , row]: readonly string[]): boolean =>
-  space === '+session' || (space === '+queue' && row === 'consumer')
+/** These rows vanish with their process, or only time its recovery, so a crash around their write is like one before it. */
+const isOfSession = ([space, , row, , groupRow]: readonly string[]): boolean =>
+  space === '+session' ||
+  (space === '+queue' && (row === 'consumer' || row === 'blocked')) ||
+  (space === '+schedule' && row === 'blocked') ||
+  (space === '+group' && groupRow === 'blocked')
 
 const SQL_WRITE = /(?:^|[;()])\s*(insert|update|delete|merge)((?:\s+into|\s+from)?\s+[\w".]+)/gi
 
