@@ -269,12 +269,17 @@ describe('repeated calls that change nothing do not run in turn', () => {
     }))
 })
 
-test('puts of an indexed key without timeoutMs wait while the store answers', () =>
+test('puts of an indexed key keep the default timeout of five seconds, and a longer one lets all succeed', () =>
   inVirtualTime(async (processes) => {
     const { dure, store } = processes.start()
     const rows = dure.keyspace<number>('rows', { indexes })
     addLatency(store, processes, 60)
-    await Promise.all(range(100).map((at) => rows.put('a', at)))
+    const { clock } = processes.runtime
+    const startMs = clock.monotonicMs()
+    const puts = await Promise.allSettled(range(100).map((at) => rows.put('a', at)))
+    expect(clock.monotonicMs() - startMs).toBeLessThan(5_200)
+    expect(puts.at(-1)).toMatchObject({ reason: { code: 'timeout', outcome: 'failed' } })
+    await Promise.all(range(100).map((at) => rows.put('a', at, { timeoutMs: 60_000 })))
     expect((await rows.get('a')).value).toBe(99)
   }))
 

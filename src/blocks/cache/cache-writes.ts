@@ -45,7 +45,7 @@ export class CacheWrites {
     return invalidate((await Promise.all(waits))[0]!)
   }
 
-  /** Of the writes that wait, only the last is sent. Returns whether the key had a value before this write. */
+  /** Sends only the last of the waiting writes. Returns whether the key had a value before this write. */
   #write(key: string, request: Write | Promise<Write>, given: CallOptions): Promise<boolean> {
     const write = { subject: this.#subjectOf(key), kind: 'write', request, options: given }
     return combineInCallOrder<Write, boolean>(this.#context, write, async ([...calls], options) => {

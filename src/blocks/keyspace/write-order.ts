@@ -2,6 +2,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { CallOptions, KeyValueStore, WriteOptions } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { combineInCallOrder, inCallOrder, type OrderedCall } from '../core/call-order.ts'
+import { TIMEOUT_MS } from './indexes/index-call.ts'
 
 /** A put or a delete, which must not overtake an earlier one of its key. */
 export interface KeyWrite<Options, Result> {
@@ -64,9 +65,11 @@ export function runInOrder<Options extends WriteOptions, Result>(
     turn.resolve([bytes, call])
     return result
   }
+  const ordered = orderedCallOf({ ...write, send: start })
+  const { timeoutMs = TIMEOUT_MS } = ordered.options
   return combineInCallOrder<Send<Result>, Result>(
     context,
-    { ...orderedCallOf({ ...write, send: start }), kind },
+    { ...ordered, options: { ...ordered.options, timeoutMs }, kind },
     async ([...calls], left) => {
       const options = { ...left }
       const writes = calls.map(({ request: send }) => send(options))
