@@ -55,7 +55,13 @@ describe.each([
     [100, 28],
   ])('at concurrency %i, a backlog needs at most %i commits', async (concurrency, commitsMax) => {
     let handled = 0
-    const { countCommits } = await start(() => void handled++, { concurrency, backlog: BACKLOG_JOBS })
+    const drained = withResolvers<void>()
+    const handler = (): void => {
+      if (++handled === BACKLOG_JOBS) drained.resolve()
+    }
+    const { countCommits } = await start(handler, { concurrency, backlog: BACKLOG_JOBS })
+    // On a busy event loop, claimed jobs wait for their start, and closing the worker would release them.
+    await drained.promise
     expect(await countCommits()).toBeLessThanOrEqual(commitsMax)
     expect(handled).toBe(BACKLOG_JOBS)
   })

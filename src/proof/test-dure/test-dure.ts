@@ -118,7 +118,7 @@ export class TestDure extends Dure {
   }
 
   /**
-   * The same as `Dure.lock`, but tells the virtual clock that waiting for the lock is not real I/O, so time may advance
+   * The same as `Dure.lock`, but reports to the virtual clock that waiting for the lock is not real I/O, so time may advance
    * meanwhile.
    */
   override lock<Result>(
