@@ -40,11 +40,13 @@ export function githubMarkdown(md: MarkdownRenderer): void {
     }
   })
 
-  // The style sheet lays out the tables of options and members, whose second column has the types.
+  // The style sheet lays out the tables of options and members, whose second column has the types, and those of terms.
   md.renderer.rules.table_open = (tokens, at) => {
     const titles = tokens.slice(at, at + 9).filter(({ type }) => type === 'inline')
     const isTyped = /^(Option|Member)$/.test(titles[0]!.content) && titles[1]?.content === 'Type'
-    return `<table tabindex="0"${isTyped ? ' class="typed"' : ''}>\n`
+    const isGlossary = /^(Term|Fallacy|용어|잘못된 가정)$/.test(titles[0]!.content)
+    const kind = isTyped ? ' class="typed"' : isGlossary ? ' class="terms"' : ''
+    return `<table tabindex="0"${kind}>\n`
   }
 
   // A browser would break the line between `--` and the name of a flag.

@@ -69,8 +69,8 @@ describe.for(pages)('%s', (path) => {
 })
 
 test('every row of the concept map has a command or an example', async () => {
-  const rows = (await readPage('docs/learn/concepts.md')).match(/^\|.*/gm)!
-  expect(rows.filter((row) => row.endsWith('| | |'))).toEqual([])
+  const rows = (await readPage('docs/learn/concepts.md')).match(/^\| (?!Term |Fallacy |--- ).*/gm)!
+  expect(rows.filter((row) => !/\*\*(Try|Example):/.test(row))).toEqual([])
 })
 
 test('the read repair program prints what its lab shows', { timeout: 60_000 }, async () => {
