@@ -88,6 +88,41 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect((await dure.keyspace('keys').put('a', 1)).version).toBeLessThan(100)
   })
 
+  test('the owner and a writer of 72005c79 may call the functions that an administrator adds', async () => {
+    const admin = await connect()
+    await admin.query('create role keeper login; create role writer login')
+    await admin.query('create database hardened owner keeper')
+    const urlOf = (role: string) => server.url.replace('app@', `${role}@`).replace(/postgres$/, 'hardened')
+    const release = openRelease('72005c79')
+    const openOldAs = async (role: string) =>
+      (await release.load()).open({ engine: (await release.loadPostgres()).postgres({ url: urlOf(role) }) })
+    await using old = await openOldAs('keeper')
+    await old.cursor(PATIENT)
+    const tx = new pg.Client(urlOf('app'))
+    await tx.connect()
+    onTestFinished(() => tx.end())
+    await tx.query(`alter default privileges revoke execute on routines from public;
+      grant usage on schema dure to writer; grant execute on function dure.add_job to writer;
+      grant select, insert, update, delete on all tables in schema dure to writer;
+      grant usage, update on all sequences in schema dure to writer`)
+    await using dure = await open({ engine: postgres({ url: urlOf('writer') }) })
+    await expect(dure.cursor(PATIENT)).rejects.toMatchObject({
+      code: 'invalid',
+      message: expect.stringMatching('has revision 10.*dure migrate'),
+    })
+
+    await migrate('--engine', urlOf('app'))
+    for (const [role, client] of Object.entries({ keeper: old, writer: dure })) {
+      await client.lock(role, async (holding) => {
+        await tx.query(`set role ${role}; begin isolation level serializable`)
+        await tx.query(`select dure.add_job($1, unique_key => 'a')`, [role])
+        await client.transact(() => {}, { ...PATIENT, tx, holding })
+        await tx.query('commit')
+      })
+      expect(await client.queue(role).count(PATIENT)).toMatchObject({ waiting: 1 })
+    }
+  })
+
   test('a write by df238f8 to a keyspace with indexes is marked', async () => {
     await using old = await openOld('tracked')
     await using store = await postgres({ url: server.url, schema: 'tracked' }).open()

@@ -1,7 +1,6 @@
 import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
-import { freeStaleKeySql } from './stale-unique-key.ts'
 import { STAGED_NOTIFICATION } from './watchers.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
@@ -245,7 +244,9 @@ begin
   elsif unique_key is not null then
     absent_key := queue_prefix || 'unique'::bytea || zero || convert_to(unique_key, 'UTF8');
     operations := operations || ${schema}.staged_put(absent_key, job_id);
-    requests := requests || coalesce(${freeStaleKeySql(schema)}, '[]');
+    -- The drain replaces this request with the result of free_stale_key. Earlier revisions apply it as an empty commit.
+    requests := requests || jsonb_build_object('compare', '[]'::jsonb, 'ranges', '[]'::jsonb, 'operations', '[]'::jsonb, 'uniqueKey',
+      jsonb_build_object('queue', encode(queue_prefix, 'base64'), 'key', encode(absent_key, 'base64'), 'addedAt', added_ms));
   end if;
   if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;
   perform ${schema}.stage(

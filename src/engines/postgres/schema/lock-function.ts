@@ -5,6 +5,9 @@ export const lockKeySql = (name: string): string => `hashtextextended('dure ' ||
 export const isStaleSnapshotPossibleSql =
   "(current_setting('transaction_isolation') in ('repeatable read', 'serializable'))"
 
+/** An SQL condition that is true if the transaction's queries take predicate locks; see DESIGN.md. */
+export const isSerializableSql = "(current_setting('transaction_isolation') = 'serializable')"
+
 /** The session's `statement_timeout` as an interval, or null if it has none. */
 export const STATEMENT_TIMEOUT_SQL = "nullif(current_setting('statement_timeout'), '0')::interval"
 

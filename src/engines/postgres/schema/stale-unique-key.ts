@@ -1,4 +1,5 @@
 import { bytesSql } from './change-marks.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 
 /** The number in `length` base-36 digits of the job id in `holder.id`, from the position `from`. */
 const numberInId = (from: number, length: number): string =>
@@ -24,22 +25,34 @@ const IS_EXPIRED = `job.key <> ${keyOf('run', 'place')} and substring(${METADATA
 const WITHOUT_KEY = `overlay(job.value placing ',"formerKey":'::bytea from position(',"uniqueKey":'::bytea in job.value))`
 
 /**
- * A subquery of `add_job` for the request that deletes the row `absent_key` of a unique key, or null if that key is free or
- * its job is pending. A job that has expired keeps its rows until a worker finds it, and a worker of 0.4 ends a job without
- * freeing its key. Every later call would be a duplicate.
+ * `free_stale_key` returns the request that deletes the row `absent_key` of a unique key, or null if that key is free or its
+ * job is pending. A job that has expired keeps its rows until a worker finds it, and a worker of 0.4 ends a job without
+ * freeing its key. Every later call of `add_job` would be a duplicate.
+ *
+ * It runs when the staged job is applied, because these reads could abort the application's serializable transaction.
  */
-export const freeStaleKeySql = (schema: string): string => `(
-      select jsonb_build_object('ranges', '[]'::jsonb,
-        'compare', jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), holder.version)) || coalesce(jobs.comparisons, '[]'),
-        'operations', jsonb_build_array(jsonb_build_object('kind', 'delete', 'key', encode(absent_key, 'base64'))) || coalesce(jobs.puts, '[]'))
-      from (select entry.value as id, entry.version from ${schema}.entry where entry.key = absent_key) as holder, lateral (
-        select lpad((18 - ${numberInId(13, 1)})::text, 2, '0')::bytea || ${NUL}
-          || (lpad(to_hex(${numberInId(1, 9)}), 12, '0') || lpad(to_hex(${numberInId(10, 3)}), 4, '0'))::bytea || ${NUL} || holder.id as place offset 0
-      ) as located, lateral (
-        select bool_or(is_expired is not true) as is_pending,
-          jsonb_agg(jsonb_build_array(encode(job.key, 'base64'), job.version)) filter (where is_expired) as comparisons,
-          jsonb_agg(jsonb_build_object('kind', 'put', 'key', encode(job.key, 'base64'), 'value', encode(${WITHOUT_KEY}, 'base64')))
-            filter (where is_expired) as puts
-        from (select job.*, ${IS_EXPIRED} as is_expired from ${schema}.entry as job where job.key = any(array[${JOB_KEYS.join(', ')}]) offset 0) as job
-      ) as jobs
-      where jobs.is_pending is not true)`
+export const staleUniqueKeySql = (schema: string): string => `
+create or replace function ${schema}.free_stale_key(unique_key jsonb) returns jsonb language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  queue_prefix constant bytea := decode(unique_key->>'queue', 'base64');
+  absent_key constant bytea := decode(unique_key->>'key', 'base64');
+  added_ms constant bigint := unique_key->>'addedAt';
+begin
+  return (
+    select jsonb_build_object('ranges', '[]'::jsonb,
+      'compare', jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), holder.version)) || coalesce(jobs.comparisons, '[]'),
+      'operations', jsonb_build_array(jsonb_build_object('kind', 'delete', 'key', encode(absent_key, 'base64'))) || coalesce(jobs.puts, '[]'))
+    from (select entry.value as id, entry.version from ${schema}.entry where entry.key = absent_key) as holder, lateral (
+      select lpad((18 - ${numberInId(13, 1)})::text, 2, '0')::bytea || ${NUL}
+        || (lpad(to_hex(${numberInId(1, 9)}), 12, '0') || lpad(to_hex(${numberInId(10, 3)}), 4, '0'))::bytea || ${NUL} || holder.id as place offset 0
+    ) as located, lateral (
+      select bool_or(is_expired is not true) as is_pending,
+        jsonb_agg(jsonb_build_array(encode(job.key, 'base64'), job.version)) filter (where is_expired) as comparisons,
+        jsonb_agg(jsonb_build_object('kind', 'put', 'key', encode(job.key, 'base64'), 'value', encode(${WITHOUT_KEY}, 'base64')))
+          filter (where is_expired) as puts
+      from (select job.*, ${IS_EXPIRED} as is_expired from ${schema}.entry as job where job.key = any(array[${JOB_KEYS.join(', ')}]) offset 0) as job
+    ) as jobs
+    where jobs.is_pending is not true);
+end
+$function$;
+`

@@ -91,6 +91,9 @@ begin
               result := '{"error": "reused"}';
             end if;
           end;
+        elsif request->'uniqueKey' is not null then
+          request := dure.free_stale_key(request->'uniqueKey');
+          if request is null then result := '{}'; end if;
         end if;
 
         if result is null then
