@@ -44,6 +44,7 @@ import {
   stepOf,
   wakeAtOf,
 } from './storage/saga-rows.ts'
+import { unreadableRecord } from './storage/step-transitions.ts'
 import type { RunCall } from './storage/update-saga.ts'
 import { readUnreceived, type UnreceivedMessage } from './unreceived.ts'
 
@@ -357,11 +358,7 @@ export async function readSaga(
     try {
       steps.push([name, readStep(row, `the step ${name}`)])
     } catch (error) {
-      const message = errorText(error)
-      steps.push([
-        name,
-        { order: Number.MAX_SAFE_INTEGER, beganAt: 0, error: message, end: { failed: { message } } },
-      ])
+      steps.push([name, unreadableRecord(errorText(error))])
     }
   }
   steps.sort(([, left], [, right]) => left.order - right.order)

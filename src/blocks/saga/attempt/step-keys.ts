@@ -47,11 +47,11 @@ export class StepKeys implements KeyScope {
       : (record?.keyUsedAt ?? (isUnknown ? record?.beganAt : undefined))
   }
 
-  /** Adds `keyUsedAt` after an attempt that did not succeed. A handler that still runs may yet use its key. */
-  withUseTime(record: StepRecord): StepRecord {
+  /** The value for `StepRecord.keyUsedAt`, after an attempt that did not succeed. A handler that still runs may yet use its key. */
+  usedAtMs(): number | undefined {
     const isRunning = [...this.#journal.claimed.handlers].some(({ step }) => step === this.#name)
     const pendingAtMs = isRunning ? this.#context.runtime.clock.wallMs() : undefined
-    return { ...record, keyUsedAt: this.#earlierAtMs ?? this.#usedAtMs ?? pendingAtMs }
+    return this.#earlierAtMs ?? this.#usedAtMs ?? pendingAtMs
   }
 
   /** The value for `StepRecord.keyUses`. Undefined if there are too many. */

@@ -16,6 +16,18 @@ export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): 
   return schema === undefined ? (value as Value) : readBySchema(schema, value)
 }
 
+/**
+ * Calls `use` with a handler's return value: synchronously for a plain value, or once it resolves for a promise. An
+ * unconditional `await` would let other code mutate a plain value first.
+ */
+export function whenReturned<Result>(
+  returned: unknown,
+  use: (value: unknown) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  const isThenable = typeof (returned as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
+  return isThenable ? Promise.resolve(returned).then(use) : use(returned)
+}
+
 export const CAUSES_MAX = 5
 const stepFailures = new WeakMap<object, { readonly step: string; readonly failure: Failure }>()
 

@@ -2,6 +2,7 @@ import type { Inbox, Message } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { putReply, replyKey } from '../storage/replies.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { withMessageFrom } from '../storage/step-transitions.ts'
 
 /** A message that a step may receive. */
 export interface Delivery {
@@ -95,7 +96,7 @@ export class Mailbox {
     const more = isRefusal ? [putReply(replyKey(saga, id, replyTo), { refusal: record.error! })] : []
     if (typeof source === 'string') {
       if (!this.#provisional.delete(source)) return undefined
-      await this.#journal.write(step, { ...record, takenFrom: [...(record.takenFrom ?? []), source] }, more)
+      await this.#journal.write(step, withMessageFrom(record, source), more)
     } else if (!(await this.#journal.take(step, record, source, more))) return undefined
     if (record.received !== undefined) this.#provisional.add(step)
     return this.#journal.steps.get(step)

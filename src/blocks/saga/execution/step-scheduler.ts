@@ -19,6 +19,7 @@ import {
   type StepEnd,
   type StepRecord,
 } from '../storage/saga-rows.ts'
+import { asBegun, newRecord } from '../storage/step-transitions.ts'
 import { type Deadline, type EventTime, timerEventTime, type Waiter } from './agenda.ts'
 import { hasLost, isInRunningHandler, type PendingCall, withOuter } from './call-frame.ts'
 import type { ExecutionOptions, Mode, Residency } from './execution-options.ts'
@@ -361,19 +362,12 @@ export class StepScheduler {
     const isAdded = !this.stopPoint.isReached && !(call.isTurn && this.stopPoint.acceptsChanges)
     const inside = call.frame.handler?.step
     const locks = withOuter(call.frame.lock).map(({ name }) => name)
-    const record = {
-      ...fields,
-      ...(existing ?? {
-        order: this.#order++,
-        round: this.journal.run.round,
-        beganAt: this.nowMs(),
-        ...(isAdded && { isAdded }),
-        ...(inside && { inside }),
-        ...(locks.length > 0 && { locks }),
-      }),
-      // Children and jobs have no deadline, even if they replace a step that was waiting for its retry.
-      ...((fields.child ?? fields.jobs) && { untilMs: fields.untilMs! }),
-    }
+    const { round } = this.journal.run
+    const record = asBegun(
+      existing ??
+        newRecord({ order: this.#order++, round, beganAt: this.nowMs() }, { isAdded, inside, locks }),
+      fields,
+    )
     if (this.isDryRun) return record
     await this.mayBegin(call)
     if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {

@@ -1,6 +1,7 @@
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { withRank } from '../storage/step-transitions.ts'
 import {
   Agenda,
   type Event,
@@ -163,11 +164,8 @@ export class Timeline {
     const rank =
       held !== undefined && (held < ranks.last || held >= rankOf(record)) ? held : ranks.next(rankOf(record))
     this.#places.set(call, { rank, order: 0, record, isHandler })
-    return {
-      ...record,
-      ...(rank !== rankOf(record) && { rank }),
-      ...(this.#pendingCalls > 1 && { isConcurrent: true }),
-    }
+    const isConcurrent = this.#pendingCalls > 1
+    return withRank(record, { rank: rank === rankOf(record) ? undefined : rank, isConcurrent })
   }
 
   /** Gives up the place of a call that has no outcome after all. */

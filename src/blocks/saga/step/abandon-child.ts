@@ -1,6 +1,7 @@
 import { findChild, hasChildEnded } from '../attempt/find-child.ts'
 import type { PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
+import { withChildAbandoned } from '../storage/step-transitions.ts'
 import { stopSaga } from '../storage/stop-run.ts'
 import { cancelSaga } from '../storage/update-saga.ts'
 
@@ -30,5 +31,5 @@ async function abandon(scheduler: StepScheduler, call: PendingCall): Promise<voi
     return exists
   }
   if (await journal.withRetries(apply))
-    await journal.write(step, { ...journal.steps.get(step)!, isAbandoned: true })
+    await journal.write(step, withChildAbandoned(journal.steps.get(step)!))
 }

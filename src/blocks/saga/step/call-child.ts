@@ -11,6 +11,7 @@ import type { ChildOptions } from '../steps.ts'
 import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { withChild } from '../storage/step-transitions.ts'
 import { abandonChild } from './abandon-child.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkChild, compensationOf } from './check-steps.ts'
@@ -98,16 +99,16 @@ async function startChild(
     )
     if (exists || hasChildEnded(journal, step)) return scheduler.begin(call, existing, fields)
     await scheduler.write(call, () =>
-      journal.write(step, { ...existing!, child: { ...earlier, saga: kind.name } }),
+      journal.write(step, withChild(existing!, { ...earlier, saga: kind.name })),
     )
   }
   let record = existing
   for (let found = existing && (await find()); ; found = await find()) {
     const child = { saga: kind.name, id: found?.id ?? childId(parent) }
     const hasStarted = found !== undefined && (found.exists || hasChildEnded(journal, step))
-    if (hasStarted) return { ...(await scheduler.begin(call, record, fields)), child }
+    if (hasStarted) return withChild(await scheduler.begin(call, record, fields), child)
     if (created.status === 'rejected') throw created.reason
-    record = { ...(await scheduler.begin(call, record, { ...fields, child })), child }
+    record = withChild(await scheduler.begin(call, record, { ...fields, child }), child)
     const start = withFirstInbox(
       startOf(kind.name, child.id, created.value.run, created.value.input),
       kind.name,

@@ -42,6 +42,7 @@ import {
 } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
 import { DATA_BYTES_MAX, type JobsRecord, NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { asEnded, type Receipt, withJobs } from '../storage/step-transitions.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { compensationOf } from './check-steps.ts'
 import { resultsOf, resultsToUndo } from './job-results.ts'
@@ -243,12 +244,8 @@ async function addJobs(
     ? await withStore(scheduler, () => earlierOutcomes(scheduler, name, jobs))
     : []
   if (Object.keys(succeeded).length === jobs.count) {
-    const ended = {
-      jobs: { ...jobs, added: jobs.count, outcomes: 'rows' as const },
-      end: {},
-      endedAt: scheduler.nowMs(),
-    }
-    record = { ...record, ...ended }
+    record = withJobs(record, { ...jobs, added: jobs.count, outcomes: 'rows' })
+    record = asEnded(record, { end: {}, endedAt: scheduler.nowMs() })
     await scheduler.end(call, record)
     return record
   }
@@ -266,7 +263,7 @@ async function addJobs(
     const operations = withoutRepeats(batch.flatMap((job) => job.operations))
     if (jobs.added === 0) operations.push(...openFanOut(scheduler, name, jobs, succeeded))
     jobs = { ...jobs, added: left[0]?.index ?? jobs.count }
-    record = { ...record, jobs }
+    record = withJobs(record, jobs)
     await scheduler.write(call, () => journal.write(name, record, operations))
   }
   return record
@@ -342,11 +339,7 @@ function openFanOut(
  * Computes the outcome of a `steps.jobs` step from the outcomes of its jobs. If the step fails because one job has
  * failed, the unfinished jobs are cancelled first.
  */
-async function conclude(
-  scheduler: StepScheduler,
-  source: JobSource,
-  jobs: JobsRecord,
-): Promise<Pick<StepRecord, 'end' | 'jobs'>> {
+async function conclude(scheduler: StepScheduler, source: JobSource, jobs: JobsRecord): Promise<Receipt> {
   const { store } = scheduler.context
   const fanOut = fanOutOf(scheduler, jobs)
   const failed = (await readState(store, fanOut))?.state.failed

@@ -9,6 +9,7 @@ import type { MessagesOptions, SagaMessage } from '../steps.ts'
 import { encodeResult } from '../storage/journal.ts'
 import { putReply, replyKey } from '../storage/replies.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { asEnded, withMessageDropped } from '../storage/step-transitions.ts'
 import { logDropped, replyStepOf, type Turn } from '../storage/taken-messages.ts'
 import { checkMessages } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
@@ -127,7 +128,7 @@ async function skipUnlisted(
   await scheduler.write(call, async () => {
     if (replyTo !== undefined && !journal.steps.has(replyStepOf(step)))
       await refuseQuestion(scheduler, replyTo, 'it took the message, and its code no longer lists that name')
-    await journal.write(step, { ...record, isDropped: true })
+    await journal.write(step, withMessageDropped(record))
   })
   const dropped = [{ step, record, message: { name } }]
   logDropped(context, journal.claimed, dropped, (message) => `skips ${message} that its loop no longer lists`)
@@ -153,12 +154,8 @@ function reply(scheduler: StepScheduler, name: string, replyTo: string, result: 
     await scheduler.write(call, () => scheduler.reports.store())
     const { saga, id } = scheduler.journal.claimed
     const nowMs = scheduler.nowMs()
-    const ended = {
-      ...record,
-      end: {},
-      endedAt: nowMs,
-      occurredAt: scheduler.timelines.of(call).clockMs || nowMs,
-    }
+    const occurredAt = scheduler.timelines.of(call).clockMs || nowMs
+    const ended = asEnded(record, { end: {}, endedAt: nowMs, occurredAt })
     await scheduler.end(call, ended, [putReply(replyKey(saga, id, replyTo), { reply: result })])
   })
 }

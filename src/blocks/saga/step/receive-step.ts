@@ -7,7 +7,8 @@ import type { Delivery } from '../execution/mailbox.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { ReceiveOptions } from '../steps.ts'
 import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
-import { NEVER, type StepEnd, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
+import { NEVER, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { asEnded, asReceived, type Receipt, withoutWait, withRefusal } from '../storage/step-transitions.ts'
 import { checkReceive } from './check-steps.ts'
 
 /** Implements `steps.receive`. */
@@ -47,7 +48,7 @@ export function receiveStep<Message>(
 interface Wanted {
   readonly names: readonly string[]
   /** Converts a message to fields of the record. If it throws, the message is marked as refused and the wait continues. */
-  readonly read: (delivery: Delivery) => Promise<Partial<StepRecord>>
+  readonly read: (delivery: Delivery) => Promise<Receipt>
   /** Only a step with a schema for a message is offered one that was refused before. */
   readonly hasSchema?: (name: string) => boolean
   /** The step's outcome if no message is sent in time. By default it fails. */
@@ -87,13 +88,8 @@ export async function awaitMessage(
         message: `no message was sent to the step ${name} before its deadline`,
         code: 'not-acquired',
       }
-      const ended = {
-        ...record,
-        end: ifLate ?? { failed },
-        endedAt: scheduler.nowMs(),
-        occurredAt: record.untilMs,
-      }
-      const late = scheduler.timelines.of(call).ranked(call, ended)
+      const ending = { end: ifLate ?? { failed }, endedAt: scheduler.nowMs(), occurredAt: record.untilMs }
+      const late = scheduler.timelines.of(call).ranked(call, asEnded(record, ending))
       // Store the timeout only if the inbox is unchanged, because a message that was sent in time may have just
       // arrived.
       if (await scheduler.write(call, () => scheduler.journal.take(name, late, undefined))) record = late
@@ -111,17 +107,12 @@ async function take(
   call: PendingCall,
   record: StepRecord,
   delivery: Delivery,
-  read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+  read: Wanted['read'],
   refused: Set<string>,
 ): Promise<StepRecord | undefined> {
   const { name } = call
   const next = await read(delivery).then(
-    (fields): StepRecord => ({
-      ...record,
-      ...fields,
-      endedAt: scheduler.nowMs(),
-      occurredAt: delivery.sentAtMs,
-    }),
+    (receipt) => asReceived(record, receipt, { endedAt: scheduler.nowMs(), occurredAt: delivery.sentAtMs }),
     async (err: unknown): Promise<StepRecord | undefined> => {
       refused.add(contentOf(delivery))
       if (delivery.replyTo === undefined) scheduler.mailbox.refused(delivery)
@@ -132,7 +123,7 @@ async function take(
         { event: 'message-refused', where, step: name, err },
         `${where}: step ${name}: ${error}`,
       )
-      return { ...record, error }
+      return withRefusal(record, error)
     },
   )
   return next && scheduler.mailbox.take(name, scheduler.timelines.of(call).ranked(call, next), delivery)

@@ -1,6 +1,7 @@
 import { hasLost, isRacing, lostBranch, type PendingCall } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
-import { NEVER, type StepRecord, withoutWait } from '../storage/saga-rows.ts'
+import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
+import { asEnded, withoutWait } from '../storage/step-transitions.ts'
 
 /**
  * Implements `steps.sleep` and `steps.sleepUntil`. `plan` validates the arguments, and is called only if the journal
@@ -26,7 +27,7 @@ export async function sleepStep(
   await scheduler.until(call, record, 'timer')
   // A run that has waited in memory needs its slot back first, or it would start deadlines while its steps cannot begin.
   await scheduler.mayBegin(call)
-  const ended: StepRecord = timeline.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
+  const ended = timeline.ranked(call, asEnded(record, { end: {}, endedAt: record.untilMs! }))
   // If nothing else was pending and its due time gives its rank, a replay needs no record of the end. That saves a commit.
   // After a report it needs one: otherwise it would seem to be over here, and store that report in place of later ones.
   if (ended.isConcurrent || ended.rank !== undefined || scheduler.reports.hasAny)

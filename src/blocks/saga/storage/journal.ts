@@ -37,6 +37,7 @@ import {
   type StepRecord,
   stepOf,
 } from './saga-rows.ts'
+import { withoutEnd } from './step-transitions.ts'
 import { requestedStop, stoppedRows, stoppedState } from './stop-request.ts'
 import { withKeyTargets } from './used-id.ts'
 import { WriteChain } from './write-chain.ts'
@@ -162,7 +163,7 @@ export class Journal {
   /** Returns a copy for a replay that writes nothing, in which these steps have not ended. */
   withOpenSteps(orders: readonly number[]): Journal {
     const open = new Set(orders)
-    return this.withSteps((record) => (open.has(record.order) ? { ...record, end: undefined } : record))
+    return this.withSteps((record) => (open.has(record.order) ? withoutEnd(record) : record))
   }
 
   /** A copy with changed records, for a replay that writes nothing. */

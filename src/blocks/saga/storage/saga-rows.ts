@@ -184,8 +184,13 @@ export interface Parent {
   readonly round?: number | undefined
 }
 
-/** The journal entry of a step. */
-export interface StepRecord {
+/** A spread loses the private member, so the compiler rejects a record that no transition has made. */
+declare class Sealed {
+  private readonly isSealed: true
+}
+
+/** The journal entry of a step. `step-transitions.ts` has its states, and every function that changes it. */
+export interface StepRecord extends Sealed {
   /** The sequence number. Steps are compensated in descending order. */
   readonly order: number
   /** For a race: the lowest `order` in its branches. */
@@ -481,6 +486,3 @@ const isObject = (value: unknown): boolean =>
 /** Whether this is an added step without a result, which a replay must skip once its own compensation has run. */
 export const blocksCompensation = ({ isAdded, kind, undo, end }: Partial<StepRecord> = {}): boolean =>
   isAdded === true && kind !== 'sleep' && undo !== 'asked' && (end === undefined || 'failed' in end)
-
-/** The record of an unfinished step whose name new code uses for another kind of wait. */
-export const withoutWait = ({ untilMs, kind, failures, retrying, ...rest }: StepRecord): StepRecord => rest

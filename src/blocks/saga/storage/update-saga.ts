@@ -24,8 +24,8 @@ import {
   readRun,
   readStep,
   rowKey,
-  type StepRecord,
 } from './saga-rows.ts'
+import { asSkipped, asUndone } from './step-transitions.ts'
 import { requestedStop, stopKey } from './stop-request.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
@@ -275,12 +275,8 @@ export async function skipStep(
       refuseArgument(`the step ${step} of ${saga}/${id} was not skipped`, describeCleanup(repair.cleanup))
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
-    // Also set `untilMs` to now. Workers of earlier Dure versions ignore `end` on a sleep step, and sleep until
-    // `untilMs`. A message loop recognizes a skipped turn by that, and by the absence of `occurredAt`.
-    const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
-    const next: StepRecord = isUndoing
-      ? { ...record, undo: 'done' }
-      : { ...record, ...ended, rank: undefined, isConfirmed: undefined }
+    const end = result === undefined ? {} : { result }
+    const next = isUndoing ? asUndone(record) : asSkipped(record, { end, endedAt: nowMs })
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
     return [{ run: resumed(context, run)?.run ?? run, more: [put] }, true]
   })

@@ -35,6 +35,7 @@ import type {
 } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, isAnswer, NEVER, type RunRecord, rootOf, type StepRecord } from '../storage/saga-rows.ts'
+import { withKeyUsedAt } from '../storage/step-transitions.ts'
 import { warnOfEarlyEnd } from './warn-of-early-end.ts'
 
 const METHODS = [
@@ -273,7 +274,7 @@ export class Execution implements SagaSteps {
     for (const [name, record] of aborted) {
       const stored = journal.steps.get(name)
       if (stored === undefined || stored.keyUsedAt !== record.keyUsedAt)
-        await journal.write(name, { ...(stored ?? record), keyUsedAt: record.keyUsedAt })
+        await journal.write(name, withKeyUsedAt(stored ?? record, record.keyUsedAt))
     }
   }
 

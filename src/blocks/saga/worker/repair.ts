@@ -8,11 +8,18 @@ import {
   hasFailed,
   isRepeated,
   type JobsRecord,
-  NEVER,
   nextOrderOf,
   rootOf,
   type StepRecord,
 } from '../storage/saga-rows.ts'
+import {
+  asEnded,
+  asFailedAgain,
+  asReopened,
+  asRetryingJobs,
+  withJobs,
+  withMessageConsumed,
+} from '../storage/step-transitions.ts'
 import { lookUpJobs } from '../storage/unreported-jobs.ts'
 
 /**
@@ -31,33 +38,20 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
     return root.end === undefined || isRetried(root)
   }
   for (const [name, record] of [...steps].sort(([, left], [, right]) => right.order - left.order)) {
-    const { order, beganAt, undo, inside, locks, round, child, jobs, takenFrom = [] } = record
+    const { jobs, takenFrom = [] } = record
     if (isRepeated(journal, record)) {
       // A message that this step took over from a losing branch stays consumed.
       for (const source of takenFrom)
-        if (steps.has(source))
-          await journal.write(source, { ...steps.get(source)!, received: undefined, isDropped: true })
+        if (steps.has(source)) await journal.write(source, withMessageConsumed(steps.get(source)!))
       if (jobs !== undefined) await discardDeadJobs(context, jobs)
       await journal.remove(name)
       if (jobs !== undefined) await closeFanOut(context.store, fanOutId(claimed, jobs), false)
     } else if (isReopened(record)) {
-      // A failed attempt may have had its effect, so the step keeps its key. A failed child was compensated.
-      const open = {
-        order,
-        isAdded: record.isAdded,
-        beganAt,
-        inside,
-        locks,
-        keyUsedAt: record.keyUsedAt,
-        earlier: record.isCutShort ? record.end : record.earlier,
-        // In a race, the retry is an event of its own, so the events of other branches since the failure come first.
-        ...(run.repair?.isInRace &&
-          record.failures && { failures: 0, untilMs: Math.ceil(context.runtime.clock.wallMs()) }),
-        ...(child ? { round: (round ?? 0) + 1 } : { round, ...(undo && { undo }) }),
-      }
-      const fields = jobs === undefined ? {} : await reopenJobs(context, journal, record, jobs)
-      if (fields === undefined) return name
-      await journal.write(name, { ...open, ...fields })
+      // In a race, the retry is an event of its own, so the events of other branches since the failure come first.
+      const open = asReopened(record, run.repair?.isInRace && Math.ceil(context.runtime.clock.wallMs()))
+      const next = jobs === undefined ? open : await reopenJobs(context, journal, { record, open, jobs })
+      if (next === undefined) return name
+      await journal.write(name, next)
     }
   }
   const reported = new Set(journal.inbox.messages.map(({ name }) => name))
@@ -88,21 +82,23 @@ function frontierBefore({ run, steps }: Journal, failed: ReadonlySet<number>): F
   }
 }
 
-/** Returns the fields with which a step adds its unsuccessful jobs again, or undefined while one may still succeed. */
+/** Returns the record with which a step adds its unsuccessful jobs again, or undefined while one may still succeed. */
 async function reopenJobs(
   context: BlockContext,
   { run, claimed }: Journal,
-  record: StepRecord,
-  jobs: JobsRecord,
-): Promise<Partial<StepRecord> | undefined> {
+  {
+    record,
+    open,
+    jobs,
+  }: { readonly record: StepRecord; readonly open: StepRecord; readonly jobs: JobsRecord },
+): Promise<StepRecord | undefined> {
   const fanOut = fanOutId(claimed, jobs)
   const { store, runtime } = context
-  const { count, retries = 0 } = jobs
   const found = await readState(store, fanOut)
-  if (found !== undefined && found.state.collectedCount < count) return undefined
+  if (found !== undefined && found.state.collectedCount < jobs.count) return undefined
   // A job that an automatic retry must not repeat may have failed after its step did. The step then stays failed.
   const failed = found?.state.failed
-  if (run.holds !== undefined && failed?.isFinal) return { ...record, end: { failed } }
+  if (run.holds !== undefined && failed?.isFinal) return asFailedAgain(open, record, failed)
   // The dead letters go first, so that none is replayed between the lookup and the job's return to the queue.
   await discardDeadJobs(context, jobs)
   const known = await storedOutcomes(store, fanOut)
@@ -113,7 +109,6 @@ async function reopenJobs(
     else await store.commit({ operations: [putOutcomes(fanOut, [[index, end]])] })
   }
   await closeFanOut(store, fanOut, true)
-  return hasFailures
-    ? { jobs: { ...jobs, added: 0, retries: retries + 1 }, untilMs: NEVER }
-    : { jobs: { ...jobs, outcomes: 'rows' }, end: {}, endedAt: runtime.clock.wallMs() }
+  if (hasFailures) return asRetryingJobs(open, jobs)
+  return asEnded(withJobs(open, { ...jobs, outcomes: 'rows' }), { end: {}, endedAt: runtime.clock.wallMs() })
 }

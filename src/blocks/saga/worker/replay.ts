@@ -1,8 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { type BlockContext, type BlockRuntime, pause } from '../../core/block-context.ts'
 import { stepsToCompensate } from '../attempt/compensation.ts'
-import { whenReturned } from '../attempt/step-attempt.ts'
-import { encodeReturned } from '../attempt/step-result.ts'
+import { encodeReturned, whenReturned } from '../attempt/step-result.ts'
 import { UndoOn } from '../attempt/undo-on.ts'
 import type { CompensationMode, ExecutionOptions } from '../execution/execution-options.ts'
 import type { Outcome } from '../execution/in-flight.ts'
@@ -10,6 +9,7 @@ import { originOf } from '../execution/replay-failure.ts'
 import type { SagaSteps } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { blocksCompensation, readRecord } from '../storage/saga-rows.ts'
+import { withoutEarlier } from '../storage/step-transitions.ts'
 import { Execution } from './execution.ts'
 import type { SagaCode } from './saga-definition.ts'
 
@@ -102,8 +102,7 @@ export async function findCompensations(
   const compensations = new Map(actual.compensations)
   // The repetition itself is compensated like any step that has not returned.
   const repeated = needed.filter((name) => journal.steps.get(name)!.earlier)
-  const withoutEarlier = journal.withSteps((record) => ({ ...record, earlier: undefined }))
-  const third = await replayCompensations(replayer, withoutEarlier, { needed: repeated })
+  const third = await replayCompensations(replayer, journal.withSteps(withoutEarlier), { needed: repeated })
   for (const name of needed) {
     const undo = second.compensations.get(name)
     const ofRepetition = third.compensations.get(name) ?? actual.compensations.get(name)

@@ -1,0 +1,313 @@
+/**
+ * One attempt of a step's handler, in the order in which it happens. The helpers are synchronous on purpose: another
+ * `await` on this path would change the order in which parallel steps end.
+ */
+import { unreachable } from '../../../foundation/assert.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { callAround } from '../../core/around.ts'
+import { unwatchedSignal } from '../../core/claim/claim.ts'
+import {
+  CRASHES_MAX,
+  DEFAULT_ATTEMPTS,
+  type FailureAction,
+  FailurePolicy,
+} from '../../core/failure-policy.ts'
+import { logOf } from '../../core/monitor.ts'
+import { awaitTurn } from '../../queue/claim/suspects.ts'
+import {
+  callHandler,
+  describeCall,
+  failureOf,
+  logAfterConfirmation,
+  logRetry,
+  stepSpan,
+  TIMEOUT_MS,
+} from '../attempt/call-handler.ts'
+import { StepConfirmation } from '../attempt/step-confirmation.ts'
+import { StepKeys } from '../attempt/step-keys.ts'
+import { decode, warnIfTypeChanges, whenReturned } from '../attempt/step-result.ts'
+import { hasLost, type PendingCall } from '../execution/call-frame.ts'
+import type { StepScheduler } from '../execution/step-scheduler.ts'
+import type { Step, StepOptions } from '../steps.ts'
+import { LOSS_CAUSES } from '../storage/claimed-saga.ts'
+import { keptOf } from '../storage/derived-ids.ts'
+import { encodeResult } from '../storage/journal.ts'
+import type { Failure, StepEnd, StepRecord } from '../storage/saga-rows.ts'
+import {
+  asAttempted,
+  asAttempting,
+  asBackingOff,
+  asConfirmed,
+  asConfirmedInTransaction,
+  asCutShort,
+  asFailed,
+  asReturned,
+  asUnranked,
+  withKeyUsedAt,
+} from '../storage/step-transitions.ts'
+
+interface AttemptOptions {
+  readonly run: (step: Step) => unknown
+  readonly options: StepOptions
+  /** Whether `run` is Dure's own code, which `around` does not wrap. */
+  readonly isInternal: boolean
+  /** Whether the journal shows that no attempt has begun before this one. */
+  readonly isFirst: boolean
+}
+
+interface Attempt extends AttemptOptions {
+  readonly scheduler: StepScheduler
+  readonly call: PendingCall
+  readonly record: StepRecord
+  readonly keys: StepKeys
+  /** The number of the attempt, starting at 1. */
+  readonly number: number
+  /** The run, for log entries. */
+  readonly where: string
+  /** Whether the attempt stands for one during which the worker died. */
+  readonly wasLost: boolean
+}
+
+/** What a handler returned, as the journal stores it, or the error that prevents storing it. */
+type Returned = { readonly result?: unknown } | { readonly unstorable: unknown }
+
+/** Runs one attempt, stores its outcome, and returns the step's record. An interrupted attempt leaves it unchanged. */
+export async function attemptAndStore(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  before: StepRecord,
+  given: AttemptOptions,
+): Promise<StepRecord> {
+  const { context, journal } = scheduler
+  const { claimed } = journal
+  const { name, frame } = call
+  const { attempts = DEFAULT_ATTEMPTS } = given.options
+  const timeline = scheduler.timelines.of(call)
+  const { lagMs } = scheduler.lagOf(call)
+  // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
+  // that loses the claim counts as failed.
+  const isSuspect = claimed.isRecovered || before.isAttempting !== undefined
+  const wasLost = claimed.isRecovered && before.isAttempting === true
+  const attempt: Attempt = {
+    ...given,
+    ...(wasLost && { run: throwLost, isInternal: true }),
+    scheduler,
+    call,
+    record: asAttempted(before, { lagMs, isSuspect }),
+    keys: new StepKeys(context, journal, name, 'step'),
+    number: (before.failures ?? 0) + 1,
+    where: `saga ${claimed.saga}/${claimed.id}`,
+    wasLost,
+  }
+  call.isRunning = true
+  try {
+    using _tie = frame.lock && claimed.tieToLock(frame.lock.claim!.signal)
+    // Another crash would fail this step, so it runs apart from other suspects. After two, the whole saga does.
+    const isAtRisk =
+      claimed.losses === 1 && !wasLost && frame.handler === undefined && attempt.number >= attempts
+    using _turn = isAtRisk ? await awaitTurn(context.runtime, claimed, claimed.signal) : undefined
+    if (isSuspect && !wasLost) await scheduler.write(call, () => journal.write(name, asAttempting(before)))
+    const attempted = await timeline.whileRunning(lagMs ?? 0, () => attemptStep(attempt))
+    if (attempted === undefined) {
+      scheduler.aborted.set(name, withKeyUsedAt(before, attempt.keys.usedAtMs()))
+      scheduler.hasAbortedOnlyAttempt ||= attempts === 1
+      return before
+    }
+    const next =
+      attempted.end === undefined || timeline.isNext(call, attempted)
+        ? timeline.ranked(call, attempted, { isHandler: true })
+        : asUnranked(attempted)
+    await timeline.whileWriting(() => journal.write(name, next))
+    if (scheduler.mode.kind === 'stepwise') scheduler.inFlight.stop()
+    return next
+  } finally {
+    call.isRunning = false
+    scheduler.calls.locks.releaseAbandoned()
+  }
+}
+
+function throwLost(): never {
+  throw new DureError('lease-lost', `its worker lost the claim during the attempt. ${LOSS_CAUSES}`, {
+    outcome: 'unknown',
+  })
+}
+
+/** Calls the handler, and returns the record of its outcome. Returns undefined if the attempt was interrupted, and so does not count. */
+async function attemptStep(attempt: Attempt): Promise<StepRecord | undefined> {
+  const { scheduler, call, record, keys, options, where } = attempt
+  const { context, journal } = scheduler
+  const { claimed } = journal
+  const { name } = call
+  const { timeoutMs = TIMEOUT_MS } = options
+  const { signal } = scheduler.inFlight
+  const kept = keptOf(journal, 'ends', name)
+  if (kept !== undefined) return asConfirmed(record, { end: kept, endedAt: scheduler.nowMs() })
+  const confirmation = new StepConfirmation(journal, name, (result) => {
+    const end = { result: encodeResult(result, `the result of the step ${name}`) }
+    return asConfirmedInTransaction(record, { end, endedAt: scheduler.nowMs() })
+  })
+  const { step, handler, ending } = await callHandler(context, claimed, handlerOf(attempt), {
+    keys,
+    confirmation,
+    attempt: attempt.number,
+    timeoutMs,
+    signal,
+    stopsFor: (reason) => record.earlier === undefined || stopsRepetition(attempt, reason),
+    outer: call.frame.handler?.signal,
+    span: stepSpan('step', claimed.saga, claimed.id, name),
+    trace: journal.run.trace,
+  })
+  let confirmed: StepEnd | undefined
+  const lookUp = async (): Promise<true | undefined> =>
+    (confirmed = (await confirmation.fence(record)).end) && true
+  const outcome = await handler.conclude(ending, lookUp, confirmation.isRequested)
+  switch (outcome.kind) {
+    case 'finished': {
+      const next = afterReturn(attempt, outcome.result, confirmed)
+      // A retry of the run does not return to a branch that has lost its race.
+      if (!handler.hasEndedAfterAbort || hasLost(call.frame.branch)) return next
+      if (options.attempts !== 1) return withKeyUsedAt(asCutShort(next), keys.usedAtMs())
+      logOf(context).warn(
+        { event: 'returned-after-abort', where, step: name },
+        `${where}: the step ${name} returned after its signal had aborted. With attempts: 1 it is never repeated, so its result stands. To stop early, call signal.throwIfAborted()`,
+      )
+      return next
+    }
+    case 'confirmed':
+      if ('result' in ending) return afterReturn(attempt, ending.result, confirmed)
+      logAfterConfirmation(context, claimed, name, ending.error)
+      return asConfirmed(record, { end: confirmed!, endedAt: scheduler.nowMs() })
+    case 'failed': {
+      claimed.signal.throwIfAborted()
+      if (signal.aborted) return undefined
+      const policy = new FailurePolicy(context, { kind: 'step', where }, options)
+      const requested = await policy.requestedAction(outcome.error, step)
+      return afterFailure(attempt, outcome.error, policy, requested)
+    }
+    case 'stopped-early':
+      handler.logStoppedEarly(`the step ${name}`, { step: name })
+      throw claimed.signal.reason
+    case 'cancelled':
+    case 'released':
+      throw outcome.error
+    default:
+      return unreachable(outcome)
+  }
+}
+
+/**
+ * Whether the repetition of a step that was cut short is aborted too. No failure aborts it, or each retry of a long outage
+ * would repeat it. Nor does a cancellation that will call its undo, which cannot choose between two partial results.
+ */
+const stopsRepetition = ({ scheduler, record }: Attempt, reason: unknown): boolean =>
+  reason === (record.undo === undefined ? scheduler.cancellation : scheduler.journal.stopSignal.reason)
+
+/** Wraps the application's handler in `around`, and in an async context in which the steps that it calls count as nested. */
+function handlerOf(attempt: Attempt): (step: Step) => Promise<Returned> {
+  const { scheduler, call, run, isInternal } = attempt
+  const { context, journal, calls } = scheduler
+  const { claimed } = journal
+  return (step) => {
+    const handle = (expose?: (value: unknown) => void): Returned | Promise<Returned> =>
+      whenReturned(run(step), (value) => {
+        expose?.(value)
+        return encode(attempt, value)
+      })
+    const wrapped = (): Returned | Promise<Returned> =>
+      callAround(context, describeCall('step', journal, call.name, attempt.number), {
+        run: handle,
+        claims: [step],
+      })
+    const handler = { step: call.name, isCompensation: false, signal: unwatchedSignal(step), claimed }
+    claimed.handlers.add(handler)
+    return calls
+      .runHandler(handler, isInternal ? handle : wrapped)
+      .finally(() => claimed.handlers.delete(handler))
+  }
+}
+
+async function encode({ scheduler, call, options }: Attempt, returned: unknown): Promise<Returned> {
+  const { context, journal } = scheduler
+  try {
+    const result = encodeResult(returned, `the result of the step ${call.name}`)
+    const decoded = options.schema === undefined ? result : await decode(result, options.schema)
+    warnIfTypeChanges(context, { saga: journal.claimed.saga, step: call.name, returned, decoded })
+    return result === undefined ? {} : { result }
+  } catch (unstorable) {
+    return { unstorable }
+  }
+}
+
+/** A value that cannot be stored fails the step without a retry. The handler may have had its effect, so the step is still compensated. */
+function afterReturn(attempt: Attempt, returned: Returned, confirmed: StepEnd | undefined): StepRecord {
+  const { scheduler, call, record, keys, where } = attempt
+  const isLate = confirmed && !('result' in confirmed) && ('unstorable' in returned || 'result' in returned)
+  if (isLate)
+    logOf(scheduler.context).warnOnce(
+      { event: 'result-not-confirmed', where, step: call.name },
+      `${where}: the step ${call.name} returned a result after tx.confirm(step), and a crash between the two would lose it: use tx.confirm(step, { result })`,
+      `result-not-confirmed saga ${scheduler.journal.claimed.saga}`,
+    )
+  let end: StepEnd
+  if ('unstorable' in returned)
+    end = confirmed ?? { failed: logFailure(attempt, returned.unstorable, { isFinal: true }) }
+  else end = isLate ? returned : (confirmed ?? returned)
+  const next = asReturned(record, {
+    end,
+    endedAt: scheduler.nowMs(),
+    keyUses: attempt.isFirst ? keys.uses : undefined,
+    hasConfirmation: confirmed && true,
+  })
+  return 'failed' in end ? withKeyUsedAt(next, keys.usedAtMs()) : next
+}
+
+/** Decides between a retry and a permanent failure. `requested` is what the step's `onError` has asked for. */
+function afterFailure(
+  attempt: Attempt,
+  error: unknown,
+  policy: FailurePolicy<Step>,
+  requested: FailureAction,
+): StepRecord {
+  const { scheduler, call, record, keys, options, number } = attempt
+  const { context, journal } = scheduler
+  const listedAs = scheduler.undoOn?.match(error, journal.steps)
+  const { retriedAt } = journal.run
+  const before = record.retrying?.retriedAt === retriedAt ? record.retrying : undefined
+  const crashes = (before?.crashes ?? 0) + Number(attempt.wasLost)
+  const isCrashLoop = options.attempts === undefined && crashes >= CRASHES_MAX
+  const action = isCrashLoop || (listedAs !== undefined && requested === 'retry') ? 'fail' : requested
+  const decision = policy.decide(action, { counted: number, failedAt: before?.sinceMs })
+  const counted = { keyUsedAt: keys.usedAtMs(), failures: decision.counts.counted }
+  if (decision.action !== 'retry') {
+    const retryAt =
+      typeof requested === 'object' && 'retryInMs' in requested
+        ? scheduler.nowMs() + requested.retryInMs
+        : undefined
+    const isGivenUp = isCrashLoop || ('isOutOfTime' in decision && decision.isOutOfTime)
+    const isFinal = requested === 'fail' || policy.attempts === 1 || isGivenUp || undefined
+    const failure = logFailure(attempt, error, { listedAs, isFinal, retryAt })
+    return asFailed(record, { ...counted, failure }, scheduler.nowMs())
+  }
+  const failure = failureOf(context, error)
+  if (!decision.isSnoozed)
+    logRetry(context, journal.claimed, { what: 'step', name: call.name, attempt: number, error })
+  const untilMs = Math.ceil(scheduler.nowMs() + decision.delayMs)
+  const sinceMs = decision.counts.failedAt
+  const isTimed = options.retryForMs !== undefined && sinceMs !== undefined
+  const retrying = isTimed ? { sinceMs, retriedAt, crashes } : undefined
+  return asBackingOff(record, { ...counted, failure }, { untilMs, retrying })
+}
+
+/** Logs a permanent failure, and returns it as it is stored. */
+function logFailure(
+  { scheduler: { context }, call, number, where }: Attempt,
+  err: unknown,
+  kind: Pick<Failure, 'isFinal' | 'listedAs' | 'retryAt'>,
+): Failure {
+  const failure = { ...failureOf(context, err), ...kind }
+  logOf(context).warn(
+    { event: 'step-failed', where, step: call.name, attempt: number, err },
+    `${where}: the step ${call.name} failed permanently on attempt ${number}: ${failure.message}`,
+  )
+  return failure
+}
