@@ -77,13 +77,13 @@ function moved(contender: RingContender, names: readonly string[], ids: readonly
 
 function format(found: readonly Measured[]): string {
   const oursOf = (nodes: number): number =>
-    found.find((each) => each.ring === 'Dure' && each.nodes === nodes)!.lookupsPerSecond
+    found.find((each) => each.ring === 'Dure ring' && each.nodes === nodes)!.lookupsPerSecond
   return formatTable(
     [
       { title: 'nodes', align: 'right' },
       { title: 'ring', align: 'left' },
       { title: 'look-ups/s', align: 'right' },
-      { title: "Dure's rate", align: 'right' },
+      { title: "Dure ring's rate", align: 'right' },
       { title: 'goal', align: 'right' },
       { title: 'fullest node', align: 'right' },
       { title: 'emptiest node', align: 'right' },
@@ -93,7 +93,7 @@ function format(found: readonly Measured[]): string {
       String(nodes),
       ring,
       formatNumber(rate),
-      ring === 'Dure' ? '' : `${formatNumber(oursOf(nodes) / rate)} ×`,
+      ring === 'Dure ring' ? '' : `${formatNumber(oursOf(nodes) / rate)} ×`,
       GOALS[ring] === undefined ? '' : `${GOALS[ring]} ×`,
       `${formatNumber(each.mostOverMean)} × mean`,
       `${formatNumber(each.leastOverMean)} × mean`,

@@ -7,6 +7,7 @@
  * shards.nodeFor('user-7')
  * ```
  */
+export { type HashRingOptions, hashRing } from '../protocols/placement/hash-ring.ts'
 export type { RingNode } from '../protocols/placement/nodes.ts'
 export type { PlacedId } from '../protocols/placement/placement.ts'
 export { type Move, type Ring, ring } from '../protocols/placement/ring.ts'

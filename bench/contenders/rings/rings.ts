@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { ring } from '../../../src/entries/placement.ts'
+import { hashRing, ring } from '../../../src/entries/placement.ts'
 
 /** A ring of nodes as the benchmark uses it. */
 export interface RingContender {
@@ -20,13 +20,13 @@ interface ConsistentHash {
 const load = createRequire(import.meta.url)
 
 export const ringContenders: readonly RingContender[] = [
-  {
-    name: 'Dure',
-    make: (nodes) => {
-      const shards = ring(nodes)
-      return (id) => shards.nodeFor(id)
+  ...[ring, hashRing].map((create) => ({
+    name: `Dure ${create.name}`,
+    make: (nodes: readonly string[]) => {
+      const shards = create(nodes)
+      return (id: string) => shards.nodeFor(id)
     },
-  },
+  })),
   {
     name: 'hashring',
     make: (nodes) => {

@@ -34,7 +34,7 @@ export class Placement {
   /** Returns the slot-to-node tables of the first `copies` replicas, computing them on demand. */
   tables(copies: number): readonly SlotTable[] {
     if (copies > 0 && copies === this.#tables.length) return this.#tables
-    this.#checkReplicaCount(copies)
+    checkReplicaCount(copies, this.nodes.length)
     while (this.#tables.length < copies) this.advance(copies)
     return this.#tables.slice(0, copies)
   }
@@ -67,26 +67,27 @@ export class Placement {
     this.#tables.push(value)
     this.#unfinished = undefined
   }
+}
 
-  #checkReplicaCount(copies: number): void {
-    if (!Number.isInteger(copies) || copies < 1) {
-      throw new DureError('invalid', `copies must be a whole number, 1 or more; got ${described(copies)}`)
-    }
-    if (copies > this.nodes.length) {
-      const there = this.nodes.length === 1 ? 'is 1 node' : `are ${this.nodes.length} nodes`
-      throw new DureError(
-        'invalid',
-        `${copies} copies were requested, and there ${there}: add nodes, or request fewer copies`,
-      )
-    }
+export function checkReplicaCount(copies: number, nodeCount: number): void {
+  if (!Number.isInteger(copies) || copies < 1) {
+    throw new DureError('invalid', `copies must be a whole number, 1 or more; got ${described(copies)}`)
+  }
+  if (copies > nodeCount) {
+    const there = nodeCount === 1 ? 'is 1 node' : `are ${nodeCount} nodes`
+    throw new DureError(
+      'invalid',
+      `${copies} copies were requested, and there ${there}: add nodes, or request fewer copies`,
+    )
   }
 }
 
 export function slotOf(id: PlacedId): number {
-  return hashText(typeof id === 'string' ? id : idToString(id)) & (SLOTS - 1)
+  return hashText(idText(id)) & (SLOTS - 1)
 }
 
-function idToString(id: unknown): string {
+export function idText(id: unknown): string {
+  if (typeof id === 'string') return id
   if (typeof id === 'bigint' || Number.isFinite(id)) return String(id)
   throw new DureError('invalid', `an id must be a string or a number; got ${described(id)}`)
 }

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
-import { type RingNode, readNodes } from './nodes.ts'
+import { type PlacedNode, type RingNode, readNodes } from './nodes.ts'
 import { type PlacedId, Placement } from './placement.ts'
 
 /** A replica of an ID that must move to another node because the ring's nodes changed. */
@@ -25,28 +25,33 @@ export interface Move<Id extends PlacedId = PlacedId> {
  * @throws {DureError} `invalid` when a node is named twice, or a weight or zone is invalid.
  */
 export function ring(nodes: readonly (string | RingNode)[]): Ring {
-  return new Ring(placed(nodes))
+  return new Ring(nodes, placed)
 }
 
 /**
  * Creates the placement for these nodes. It computes the first replica's slot-to-node table now, so that no lookup has
  * to.
  */
-function placed(nodes: readonly (string | RingNode)[]): Placement {
-  const placement = new Placement(readNodes(nodes))
+function placed(nodes: readonly PlacedNode[]): Placement {
+  const placement = new Placement(nodes)
   placement.tables(1)
   return placement
 }
 
-/** A consistent hash ring. Create one with `ring`. */
+/** Where the IDs are for one set of nodes. */
+type Assignment = Pick<Placement, 'nodes' | 'nodeFor' | 'nodesFor'>
+
+/** A consistent hash ring. Create one with `ring` or `hashRing`. */
 export class Ring {
-  #now: Placement
-  #before: Placement
+  readonly #assign: (nodes: readonly PlacedNode[]) => Assignment
+  #now: Assignment
+  #before: Assignment
 
   /** @internal */
-  constructor(placement: Placement) {
-    this.#now = placement
-    this.#before = placement
+  constructor(nodes: readonly (string | RingNode)[], assign: (nodes: readonly PlacedNode[]) => Assignment) {
+    this.#assign = assign
+    this.#now = assign(readNodes(nodes))
+    this.#before = this.#now
   }
 
   /** The nodes sorted by name, in the form that `ring` accepts. */
@@ -69,8 +74,8 @@ export class Ring {
   }
 
   /**
-   * Adds nodes. They take their share of IDs from all existing nodes. A few IDs may also move between existing nodes,
-   * to keep the load even.
+   * Adds nodes. They take their share of IDs from all existing nodes. With `ring`, a few IDs may also move between
+   * existing nodes, to keep the load even.
    */
   add(...nodes: readonly (string | RingNode)[]): void {
     this.update([...this.#now.nodes, ...nodes])
@@ -91,7 +96,7 @@ export class Ring {
 
   /** Replaces the set of nodes. Use it to change weights, or to make several changes at once. */
   update(nodes: readonly (string | RingNode)[]): void {
-    const next = placed(nodes)
+    const next = this.#assign(readNodes(nodes))
     this.#before = this.#now
     this.#now = next
   }
@@ -118,7 +123,10 @@ export class Ring {
     return counts
   }
 
-  /** A form from which `ring` rebuilds the same ring: `ring(JSON.parse(JSON.stringify(shards)))`. */
+  /**
+   * The list of nodes, from which the same function rebuilds the ring: `ring(JSON.parse(JSON.stringify(shards)))`. Pass
+   * `hashRing` the same `virtualNodes` again.
+   */
   toJSON(): (string | RingNode)[] {
     return this.nodes.map((node) => (Object.keys(node).length === 1 ? node.name : node))
   }
