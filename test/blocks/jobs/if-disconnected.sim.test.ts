@@ -14,7 +14,7 @@ function cutOff({ start, sleep }: Processes, untilMs: number) {
   const outage = withOutages(process.store)
   void sleep(1_000).then(() => (outage.isDown = true))
   void sleep(untilMs).then(() => (outage.isDown = false))
-  return process
+  return { ...process, outage }
 }
 
 type Handle = (claim: Claim) => Promise<void>
@@ -139,6 +139,36 @@ test('workers that each live for three seconds recover the job of a crashed work
       await processes.sleep(3_000)
       await worker.close()
     }
+    expect(ends).toEqual(['finished'])
+  }))
+
+test.for(kinds)('a run until idle finishes the %s of a crashed worker with continue', (kind) =>
+  inVirtualTime(async (processes) => {
+    const { ends, handle } = streaming(processes, 60 * MINUTE)
+    const first = processes.start()
+    await starts[kind](first.dure, handle, CONTINUE)
+    await processes.sleep(500)
+    first.kill()
+    await processes.sleep(MINUTE)
+    const { dure } = processes.start()
+    await starts[kind](dure, handle, CONTINUE)
+    await dure.close({ whenIdle: true, timeoutMs: 50_000 })
+    expect(ends[0]).toBe('finished')
+  }),
+)
+
+test('a second outage does not use up the time that a worker with continue has to reconnect', () =>
+  inVirtualTime(async (processes) => {
+    const { ends, handle } = streaming(processes, 2 * MINUTE)
+    const holder = cutOff(processes, 34_000)
+    await starts.job(holder.dure, handle, CONTINUE)
+    const other = cutOff(processes, 14_000)
+    await starts.job(other.dure, handle, CONTINUE)
+    await processes.sleep(19_000)
+    other.outage.isDown = true
+    await processes.sleep(11_000)
+    other.outage.isDown = false
+    await processes.sleep(2 * MINUTE)
     expect(ends).toEqual(['finished'])
   }))
 

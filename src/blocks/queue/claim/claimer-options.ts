@@ -29,9 +29,9 @@ export interface ClaimerOptions extends QueueRef {
   /**
    * Lets the caller ask for confirmation that the queue has no claimable job. It is called before each scan. Returning
    * a callback forces a full scan, including the jobs of dead workers, and the callback runs if that scan finds nothing. Its
-   * argument says whether due jobs wait only for the rate limit of their key, or for their batch to fill.
+   * argument says whether due jobs wait only for the rate limit of their key, for their batch to fill, or for their worker to reconnect.
    */
-  readonly beginCheck?: () => ((isRateLimited: boolean) => void) | undefined
+  readonly beginCheck?: () => ((hasWorkSoon: boolean) => void) | undefined
   /** Runs a claimed job in a concurrency slot that was acquired for it. */
   readonly start: (job: ClaimedJob) => void
 }
