@@ -120,6 +120,16 @@ test('in an outage, the default timeouts of waiting calls do not add up', () =>
     expect(new Set(results)).toEqual(new Set(['timeout failed at 5000']))
   }))
 
+test('a call without timeoutMs does not wait for the longer timeout of an earlier one', () =>
+  inVirtualTime(async (processes) => {
+    const { alone } = setUp(processes)
+    const calls = [
+      alone(() => processes.sleep(60_000), { timeoutMs: 60_000 }),
+      alone(() => processes.sleep(1)),
+    ]
+    expect(await Promise.all(calls)).toEqual(['done at 60000', 'timeout failed at 5000'])
+  }))
+
 test('while the store answers, a call without timeoutMs waits for up to 30 seconds', () =>
   inVirtualTime(async (processes) => {
     const { alone } = setUp(processes)

@@ -53,7 +53,7 @@ interface Queue {
   leader: QueuedCall | undefined
   isAttempting: boolean
   answeredAtMs: number
-  /** Whether the store did not answer the last attempt. */
+  /** Whether the store did not answer the last attempt, or the current one would not time out soon enough to show that. */
   isSilent: boolean
   readonly remove: () => void
 }
@@ -226,6 +226,7 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
       if (batch.length > 1) this.#watchLimits()
       if (this.#state === 'settled') return
       if (batch.length === 1) this.#state = 'alone'
+      queue.isSilent ||= batch.some((call) => (call.#call.options.timeoutMs ?? 0) > SILENCE_MS_MAX)
       await attempt({ [Symbol.iterator]: () => QueuedCall.#take(batch) }, this.#optionsOf(batch))
       this.#recordAnswer(true)
     } catch (error) {
