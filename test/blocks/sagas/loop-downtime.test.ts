@@ -79,6 +79,36 @@ test('a loop waits for a late step that is running, and the run says so', async 
   expect(await afterDowntime('slow step', 30 * DAY)).toEqual({ handled: [], warnings: 1 })
 })
 
+test('a question waits at most a minute for a late step that is running', async () => {
+  const { dure } = await start()
+  const report = dure.saga(
+    'report',
+    (steps) =>
+      steps.race('life', {
+        async work() {
+          await steps.receive('go')
+          await steps.step('export', () => dure.sleep(2 * HOUR), { timeoutMs: DAY })
+        },
+        async serve() {
+          for await (const message of steps.messages('requests', ['status'])) await message.reply('exporting')
+        },
+      }),
+    options,
+  )
+  const worker = await report.work()
+  const run = await report.start(undefined, { id: 'a' })
+  await dure.advance(2 * MINUTE)
+  await worker.close()
+  await run.send('go').then(() => dure.advance(40 * MINUTE))
+  const ask = () => run.ask('status', undefined, { waitMs: 90_000 })
+  const overdue = ask()
+  await dure.advance(10_000)
+  await report.work()
+  const replies = Promise.all([overdue, ask()])
+  await dure.advance(2 * MINUTE)
+  expect(await replies).toEqual(['exporting', 'exporting'])
+})
+
 const payments = [
   { settleMs: 3 * MINUTE, result: 'shipped', delayMs: 3 * MINUTE },
   { settleMs: 8 * MINUTE, result: 'unpaid', delayMs: 5 * MINUTE },

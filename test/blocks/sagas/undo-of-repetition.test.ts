@@ -73,7 +73,7 @@ test.for([
 test.for([
   { by: 'tx.confirm', results: [['a']] },
   { by: 'tx.confirm before an error', results: [['a']] },
-  { by: 'undoKey', results: [['a'], undefined] },
+  { by: 'undoKey', results: [['a']] },
   { by: 'key', results: [['a'], undefined] },
 ] as const)('a refund that is deduplicated by $by happens once', async ({ by, results }) => {
   const refund: Undo = async (step, { dure }) => {

@@ -3,7 +3,7 @@ import { isRacing, type PendingCall } from './call-frame.ts'
 
 const END_POSITION = Number.MIN_SAFE_INTEGER
 export const TIMER_POSITION = Number.POSITIVE_INFINITY
-/** How long a `steps.messages` loop waits for a child, a fan-out or the retries of a step that began late. */
+/** How long a loop's question waits for a step that began late, and its other messages for a child, a fan-out or a retry. */
 export const LOOP_DELAY_MS_MAX = 60_000
 
 /** When something happened or will happen: a step's end, a message or a timer. */
@@ -16,6 +16,8 @@ export interface EventTime {
   readonly beganAt?: number | undefined
   /** For a retry: when the first attempt began. */
   readonly failingSinceMs?: number | undefined
+  /** Whether the event is a message from `run.ask`, whose caller waits for the reply. */
+  readonly isQuestion?: boolean
   /** Orders the events of one millisecond: the ends of steps first, then messages in order of arrival, then timers. */
   readonly position: number
 }
@@ -42,7 +44,7 @@ export interface Event extends EventTime {
 
 /** The end of a step that began late, and has not ended yet. */
 interface LateStep extends EventTime {
-  /** When a loop stops waiting for it. A running handler has no such limit, because its timeout ends it. */
+  /** When a loop stops waiting for it. Absent for a running handler, because its timeout ends it. */
   readonly loopLimitMs?: number
 }
 
@@ -174,11 +176,12 @@ export class Agenda {
     const atMs = timeOf(event)
     const isPatient = this.loops === 0 || event.position === TIMER_POSITION
     let untilMs = event.realMs
-    for (const { realMs, lagMs = 0, beganAt = NEVER, loopLimitMs = NEVER } of late) {
+    for (const { realMs, lagMs = 0, beganAt = NEVER, loopLimitMs } of late) {
       // A handler that ends in the millisecond in which the late step began was not overdue then.
       if (atMs > beganAt || (atMs === beganAt && event.position === END_POSITION)) continue
       if (realMs !== NEVER && realMs - lagMs >= atMs) continue
-      const latestMs = isPatient ? NEVER : loopLimitMs
+      const handlerLimitMs = event.isQuestion ? beganAt + LOOP_DELAY_MS_MAX : NEVER
+      const latestMs = isPatient ? NEVER : (loopLimitMs ?? handlerLimitMs)
       untilMs = Math.max(untilMs, Math.min(realMs === NEVER ? atMs + lagMs : realMs, latestMs))
     }
     return untilMs

@@ -71,7 +71,14 @@ export async function awaitMessage(
   const isChild = names[0] === endMessage(name)
   const eventTime = (): EventTime | undefined => {
     const found = next()
-    return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? record.lagMs : 0 }
+    if (found === undefined) return undefined
+    const { sentAtMs, position, replyTo } = found
+    return {
+      realMs: sentAtMs,
+      position,
+      lagMs: isChild ? record.lagMs : 0,
+      isQuestion: replyTo !== undefined,
+    }
   }
   const isLate = (): boolean => record.untilMs! <= scheduler.nowMs()
   // The call keeps its place while its commit conflicts with new messages.
