@@ -2,6 +2,8 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { type Claim, type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { ask } from './ask.ts'
+import { connect as connectTo, createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 /** A call of Dure in the application's transaction. */
@@ -138,6 +140,21 @@ describe.runIf(requirePostgres())('SQL transactions at serializable', { timeout:
     const harmless = ['orders', 'origin', 'drained', 'watcher'].map((table) => `${schema}.${table}`)
     expect(rows.filter(({ locked }) => !harmless.includes(locked))).toEqual([])
     expect((await observer.query(`select from ${schema}.fence`)).rowCount).toBe(0)
+  })
+
+  test("that call add_job commit while a worker starts, if serializable is the server's default", async () => {
+    const url = await createDatabase(server.url, { default_transaction_isolation: 'serializable' })
+    const [dure, tx] = [await openOn(url), await connectTo(url)]
+    await dure.cursor({ timeoutMs: 30_000 })
+    await tx.query('begin')
+    await addUniqueJob('dure', 'a', tx)
+    const worker = await dure.queue('q').work(() => {})
+    await expect.poll(() => ask(url, 'select from dure.watcher'), { timeout: 30_000 }).not.toEqual([])
+    await dure.queue('q').count()
+    await worker.close()
+    await addUniqueJob('dure', 'b', tx)
+    await tx.query('commit')
+    expect(await dure.queue('q').count()).toMatchObject({ waiting: 2 })
   })
 
   test("get 40001 for the application's own conflict, and keep their claim", async () => {

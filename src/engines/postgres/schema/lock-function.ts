@@ -8,6 +8,12 @@ export const isStaleSnapshotPossibleSql =
 /** An SQL condition that is true if the transaction's queries take predicate locks; see DESIGN.md. */
 export const isSerializableSql = "(current_setting('transaction_isolation') = 'serializable')"
 
+/** The first statement of a procedure that must run at `read committed`, whatever the server's default is. */
+export const ENTER_READ_COMMITTED_SQL = `if ${isStaleSnapshotPossibleSql} then
+    commit;
+    set transaction isolation level read committed;
+  end if;`
+
 /** The session's `statement_timeout` as an interval, or null if it has none. */
 export const STATEMENT_TIMEOUT_SQL = "nullif(current_setting('statement_timeout'), '0')::interval"
 
