@@ -3,16 +3,21 @@ import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { BusyHolders } from '../../src/blocks/core/claim/busy-holders.ts'
+import { mayReconnect, reconnected } from '../../src/blocks/core/claim/reconnect-wait.ts'
+import { sessionKey } from '../../src/blocks/core/claim/session-rows.ts'
 import { fencedPeer } from '../../src/blocks/link/fenced-peer.ts'
 import { linkKey } from '../../src/blocks/link/link-rows.ts'
 import { TaggedRows } from '../../src/blocks/link/tagged-row.ts'
 import { stuckKey } from '../../src/blocks/projection/stuck-rows.ts'
-import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
+import { rowKey as queueRowKey } from '../../src/blocks/queue/job-rows.ts'
+import { readRuns, readSchedule, rowKey as scheduleRowKey } from '../../src/blocks/schedule/schedule-rows.ts'
 import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
+import { GroupRows } from '../../src/blocks/topic/group/storage/group-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { roleDescriptions } from '../../src/cli/user/role-descriptions.ts'
 import type { Dure, JobTicket } from '../../src/entries/index.ts'
-import { utf8 } from '../../src/foundation/bytes.ts'
+import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { idempotent, participant } from '../../src/integrations/hono.ts'
 import { ReferenceEventLog } from '../../src/ports/event-log/testing/reference-event-log.ts'
@@ -387,6 +392,29 @@ test('a role for blobs covers one store, and a reader cannot write', async () =>
   const { dure } = await node.user(['reader:+blob/files'])
   await expect(dure.blobs('files-2').get('a')).rejects.toThrow('reader:+blob/files-2')
   await expect(dure.blobs('files').put('a', [])).rejects.toThrow('writer:+blob/files')
+})
+
+test.each(['worker:mail', 'writer:+saga/trip'])(
+  '%s may time the wait for the ended session of another user',
+  async (role) => {
+    const { dure, refusals } = await node.user([role])
+    const session = text(sessionKey(`ended-${role}`))
+    // The first call writes the rows, and the second reads them.
+    for (let call = 0; call < 2; call++) await mayReconnect(dure.store, session)
+    expect(await dure.store.commit({ operations: [reconnected(session)] })).toMatchObject({ existed: [true] })
+    expect(refusals()).toEqual([])
+  },
+)
+
+test.each<[string, (name: string) => Uint8Array]>([
+  ['worker:mail', (name) => queueRowKey('mail', 'blocked', name)],
+  ['consumer:orders', (name) => new GroupRows('orders', 'audit').blocked(name)],
+  ['writer:+schedule/tick', (name) => scheduleRowKey('tick', 'blocked', name)],
+])('%s may record that a holder is missing', async (role, key) => {
+  const { dure, refusals } = await node.user([role])
+  expect(await new BusyHolders(contextOf(dure), { where: role, key }).isAwaited('gone')).toBe(false)
+  expect(await dure.store.get(key('missed gone'))).toMatchObject({ exists: true })
+  expect(refusals()).toEqual([])
 })
 
 test('dure.health() needs no role', async () => {

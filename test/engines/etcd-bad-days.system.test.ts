@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import type { EtcdOptions } from '../../src/engines/etcd/options.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { DureError } from '../../src/foundation/errors.ts'
+import { keepAliveAgeMs } from '../../src/ports/key-value/keep-alive-age.ts'
 import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { absent } from '../../src/ports/key-value/version.ts'
@@ -247,6 +248,9 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
     await store.put(utf8('held'), one, { lease })
     await pause(2_500)
     expect(lease.signal.aborted).toBe(false)
+    // The lease is older than its TTL, so only a keep-alive can make its age smaller than that.
+    expect(keepAliveAgeMs(lease)).toBeGreaterThan(0)
+    expect(keepAliveAgeMs(lease)).toBeLessThan(lease.ttlMs)
     cluster.stop(0)
     // Timers fire in the order of their deadlines, so the lease's timer fires before this one even on a busy machine.
     await pause(lease.ttlMs + 500)

@@ -2,6 +2,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../../foundation/ids.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
+import { keepAliveAgeMs } from '../../../ports/key-value/keep-alive-age.ts'
 import type { FencingToken, Lease } from '../../../ports/key-value/lease.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -88,6 +89,17 @@ test('a lease beyond as many as the cluster may hold is refused by that name, an
     retryable: true,
     message: expect.stringContaining('maximum number of leases: release unused leases'),
   })
+})
+
+test('the keep-alive age counts from the sending of the latest acknowledged keep-alive', async () => {
+  const lease = await take()
+  let sentMs = 0
+  for (; transport.commands.length === 0 && sentMs < TTL_MS; sentMs++) passMs(1)
+  passMs(100)
+  expect(transport.commands).toMatchObject([{ kind: 'keep-leases' }])
+  expect(keepAliveAgeMs(lease)).toBeCloseTo(sentMs + 100, -1)
+  transport.respond(result({ kind: 'leases-kept', kept: [true] }))
+  expect(keepAliveAgeMs(lease)).toBeCloseTo(100, -1)
 })
 
 test('a process that was paused beyond its lease sends nothing with it any more', async () => {
