@@ -152,15 +152,20 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     expect(await jobs.get(await add()).state()).toMatchObject({ state: 'waiting' })
   })
 
-  test.for([undefined, 'tenant'])('takes over the unique key of an expired job (key: %s)', async (key) => {
-    const queue = `expired-${key}`
-    const [client, jobs] = [await connect(), dure.queue<string>(queue)]
-    const expired = await jobs.add('old', { uniqueKey: 'a', key, expiresInMs: 0 })
-    await expect.poll(async () => (await jobs.get(expired.id).state())?.state).toBe('expired')
-    const id = await addJob(client, { queue, data: '"new"', key, unique_key: 'a', delay: '1 hour' })
-    await using _worker = await jobs.work(() => {})
-    await expect(expired.result({ waitMs: 30_000 })).rejects.toMatchObject({ code: 'job-expired' })
-    expect(await jobs.add('third', { uniqueKey: 'a', key })).toMatchObject({ id, isDuplicate: true })
+  describe.each(['read committed', 'serializable'])('at %s', (level) => {
+    test.for([undefined, 'tenant'])('takes over the unique key of an expired job (key: %s)', async (key) => {
+      const queue = `expired-${key}-${level.replace(' ', '-')}`
+      const [client, jobs] = [await connect(), dure.queue<string>(queue)]
+      await client.query(`set default_transaction_isolation = '${level}'`)
+      const expired = await jobs.add('old', { uniqueKey: 'a', key, expiresInMs: 0 })
+      await expect.poll(async () => (await jobs.get(expired.id).state())?.state).toBe('expired')
+      const add = () => addJob(client, { queue, data: '"new"', key, unique_key: 'a', delay: '1 hour' })
+      const [id, duplicate] = [await add(), await add()]
+      await using _worker = await jobs.work(() => {})
+      await expect(expired.result({ waitMs: 30_000 })).rejects.toMatchObject({ code: 'job-expired' })
+      expect(await jobs.add('third', { uniqueKey: 'a', key })).toMatchObject({ id, isDuplicate: true })
+      expect(await jobs.get(duplicate).state()).toBeUndefined()
+    })
   })
 
   test('the jobs of a key run in the order of the calls', async () => {

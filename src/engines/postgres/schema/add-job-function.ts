@@ -1,5 +1,6 @@
 import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
+import { isSerializableSql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { STAGED_NOTIFICATION } from './watchers.ts'
 
@@ -168,6 +169,7 @@ declare
   job_value text;
   watched_key bytea;
   absent_key bytea;
+  unique_row jsonb;
   operations jsonb;
   comparisons jsonb := '[]';
   requests jsonb := '[]';
@@ -244,9 +246,13 @@ begin
   elsif unique_key is not null then
     absent_key := queue_prefix || 'unique'::bytea || zero || convert_to(unique_key, 'UTF8');
     operations := operations || ${schema}.staged_put(absent_key, job_id);
-    -- The drain replaces this request with the result of free_stale_key. Earlier revisions apply it as an empty commit.
-    requests := requests || jsonb_build_object('compare', '[]'::jsonb, 'ranges', '[]'::jsonb, 'operations', '[]'::jsonb, 'uniqueKey',
-      jsonb_build_object('queue', encode(queue_prefix, 'base64'), 'key', encode(absent_key, 'base64'), 'addedAt', added_ms));
+    unique_row := jsonb_build_object('queue', encode(queue_prefix, 'base64'), 'key', encode(absent_key, 'base64'), 'addedAt', added_ms);
+    if ${isSerializableSql} then
+      -- The function's reads could abort this transaction, so the drain calls it. Earlier revisions apply an empty commit.
+      requests := requests || ('{"compare": [], "ranges": [], "operations": []}'::jsonb || jsonb_build_object('uniqueKey', unique_row));
+    else
+      requests := requests || coalesce(${schema}.free_stale_key(unique_row), '[]');
+    end if;
   end if;
   if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;
   perform ${schema}.stage(

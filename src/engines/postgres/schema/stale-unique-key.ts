@@ -28,8 +28,6 @@ const WITHOUT_KEY = `overlay(job.value placing ',"formerKey":'::bytea from posit
  * `free_stale_key` returns the request that deletes the row `absent_key` of a unique key, or null if that key is free or its
  * job is pending. A job that has expired keeps its rows until a worker finds it, and a worker of 0.4 ends a job without
  * freeing its key. Every later call of `add_job` would be a duplicate.
- *
- * It runs when the staged job is applied, because these reads could abort the application's serializable transaction.
  */
 export const staleUniqueKeySql = (schema: string): string => `
 create or replace function ${schema}.free_stale_key(unique_key jsonb) returns jsonb language plpgsql ${PLAN_SETTINGS} as $function$
@@ -55,4 +53,6 @@ begin
     where jobs.is_pending is not true);
 end
 $function$;
+-- The owner of add_job may not be the role that creates this function.
+grant execute on function ${schema}.free_stale_key to public;
 `
