@@ -20,9 +20,15 @@ export interface OwnPackage {
 const manifestIn = (root: string) => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 /** Finds the clone or the installed package. The sources and the builds are at different depths in it. */
-export function findOwnPackage(): OwnPackage {
+export function findOwnRoot(): string | undefined {
   for (let root = dirname(fileURLToPath(import.meta.url)); root !== dirname(root); root = dirname(root))
-    if (existsSync(join(root, 'examples/starter'))) return { root, version: manifestIn(root).version }
+    if (existsSync(join(root, 'examples/starter'))) return root
+  return undefined
+}
+
+export function findOwnPackage(): OwnPackage {
+  const root = findOwnRoot()
+  if (root !== undefined) return { root, version: manifestIn(root).version }
   throw new DureError(
     'unsupported',
     'this copy of Dure lacks the starter: run dure init from a clone or an installed package',

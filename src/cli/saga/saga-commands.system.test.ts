@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
@@ -13,9 +14,13 @@ const run = (...args: readonly string[]) =>
 test('sagas are listed, and shown step by step', async () => {
   expect((await run('saga', 'list')).stderr).toContain('no saga')
   const dure = new Dure(new ReferenceStore(model))
+  // This file is among Dure's sources, whose frames are not shown.
+  const declined = Object.assign(new Error('no\nmoney'), {
+    stack: 'Error: no\nmoney\n    at pay (/app/pay.js:1:1)',
+  })
   const trip = dure.saga('trip', async (steps, price: number) => {
     await steps.step('room', () => 'booked', { undo: () => undefined })
-    if (price > 40) await steps.step('pay', () => Promise.reject(new Error('no\nmoney')), { attempts: 1 })
+    if (price > 40) await steps.step('pay', () => Promise.reject(declined), { attempts: 1 })
     await steps.sleep('departure', 3_600_000)
   })
   await using _working = await trip.work()
@@ -42,7 +47,7 @@ test('sagas are listed, and shown step by step', async () => {
   const shown = await run('saga', 'show', 'trip/o-1')
   expect(shown.stdout).toMatch(/^trip\/o-1 is undone \(the step pay failed: no\\nmoney\)\n/)
   expect(shown.stdout).toMatch(/\nroom +↩ undone .*\npay +✗ failed .* failed 1×: no\\nmoney\n\n/)
-  expect(shown.stdout).toMatch(/\nCaused by: Error: no\nmoney\n +at .*saga-commands.system.test.ts/)
+  expect(shown.stdout).toMatch(/money\nCaused by: Error: no\nmoney\n +at pay .*\n$/)
   expect((await run('saga', 'show', 'trip/o-3')).code).toBe(1)
   expect((await run('saga', 'show', 'trip')).stderr).toContain('trip/o-17')
 })
@@ -54,6 +59,8 @@ test('a saga is shown without the stack frames of Dure and Node', async () => {
     '    at charge (/app/pay.js:1:1)',
     '    at handle (/app/node_modules/dure/dist/chunks/dure.cjs:1:1)',
     '    at C:\\app\\node_modules\\dure\\dist\\chunks\\dure.cjs:1:1',
+    `    at handle (${new URL('../../blocks/core/around.ts', import.meta.url)}:1:1)`,
+    `    at ${join(import.meta.dirname, '../../../dist/builds/0/dure.cjs')}:1:1`,
     '    at AsyncLocalStorage.run (node:async_hooks:1:1)',
   ].join('\n')
   const refusal = dure.saga('refusal', () => Promise.reject(Object.assign(new Error('declined'), { stack })))

@@ -19,12 +19,10 @@ import {
   tones,
   withFlags,
 } from './format-saga.ts'
+import { withoutInternalFrames } from './internal-frames.ts'
 import { sagaToJson } from './list-sagas.ts'
 import { reservationNotes } from './reservation-notes.ts'
 import type { SagaName } from './saga-name.ts'
-
-/** A stack frame of Dure, of its tracing or of Node. Such frames hide the application's own, so only `--json` has them. */
-const INTERNAL_FRAME = /^ +at .*(node_modules[\\/](dure|@opentelemetry[\\/]api)[\\/]|[( ]node:)/
 
 /** Implements `dure saga show`, which prints the state of each step of one saga run. */
 export async function showSaga(
@@ -86,9 +84,7 @@ export async function showSaga(
     summary.errorDetails ??
     steps.findLast(({ state, errorDetails }) => errorDetails && state === 'waiting')?.errorDetails
   if (details === undefined) return
-  const lines = formatErrorDetails(details)
-    .split('\n')
-    .filter((line) => !INTERNAL_FRAME.test(line))
+  const lines = withoutInternalFrames(formatErrorDetails(details).split('\n'))
   await writeData(context, `\n${lines.map(printable).join('\n')}\n`)
 }
 
