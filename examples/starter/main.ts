@@ -42,7 +42,9 @@ app.put('/orders/:id{[\\w-]{1,100}}', async (c) => {
   if (typeof item !== 'string' || item.length > 200 || !Number.isSafeInteger(cents) || cents <= 0)
     return c.json({ error: 'send JSON such as {"item":"tea","cents":450}' }, 400)
   const id = c.req.param('id')
-  return c.json({ id }, (await shop.place(id, { item, cents })) ? 201 : 200)
+  const outcome = await shop.place(id, { item, cents })
+  if (outcome === 'conflict') return c.json({ error: `${id} is a different order: use a new id` }, 409)
+  return c.json({ id }, outcome === 'placed' ? 201 : 200)
 })
 app.get('/orders/:id{[\\w-]{1,100}}', async (c) => {
   const id = c.req.param('id')

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Dure } from 'dure'
 
 const HOUR = 3_600_000
@@ -34,15 +35,16 @@ export function defineOrders(dure: Dure, services: Services) {
     { undoOn: [OutOfStock], retryForMs: 23 * HOUR },
   )
 
-  /** The order, its mail, its event and its saga commit together. Returns false if the id was taken. */
+  /** The order, its mail, its event and its saga commit together. A taken id changes nothing. */
   const place = (id: string, order: Order) =>
     dure.transact(async (tx) => {
-      if ((await tx.get(orders, id)).exists) return false
+      const { value: earlier } = await tx.get(orders, id)
+      if (earlier) return isDeepStrictEqual(earlier, order) ? 'repeated' : 'conflict'
       tx.put(orders, id, order)
       tx.add(confirmations, `Thank you for ordering ${order.item}`)
       tx.publish(placed, order)
       tx.start(fulfilment, order, { id })
-      return true
+      return 'placed'
     })
 
   /** On PostgreSQL, any number of processes can do this. */

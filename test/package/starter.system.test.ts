@@ -102,6 +102,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
     expect([await place('o-1', tea), await place('o-1', tea), await place('o-2', 'tea')]).toEqual([
       201, 200, 400,
     ])
+    expect(await place('o-1', '{"item":"tea","cents":1}')).toBe(409)
     await place('o-3', '{"item":"unicorn","cents":1}')
     await expect.poll(() => Promise.all(['o-1', 'o-3'].map(stateOf)), SLOW).toEqual(['done', 'undone'])
     await printed('mail: Thank you for ordering tea')
@@ -122,6 +123,10 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
     async () => {
       const [build, start] = (await readmeBlock('npm run build')).split('\n')
       await shell(build!)
+      expect((await readdir(join(app, 'dist'))).filter((name) => name.endsWith('.js'))).toEqual([
+        'main.js',
+        'orders.js',
+      ])
       const deployed = join(directory, 'deployed')
       for (const name of ['dist', 'vendor', 'package.json', 'package-lock.json'])
         await cp(join(app, name), join(deployed, name), { recursive: true })

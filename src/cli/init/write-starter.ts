@@ -24,6 +24,11 @@ const TSCONFIG = {
   exclude: ['data', 'dist', 'node_modules'],
 }
 
+const BUILD_TSCONFIG = {
+  extends: './tsconfig.json',
+  exclude: [...TSCONFIG.exclude, 'dev.ts', '**/*.spec.ts'],
+}
+
 /** `npm start` runs the sources without a build, so tsx is not only a development dependency. */
 const manifestOf = (folder: string, tarball: string) => ({
   name:
@@ -37,7 +42,7 @@ const manifestOf = (folder: string, tarball: string) => ({
     start: 'node --import tsx main.ts',
     dev: 'node --import tsx dev.ts',
     'dev:postgres': 'dure postgres -- node --import tsx dev.ts',
-    build: 'tsc',
+    build: 'tsc -p tsconfig.build.json',
     test: 'tsc --noEmit && node --import tsx --test orders.spec.ts',
   },
   dependencies: {
@@ -63,6 +68,7 @@ export async function writeStarter(folder: string, { signal, onPacking }: Starte
   const files = new Map<string, string | Buffer>([
     ['package.json', asJson(manifestOf(folder, tarball))],
     ['tsconfig.json', asJson(TSCONFIG)],
+    ['tsconfig.build.json', asJson(BUILD_TSCONFIG)],
     ['.gitignore', 'node_modules\ndata\ndist\n'],
   ])
   for (const name of COPIED) files.set(name, await readFile(join(own.root, 'examples/starter', name)))
