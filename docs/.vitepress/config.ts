@@ -1,20 +1,29 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { type DefaultTheme, defineConfig } from 'vitepress'
 import { type Entry, readContents } from './contents.ts'
 import { githubMarkdown } from './github-markdown.ts'
+import { KOREAN_LOCALE, koreanLabels, koreanSearchLabels } from './korean-locale.ts'
 import { withListings } from './listings.ts'
 import { figureModules, liveFigures } from './live-figures.ts'
 import { llmsText } from './llms.ts'
 import { resolveLink, slugify } from './markdown-links.ts'
 import { writeRedirects } from './moved-pages.ts'
 import { linkedFiles, pageOf, root } from './source-pages.ts'
+import { otherLanguageOf } from './twin-pages.ts'
 
 const { version, description } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** The path below which the site is served, such as `/dure/` on GitHub Pages. */
 const base = posix.join('/', process.env.DURE_DOCS_BASE ?? '', '/')
-const sections = readContents()
+/** The section of docs/README.md whose groups are the parts of the Korean site. */
+const KOREAN_SECTION = '한국어'
+const contents = readContents()
+const englishParts = contents
+  .filter(({ title }) => title !== KOREAN_SECTION)
+  .map(({ title, entries }) => ({ label: title, children: entries }))
+const koreanParts = contents.find(({ title }) => title === KOREAN_SECTION)!.entries
 const sourcePages = new Set(linkedFiles().map(pageOf))
+const isPage = (page: string): boolean => sourcePages.has(page) || existsSync(join(root, 'docs', page))
 
 /** The link for a navigation entry. VitePress checks only the links inside pages, so this checks that its page is built. */
 function linkTo(path: string): string {
@@ -32,10 +41,47 @@ const sidebarItem = ({ label, path, children }: Entry): DefaultTheme.SidebarItem
   ...(children.length > 0 && { collapsed: true, items: children.map(sidebarItem) }),
 })
 
+type Part = Pick<Entry, 'label' | 'children'>
+
+const navItem = ({ label, children }: Part): DefaultTheme.NavItem => ({
+  text: label,
+  link: linkTo(children[0]!.path!),
+})
+
+/** A collapsed part opens automatically if it has the current page. */
+const sidebarOf = (parts: readonly Part[], options: { collapsed: boolean }): DefaultTheme.SidebarItem[] =>
+  parts.map(({ label, children }) => ({ text: label, ...options, items: children.map(sidebarItem) }))
+
+const changelog = { text: `v${version}`, link: linkTo('../CHANGELOG.md') }
+const llmsLink = `<a href="${base}llms.txt" target="_self">llms.txt</a>`
+
 export default defineConfig({
   title: 'Dure',
   description,
   base,
+  // Without labels, VitePress hides its language switch. The theme has its own.
+  locales: {
+    root: { label: '', lang: 'en' },
+    [KOREAN_LOCALE]: {
+      label: '',
+      lang: 'ko',
+      link: '/index.ko.html',
+      description: '장애를 견디는 TypeScript 백엔드를 위한 작업, 이벤트, 사가, 잠금',
+      themeConfig: {
+        ...koreanLabels,
+        nav: [
+          ...koreanParts.map(navItem),
+          { text: '레퍼런스 (영문)', link: linkTo('reference/api.md') },
+          changelog,
+        ],
+        sidebar: [
+          ...sidebarOf(koreanParts, { collapsed: false }),
+          { text: '전체 목차 (영문)', link: '/README' },
+        ],
+        footer: { message: `Apache-2.0 라이선스 · ${llmsLink}` },
+      },
+    },
+  },
   head: [['link', { rel: 'icon', type: 'image/svg+xml', href: `${base}logo.svg` }]],
   // Pages link to the local cluster of `npm start`.
   ignoreDeadLinks: [/^http:\/\/(localhost|127\.0\.0\.1)/],
@@ -55,6 +101,7 @@ export default defineConfig({
     },
   },
   transformPageData(page) {
+    page.frontmatter.otherLanguage = otherLanguageOf(page.relativePath, isPage)
     if (page.relativePath.startsWith('source/')) Object.assign(page.frontmatter, { prev: false, next: false })
   },
   buildEnd: ({ outDir }) => writeRedirects(outDir, base),
@@ -66,22 +113,14 @@ export default defineConfig({
   },
   themeConfig: {
     logo: { src: '/logo.svg', alt: '' },
-    nav: [
-      ...sections.map(({ title, entries }) => ({ text: title, link: linkTo(entries[0]!.path!) })),
-      { text: 'All pages', link: '/README' },
-      { text: `v${version}`, link: linkTo('../CHANGELOG.md') },
-    ],
-    sidebar: sections.map(({ title, entries }) => ({
-      text: title,
-      // The section of the current page opens automatically.
-      collapsed: true,
-      items: entries.map(sidebarItem),
-    })),
+    nav: [...englishParts.map(navItem), { text: 'All pages', link: '/README' }, changelog],
+    sidebar: sidebarOf(englishParts, { collapsed: true }),
     outline: [2, 3],
     search: {
       provider: 'local',
       options: {
         detailedView: true,
+        locales: { [KOREAN_LOCALE]: { translations: koreanSearchLabels } },
         // The notes of older releases describe behaviour that may have changed since.
         _render: (source, env, md) =>
           env.relativePath.startsWith('upgrades/') ? '' : md.render(source, env),
@@ -91,7 +130,7 @@ export default defineConfig({
             // VitePress sends this function to the browser as text, so it cannot use `base`, with which each id starts.
             boostDocument: (id) => {
               const isAside =
-                /\/(#|(?<!labs\/)README|internals|source\/bench|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
+                /\/(#|index\.ko|(?<!labs\/)README|internals|source\/bench|testing\/(verify|maelstrom)|learn\/famous|reference\/(benchmarks|cli|options))/.test(
                   id,
                 )
               return isAside ? 0.4 : id.includes('/reference/') ? 0.7 : 1
@@ -100,6 +139,6 @@ export default defineConfig({
         },
       },
     },
-    footer: { message: `Apache-2.0 · <a href="${base}llms.txt" target="_self">llms.txt</a>` },
+    footer: { message: `Apache-2.0 · ${llmsLink}` },
   },
 })

@@ -27,8 +27,6 @@ export function githubMarkdown(md: MarkdownRenderer): void {
           const target = resolveLink(originOf(page), src)
           return target === undefined ? src : imageOf(target.path)
         })
-      // Screen readers and font fallback need the language, and VitePress sets it only for a whole folder.
-      if (page.endsWith('.ko.md') && token.block && token.nesting === 1) token.attrSet('lang', 'ko')
       const attribute = token.type === 'link_open' ? 'href' : token.type === 'image' ? 'src' : undefined
       const href = attribute && token.attrGet(attribute)
       if (!attribute || !href || href.startsWith('#')) continue

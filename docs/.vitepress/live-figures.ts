@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { MarkdownRenderer, Plugin } from 'vitepress'
 import { root } from './source-pages.ts'
+import { isKorean } from './twin-pages.ts'
 
 const figures = join(root, 'docs/.vitepress/figures')
 const preact = join(root, 'node_modules/preact')
@@ -23,7 +24,7 @@ export function liveFigures(md: MarkdownRenderer): void {
       const [open, close] = [tokens[at - 1]!, tokens[at + 1]!]
       open.tag = close.tag = 'LiveFigure'
       open.attrSet('name', name)
-      open.attrSet('lang', page?.endsWith('.ko.md') ? 'ko' : 'en')
+      open.attrSet('lang', page !== undefined && isKorean(page) ? 'ko' : 'en')
     }
   })
 }

@@ -37,7 +37,7 @@ export function linkedFiles(): string[] {
     path ? fileOf(resolveLink('docs/README.md', path)!.path) : [],
   )
   // A Set visits the items that are added while it is iterated.
-  const found = new Set(['docs/index.md', ...listed])
+  const found = new Set(['docs/index.md', 'docs/index.ko.md', ...listed])
   for (const file of found) {
     if (!file.endsWith('.md')) continue
     for (const { href } of linksOf(readFileSync(join(root, file), 'utf8'))) {

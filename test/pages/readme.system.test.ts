@@ -14,10 +14,13 @@ test("README's first program prints what it says", async () => {
   expect(await runProgram('first.mjs', program)).toBe(toldOutput(program))
 })
 
-test("the site's home page shows the start of that program", async () => {
-  const [shown] = codeBlocks(await readPage('docs/index.md'))
-  expect(program).toContain(shown!.code)
-})
+test.for(['docs/index.md', 'docs/index.ko.md'])(
+  'the home page %s shows the start of that program',
+  async (path) => {
+    const [shown] = codeBlocks(await readPage(path))
+    expect(program).toContain(shown!.code)
+  },
+)
 
 test('README.ko.md has the same code', () => {
   expect(codeBlocks(english).length).toBeGreaterThan(0)
@@ -35,6 +38,8 @@ test('README.ko.md has the same sections and tables, and refers to the same page
 test('docs/README.md, which is the sidebar of the site, lists every page once', async () => {
   const listed = links(await readPage('docs/README.md')).filter((link) => !link.startsWith('../'))
   // The upgrade guide lists the notes of older releases.
-  const pages = listPages('docs').filter((path) => !/^docs\/(README\.md|index\.md|upgrades\/)/.test(path))
+  const pages = listPages('docs').filter(
+    (path) => !/^docs\/(README\.md|index(\.ko)?\.md|upgrades\/)/.test(path),
+  )
   expect(listed.map((link) => `docs/${link}`).toSorted()).toEqual(pages)
 })

@@ -16,7 +16,7 @@ export interface FigureSite {
   close(): Promise<void>
 }
 
-/** Builds the home page and the pages with figures, with the site's own configuration, and serves them on loopback. */
+/** Builds the home pages and the pages with figures, with the site's own configuration, and serves them on loopback. */
 export async function serveFigureSite(): Promise<FigureSite> {
   // VitePress keeps its temporary files below its root, so each build gets its own root.
   const cache = join(docs, '.vitepress/cache')
@@ -42,7 +42,8 @@ export async function serveFigureSite(): Promise<FigureSite> {
 
 async function build(root: string): Promise<void> {
   const others = globSync('**/*.md', { cwd: docs, exclude: ['node_modules'] }).filter(
-    (page) => page !== 'index.md' && !readFileSync(join(docs, page), 'utf8').includes('images/figures/'),
+    (page) =>
+      !page.startsWith('index.') && !readFileSync(join(docs, page), 'utf8').includes('images/figures/'),
   )
   const overrides = { srcDir: docs, srcExclude: [...others, 'source/**'], ignoreDeadLinks: true }
   await mkdir(join(root, '.vitepress/theme'), { recursive: true })

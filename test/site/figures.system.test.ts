@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { listPages, readPage } from '../pages/page.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 import { type FigureSite, serveFigureSite } from './figure-site.ts'
+import { languageCases } from './language-cases.ts'
 import { type OpenFigure, openFigure } from './open-figure.ts'
 import { playgroundCases } from './playground-cases.ts'
 import { replicationCases } from './replication-cases.ts'
@@ -31,6 +32,7 @@ describe.runIf(requireChromium())('the figures of the site', () => {
 
   playgroundCases(open)
   replicationCases(open)
+  languageCases(open)
 
   test.for(shown)('%s on %s fits a phone, and is accessible in both themes', async ([name, path]) => {
     const figure = await open(path, name, { viewport: { width: 360, height: 740 } })
