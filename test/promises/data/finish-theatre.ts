@@ -18,6 +18,10 @@ export async function finishTheatre(store: KeyValueStore): Promise<Dure> {
     effects.push(name)
     return 'whole'
   })
+  const { booking, basket, recording } = theatre
+  expect(await Promise.all([booking, basket, recording].map((saga) => saga.checkReplay()))).toEqual(
+    [3, 3, 1].map((checked) => ({ checked, affected: 0, problems: [] })),
+  )
   await Promise.all([
     finishAbortedSteps(theatre),
     finishRepairedLoops(theatre),
