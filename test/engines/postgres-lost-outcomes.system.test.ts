@@ -30,6 +30,7 @@ async function failOverBeforeOffsetCommits(cleanup: AsyncDisposableStack) {
   }
   const handlers: Record<string, (dure: Dure, event: never) => unknown> = {
     reused: () => {},
+    intact: () => {},
     unconfirmed: (dure) => dure.keyspace('marks').put('lost', 1),
     confirmed: (dure, event) => dure.transact((own) => own.confirm(event)),
     dead: (_, { data }) => (data === 'kept' ? Promise.reject(new Error('refused')) : undefined),
@@ -45,9 +46,10 @@ async function failOverBeforeOffsetCommits(cleanup: AsyncDisposableStack) {
   const web = await start()
   const publish = (topic: string, data: string) => web.topic(topic, { key: () => 'a' }).publish(data, patient)
   const handled: Record<string, unknown[]> = {}
+  const consumers: Record<string, Dure> = {}
   using finished = vi.spyOn(OffsetCommitter.prototype, 'eventFinished')
   for (const [topic, handle] of Object.entries(handlers)) {
-    const dure = await start()
+    const dure = (consumers[topic] = await start())
     const seen: unknown[] = (handled[topic] = [])
     const handler = async (event: { data: unknown }) => {
       seen.push(event.data)
@@ -65,6 +67,7 @@ async function failOverBeforeOffsetCommits(cleanup: AsyncDisposableStack) {
   await until(async () => (await servers.query('1', 'select from pg_stat_replication')).length === 0)
 
   await publish('reused', 'lost')
+  await consumers.intact!.keyspace('marks').put('lost outside the handler', 1)
   cutOff.resolve()
   await until(() => finished.mock.calls.length === Object.keys(handlers).length + 1)
   await servers.kill('1')
@@ -91,6 +94,7 @@ describe.runIf(requirePostgres())('after a failover before an offset commit', ()
     ['confirmation', 'confirmed'],
     ['confirmation in SQL', 'sql'],
     ['dead letter', 'dead'],
+    ['unconfirmed write', 'unconfirmed'],
   ] as const)('an event whose %s was lost is delivered again', ([, topic]) => {
     expect(handled[topic]).toEqual(['kept', 'kept', 'new', 'last'])
   })
@@ -100,6 +104,6 @@ describe.runIf(requirePostgres())('after a failover before an offset commit', ()
   })
 
   test('a finished event that has survived is not repeated', () => {
-    expect(handled.unconfirmed).toEqual(['kept', 'new', 'last'])
+    expect(handled.intact).toEqual(['kept', 'new', 'last'])
   })
 })

@@ -1,6 +1,7 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { withoutRecording } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockContext, backoffTimers, pause } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
@@ -45,7 +46,8 @@ export class TakeBatcher {
     const waiting = this.#waiting.get(name) ?? new Set<Take>()
     if (!this.#waiting.has(name)) {
       this.#waiting.set(name, waiting)
-      void this.#serve(key, waiting)
+      // Usage that a failover has lost is no reason to repeat a handler.
+      void withoutRecording(() => this.#serve(key, waiting))
     }
     return new Promise((resolve, reject) => {
       const giveUp = (code: 'timeout' | 'aborted', message: string): void =>

@@ -3,6 +3,7 @@ import { unreachable } from '../../foundation/assert.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
+import { dependingOn, HandlerWrites } from '../../ports/key-value/handler-writes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
@@ -256,10 +257,12 @@ export class ScheduleLeader {
     lead.signal.throwIfAborted()
     const begunAt = clock.wallMs()
     const startMs = clock.monotonicMs()
-    const startedRow = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
-    this.#startedVersion = startedRow?.version
+    const started = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
+    this.#startedVersion = started?.version
     const lease = this.#options.session.current?.lease
-    if (startedRow === undefined || lease === undefined || lead.signal.aborted) return
+    if (started === undefined || lease === undefined || lead.signal.aborted) return
+    const writes = HandlerWrites.start(store)
+    const startedRow = dependingOn(started, writes)
     const recordRun = (outcome: RunOutcome): Operation =>
       runRow(this.#name, next.count, {
         dueAt: next.dueAt,
@@ -281,6 +284,7 @@ export class ScheduleLeader {
       where: `schedule ${this.#name}`,
       lease: lead.signal,
       hold,
+      writes,
     })
     const rows = [...comparisonsOf(lead, store), startedRow]
     // A leader that restarts the run rewrites `startedRow`, so that row alone is a fence.

@@ -4,6 +4,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
 import { headerBytes } from '../../ports/event-log/headers.ts'
 import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
+import { sharedWrite, withoutRecording } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { type AdmittedKind, admit, isInBurst } from '../core/admission/admit.ts'
 import { aborted, type BlockContext, type BlockRuntime } from '../core/block-context.ts'
@@ -67,9 +68,9 @@ export class Publisher {
   publish(event: NewEvent, call: CallOptions, idempotencyKey?: string): Promise<EventPlace> {
     const publish = (left: CallOptions): Promise<EventPlace> => this.#publish(event, left, idempotencyKey)
     // An external log limits its own requests, and its quotas extend the default timeout.
-    return this.#log instanceof StoredEventLog
-      ? admit(this.#context, { ...this.#kind, isBatched: this.#isSending }, call, publish)
-      : publish(call)
+    if (!(this.#log instanceof StoredEventLog)) return publish(call)
+    const kind = { ...this.#kind, isBatched: this.#isSending }
+    return sharedWrite(this.#context.store, admit(this.#context, kind, call, publish))
   }
 
   #publish(
@@ -81,7 +82,7 @@ export class Publisher {
     const { promise, resolve, reject } = withResolvers<EventPlace>()
     const pending: PendingEvent = { event, idempotencyKey, resolve, reject, state: 'waiting' }
     this.#pending.push(pending)
-    if (!this.#isSending) void this.#send()
+    if (!this.#isSending) void withoutRecording(() => this.#send())
     const cancel = (code: 'timeout' | 'aborted', message: string): void => {
       const outcome = pending.state === 'sent' ? 'unknown' : 'failed'
       if (pending.state === 'waiting') pending.state = 'cancelled'

@@ -1,3 +1,4 @@
+import { sharedWrite, withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type {
   CallOptions,
   CommitResult,
@@ -41,7 +42,9 @@ export class CommitBatcher<Changed extends Change = Change> {
   ) {
     this.#store = store
     this.#extraOperation = extraOperation
-    this.#calls = new CallBatcher(runtime.clock, (changes, options) => this.#send(changes, options))
+    this.#calls = new CallBatcher(runtime.clock, (changes, options) =>
+      withoutRecording(() => this.#send(changes, options)),
+    )
   }
 
   /**
@@ -50,8 +53,11 @@ export class CommitBatcher<Changed extends Change = Change> {
    */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
-    if (!operations.every(isSmall)) return this.#calls.sendAlone(change)
-    return this.#calls.add(change, { names, keyCount: Math.max(comparisons.length, operations.length) })
+    const keyCount = Math.max(comparisons.length, operations.length)
+    const committing = operations.every(isSmall)
+      ? this.#calls.add(change, { names, keyCount })
+      : this.#calls.sendAlone(change)
+    return sharedWrite(this.#store, committing, ({ committed }) => committed && operations.length > 0)
   }
 
   async #send(changes: readonly Changed[], options: CallOptions): Promise<(CommitResult | undefined)[]> {

@@ -12,6 +12,7 @@ import {
   type ClaimAttempt,
   type ClaimedJob,
   type ClaimWriter,
+  claimRowOf,
   hasFailed,
   type Tenure,
 } from './claim-writer.ts'
@@ -172,11 +173,10 @@ export class KeyHandOver {
 
   async #commit(attempt: ClaimAttempt, batch: readonly Planned[]): Promise<void> {
     const { writer } = this.#dependencies
-    const rows = batch.flatMap(({ ended, next }) => [ended, next])
     const comparisons = [
       ...attempt.preconditions,
       batch[0]!.limitsRow,
-      ...rows.map(({ key, version }) => ({ key, version })),
+      ...batch.flatMap(({ ended, next }) => [claimRowOf(ended), { key: next.key, version: next.version }]),
     ]
     const operations = batch.flatMap((each) => each.operations)
     try {

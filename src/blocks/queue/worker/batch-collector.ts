@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { type Resolvers, withResolvers } from '../../../foundation/with-resolvers.ts'
+import { HandlerWrites, recordingIn } from '../../../ports/key-value/handler-writes.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { isCommitTooLarge, limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
@@ -269,7 +270,7 @@ export class BatchCollector<Data, Result> implements Batches {
       for (const { outcome } of members) outcome.reject(new Unclaim(0))
       return
     }
-    const awareness = new Awareness()
+    const awareness = new Awareness(HandlerWrites.start(this.#context.store))
     for (const { onStart } of members) onStart(awareness)
     const jobs = members.map(({ job }) => job)
     const span = messageSpan('process', this.#queue, jobs[0]!)
@@ -288,7 +289,8 @@ export class BatchCollector<Data, Result> implements Batches {
         return own?.status === 'rejected' ? own : { status: 'fulfilled', value: encode(own?.value) }
       })
     }
-    const wrapped = async () => callAround(this.#context, call, { run, claims: jobs, isSnooze })
+    const wrapped = async () =>
+      recordingIn(awareness.writes, () => callAround(this.#context, call, { run, claims: jobs, isSnooze }))
     try {
       // A test clock waits for the handler, but not for jobs whose batch is filling.
       const settled = await (this.#context.runtime.observeHandler?.(span, wrapped) ?? wrapped())

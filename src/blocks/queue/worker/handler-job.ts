@@ -3,7 +3,7 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { ClaimState, Confirmation } from '../../core/claim/claim.ts'
 import { checkDelay, type FailurePolicy } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
-import type { ClaimedJob } from '../claim/claim-writer.ts'
+import { type ClaimedJob, claimRowOf } from '../claim/claim-writer.ts'
 import { isExhausted } from '../claim/crashed-jobs.ts'
 import { endingOf } from '../history/record-rows.ts'
 import type { DeliveredJob } from '../job-handler.ts'
@@ -78,8 +78,7 @@ class JobClaim implements ClaimState {
   }
 
   get rows(): ClaimState['rows'] {
-    const { key, version } = this.attempt.claimed
-    return [{ key, version }]
+    return [claimRowOf(this.attempt.claimed)]
   }
 
   get confirmation(): () => Confirmation {
@@ -107,11 +106,11 @@ function confirmationOf(claim: JobClaim, result?: EncodedOutcome): Confirmation 
 }
 
 function report({ attempt, settings: { ref, isBatched } }: JobClaim, progress: unknown): Promise<void> {
-  const { id, key, version } = attempt.claimed
+  const { id } = attempt.claimed
   attempt.progress ??= new ProgressWriter(ref.context, {
     queue: ref.queue,
     id,
-    claim: { key, version },
+    claim: claimRowOf(attempt.claimed),
     ttlMs: isBatched ? BATCH_PROGRESS_TTL_MS : undefined,
     isConfirmed: async () =>
       (attempt.run.confirmed ?? (await readConfirmed(ref, attempt.claimed))) !== undefined,

@@ -425,10 +425,8 @@ export class Journal {
     kind: 'finished' | 'release' | 'other' = 'other',
   ): Promise<Version | undefined> {
     const { claim } = this.claimed
-    const comparisons = [claim, own, ...(inbox === undefined ? [] : [inbox])].map(({ key, version }) => ({
-      key,
-      version,
-    }))
+    const rows = inbox === undefined ? [own] : [own, inbox]
+    const comparisons = [claim, ...rows.map(({ key, version }) => ({ key, version }))]
     // A suspended run depends on its pending steps too, such as the start of a child.
     const latest = kind === 'release' ? this.#writtenSteps()[0] : undefined
     this.#unconfirmedCommits++

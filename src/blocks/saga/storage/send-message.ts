@@ -1,4 +1,5 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import { sharedWrite } from '../../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { AdmittedKind } from '../../core/admission/admit.ts'
@@ -77,7 +78,7 @@ export async function sendMessage(
     // Only the application's sends deliver first. Those of workers must not wait behind a burst of them.
     const admittedAs = deliverFirst && sendsTo(saga)
     const queued = { subject: subjectOf(saga, id), kind, request, options, admittedAs }
-    return combineInCallOrder(context, queued, sendTogether(target, deliverFirst))
+    return sharedWrite(context.store, combineInCallOrder(context, queued, sendTogether(target, deliverFirst)))
   }
   const decide = (snapshot: Snapshot) => append(target, snapshot, [request], options)
   const [outcome = 'not-running'] = (await updateSaga(context, saga, id, options, decide, commit)) ?? []

@@ -6,6 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { counted } from '../../../foundation/text/counted.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
 import { after, positionToText } from '../../../ports/event-log/position.ts'
+import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { stagingOf } from '../../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../../ports/key-value/version.ts'
@@ -26,7 +27,7 @@ import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from 
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
-import { type KeptFailure, type KeptOutcomes, markDone } from './kept-outcomes.ts'
+import { type KeptFailure, type KeptOutcomes, markDone, type Unrecorded } from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
@@ -81,10 +82,10 @@ interface Attempt {
 /** Delivers one event to the group's handler, one attempt per call, until the event is done or dead-lettered. */
 export class Delivery<Data> {
   /**
-   * Whether the event has ended with neither a confirmation nor a dead letter. Those have their own done row, and if a failover
+   * Set if the event has ended with neither a confirmation nor a dead letter. Those have their own done row, and if a failover
    * loses it, the event must be repeated.
    */
-  isUnrecorded = false
+  unrecorded: Unrecorded | undefined
   readonly #context: TopicContext
   readonly #options: DeliveryOptions<Data>
   readonly #slot: Slot
@@ -102,6 +103,8 @@ export class Delivery<Data> {
   readonly #attempts: EventAttempts
   /** The failure of an attempt that outlasted the previous lease. It takes the place of the next attempt. */
   #keptFailure: KeptFailure | undefined
+  /** The commits of the latest attempt. */
+  #writes: HandlerWrites | undefined
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
@@ -117,7 +120,7 @@ export class Delivery<Data> {
     this.#entry = entry
     this.#markDone = markDone(options.rows, slot.owned.slot, entry)
     this.#notDone = entry.replay ?? { key: this.#markDone.key, version: absent }
-    this.isUnrecorded = options.kept.take(slot.owned.slot, entry)
+    this.unrecorded = options.kept.take(slot.owned.slot, entry)
     this.#keptFailure = options.kept.takeFailure(slot.owned.slot, entry)
     if (this.#keptFailure !== undefined) slot.failures.record(entry.event, this.#keptFailure.before)
     this.#attempts = new EventAttempts(slot.failures, entry)
@@ -154,7 +157,7 @@ export class Delivery<Data> {
     const isInheritedLast = this.#isFirstAttempt && number > 0 && number + 1 >= this.#options.policy.attempts
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#wasDoneBefore())) return this.#done(false)
-    if (this.isUnrecorded) return this.#finish()
+    if (this.unrecorded !== undefined) return this.#finish()
     if (this.#notBeforeMs !== undefined) {
       const delayMs = this.#notBeforeMs - this.#context.runtime.clock.wallMs()
       this.#notBeforeMs = undefined
@@ -207,6 +210,7 @@ export class Delivery<Data> {
     const slot = this.#slot
     if (slot.signal.aborted || slot.handlerSignal.aborted) return this.#repeatUncounted()
     const run = new HandlerRun(this.#context, { where: this.#options.rows.where, lease: slot.handlerSignal })
+    this.#writes = run.writes
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
     const kept = this.#keptFailure
@@ -336,7 +340,10 @@ export class Delivery<Data> {
     // is cheaper than creating one for each event.
     const signal = this.#options.timeoutMs === undefined ? slot.handlerSignal : attempt.run.signal
     const { hold, used } = slot.owned
-    const rows = (): Comparison[] => [hold.outlastsLease ? used : attempt.owner, this.#notDone]
+    const rows = (): Comparison[] => [
+      dependingOn(hold.outlastsLease ? used : attempt.owner, attempt.run.writes),
+      this.#notDone,
+    ]
     const claim = claimOf(this.#context.store, rows, signal, {
       operations: [this.#markDone],
       ...attempt.run.confirmation(),
@@ -408,7 +415,7 @@ export class Delivery<Data> {
 
   /** Marks the event as done when the handler has not done so itself with `tx.confirm`. */
   async #finish(): Promise<undefined> {
-    this.isUnrecorded = true
+    this.unrecorded ??= { writes: this.#writes }
     if (!this.#isReplayed) return this.#done(false)
     return (await this.#write([this.#markDone])) ? this.#done(true) : undefined
   }

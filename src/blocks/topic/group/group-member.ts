@@ -289,7 +289,8 @@ export class GroupMember<Data> implements Closable {
     if (this.#slots.get(slot.owned.slot) !== slot) return
     this.#slots.delete(slot.owned.slot)
     if (slot.owned.lease.signal.aborted)
-      for (const event of slot.finished) if (event.isUnrecorded) this.#kept.keep(slot.owned.slot, { event })
+      for (const event of slot.finished)
+        if (event.unrecorded) this.#kept.keep(slot.owned.slot, { event }, event.unrecorded)
     for (const { entries } of slot.lanes.values()) for (const entry of entries) this.#health.unblock(entry)
     this.#scheduler.drop(slot)
     this.#buffer.drop(slot)
@@ -397,18 +398,19 @@ export class GroupMember<Data> implements Closable {
     if (!isDone) return this.#buffer.failed(lane)
     const { event, replay } = lane.entries[0]!
     if (replay !== undefined) this.#replaying.get(lane.slot)!.delete(text(replay.key))
-    const isUnrecorded = this.#deliveries.get(lane.entries[0]!)?.isUnrecorded === true
+    const unrecorded = this.#deliveries.get(lane.entries[0]!)?.unrecorded
     this.#deliveries.delete(lane.entries[0]!)
     this.#health.unblock(lane.entries[0]!)
     this.#buffer.finished(lane)
-    lane.slot.finished.push({ partition: event.partition, offset: event.offset, id: event.id, isUnrecorded })
+    lane.slot.finished.push({ partition: event.partition, offset: event.offset, id: event.id, unrecorded })
     this.#committer.eventFinished()
   }
 
   #lostOutcome({ owned }: Slot, entry: Entry): void {
     // A member that gives up a slot while its lease lasts wants the events again, as after a rollback of the log.
     if (!owned.lease.signal.aborted) return
-    if (this.#deliveries.get(entry)?.isUnrecorded) this.#kept.keep(owned.slot, entry)
+    const unrecorded = this.#deliveries.get(entry)?.unrecorded
+    if (unrecorded !== undefined) this.#kept.keep(owned.slot, entry, unrecorded)
     this.#membership.wake()
   }
 

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { EventPlace } from '../../../ports/event-log/event-log.ts'
+import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
@@ -17,7 +18,12 @@ interface Handled {
   readonly replay?: Comparison | undefined
 }
 
-interface Outcome extends Handled {
+/** The outcome of a finished event that has no done row. It stands only as long as the writes of its handler do. */
+export interface Unrecorded {
+  readonly writes: HandlerWrites | undefined
+}
+
+interface Outcome extends Handled, Unrecorded {
   readonly slot: number
   readonly operation: Operation
 }
@@ -61,16 +67,18 @@ export class KeptOutcomes {
     this.#isRunning = isRunning
   }
 
-  keep(slot: number, handled: Handled): void {
+  keep(slot: number, handled: Handled, { writes }: Unrecorded): void {
     const operation = markDone(this.#rows, slot, handled)
-    this.#outcomes.set(idOf(operation, handled), { ...handled, slot, operation })
+    this.#outcomes.set(idOf(operation, handled), { ...handled, slot, operation, writes })
   }
 
-  /** Whether the handler of this event has returned after the member acquired its slot again. */
-  take(slot: number, handled: Handled): boolean {
-    return (
-      this.#outcomes.size > 0 && this.#outcomes.delete(idOf(markDone(this.#rows, slot, handled), handled))
-    )
+  /** Returns the outcome of this event, if its handler has returned after the member acquired its slot again. */
+  take(slot: number, handled: Handled): Unrecorded | undefined {
+    if (this.#outcomes.size === 0) return undefined
+    const id = idOf(markDone(this.#rows, slot, handled), handled)
+    const outcome = this.#outcomes.get(id)
+    this.#outcomes.delete(id)
+    return outcome?.writes?.isLost ? undefined : outcome
   }
 
   /** A failure is not stored, because it needs the slot. It counts if this member acquires the slot again. */
@@ -104,10 +112,14 @@ export class KeptOutcomes {
     const lostEvents = await this.#lostEvents(pending.map(([, outcome]) => outcome))
     do {
       const batch = pending.splice(0, OUTCOMES_PER_COMMIT)
-      const intact = batch.filter(([, { event }]) => !lostEvents.has(event))
+      const intact = batch.filter(([, { event, writes }]) => !lostEvents.has(event) && !writes?.isLost)
+      // This commit may be the one that detects a loss.
+      const dependencies = intact.flatMap(([, { writes }]) =>
+        writes?.latest ? [dependingOn(lost[0]!.used, writes)] : [],
+      )
       const emptied = pending.length === 0 ? settled : []
       const { committed } = await this.#context.store.commit({
-        comparisons: lost.map(({ used }) => used),
+        comparisons: [...lost.map(({ used }) => used), ...dependencies],
         operations: [
           // Two replays of one dead letter have the same key.
           ...withoutRepeats(intact.map(([, { operation }]) => operation)),

@@ -5,6 +5,7 @@ import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { CrashGuard } from './crash-guard.ts'
 import { Drain } from './drain.ts'
+import type { Unrecorded } from './kept-outcomes.ts'
 import { type Backlog, type Entry, overtakes } from './lane-entry.ts'
 import type { OwnedSlot } from './membership/membership.ts'
 import type { Checkpoint } from './storage/checkpoint.ts'
@@ -21,8 +22,8 @@ const KEYLESS = '\udc00'
 
 interface FinishedEvent extends EventPlace {
   readonly id: string
-  /** See `Delivery.isUnrecorded`. */
-  readonly isUnrecorded: boolean
+  /** See `Delivery.unrecorded`. */
+  readonly unrecorded: Unrecorded | undefined
 }
 
 export interface SlotStart {

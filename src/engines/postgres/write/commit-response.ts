@@ -19,6 +19,8 @@ export interface CommitResponse {
   readonly moved?: string
   /** For a packed commit: `1` for each row that existed, and `0` for the others. */
   readonly present?: string
+  /** Set by the client for a request that it has withdrawn, because a comparison depends on a lost write. */
+  readonly isWithdrawn?: true
   readonly error?: 'lease' | 'reused'
   readonly lease?: number
 }

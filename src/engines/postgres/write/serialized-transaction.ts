@@ -1,7 +1,9 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import type { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
+import { isAnyLostSql, lostWriteError, versionsToCheck } from './lost-writes.ts'
 
 /**
  * A placeholder for a statement parameter: the id of the transaction that the statement must run in. It is replaced by
@@ -92,20 +94,41 @@ interface ClientState {
 const isKnownOpen = (client: SqlTransaction & ClientState): boolean =>
   client.getTransactionStatus?.() === 'T' && client.readyForQuery !== false
 
+interface FunctionCall {
+  /** Its parameters start at `$2`. */
+  readonly expression: string
+  readonly values: readonly unknown[]
+  /** The function is not called if one of these depends on a lost write. */
+  readonly comparisons?: readonly Comparison[] | undefined
+}
+
+/** Stands for the function's result in that case. It is not valid JSON. */
+const LOST = 'lost'
+
 /**
- * Calls a function of the schema in the application's transaction. The parameters of `expression` start at `$2`. Returns
- * the function's result, parsed as JSON, and the id of the transaction.
+ * Calls a function of the schema in the application's transaction. Returns the function's result, parsed as JSON, and the id
+ * of the transaction.
  */
 export async function callInTransaction<Result>(
   connections: Connections,
   call: Call,
   tx: SqlTransaction,
-  { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
+  { expression, values, comparisons }: FunctionCall,
 ): Promise<{ readonly result: Result; readonly xid: string }> {
-  const text = (isThisStore: string): string =>
-    `${guardedCallSql(`${connections.schema}.${expression}`)} where ${isThisStore}`
-  const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
+  const { schema } = connections
+  const parameters = [EXPECTED_XID, ...values]
+  let result = `${schema}.${expression}`
+  // The application's connection may reach a new primary before this client has noticed the failover.
+  const versions = versionsToCheck(comparisons)
+  if (versions.length > 0) {
+    parameters.push(`{${versions}}`)
+    const isLost = isAnyLostSql(schema, `$${parameters.length}::text::bigint[]`)
+    result = `(case when ${isLost} then '${LOST}' else ${result}::text end)`
+  }
+  const text = (isThisStore: string): string => `${guardedCallSql(result)} where ${isThisStore}`
+  const query = { text, values: parameters, hasEffect: true }
   const [row] = await connections.query(call, query, serialized(tx, call))
+  if (row!.result === LOST) throw lostWriteError()
   if (row!.result !== null) return { result: JSON.parse(row!.result as string), xid: row!.xid as string }
   throw noOpenTransaction()
 }

@@ -1,0 +1,282 @@
+// A failover keeps the claim of a handler, and loses writes that the handler has made without confirming its work.
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { postgres } from '../../src/engines/postgres/postgres.ts'
+import { type Claim, type Dure, open } from '../../src/entries/index.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
+import { dependingOn, HandlerWrites, recordingIn } from '../../src/ports/key-value/handler-writes.ts'
+import { stagingOf } from '../../src/ports/key-value/sql-transaction.ts'
+import { absent } from '../../src/ports/key-value/version.ts'
+import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
+import { requirePostgres } from './postgres-server.ts'
+
+const PATIENCE_MS = 120_000
+const patient = { timeoutMs: PATIENCE_MS }
+const until = (isTrue: () => unknown) => vi.waitUntil(isTrue, { timeout: PATIENCE_MS })
+const gate = () => Promise.withResolvers<void>()
+
+interface Script {
+  readonly dure: Dure
+  readonly name: string
+  /** Makes one write, and waits for the failover. Each call counts as a run of the handler. */
+  handle(write?: () => Promise<unknown>): Promise<void>
+  /** Resolves when the standby is promoted. */
+  readonly promoted: Promise<void>
+  /** Confirms the work in an SQL transaction on the new primary. */
+  confirmInSql(work: Claim): Promise<void>
+}
+
+/** Its only attempt must not be used up by a repetition. */
+async function runJob({ dure, name }: Script, handler: Parameters<ReturnType<Dure['queue']>['work']>[0]) {
+  const queue = dure.queue(name)
+  await queue.work(handler, { attempts: 1 })
+  await (await queue.add({}, patient)).result({ waitMs: PATIENCE_MS })
+}
+
+async function runSaga({ dure, name }: Script, body: Parameters<Dure['saga']>[1]) {
+  const saga = dure.saga(name, body)
+  await saga.work()
+  await (await saga.start(undefined, { id: 'one', ...patient })).result({ waitMs: PATIENCE_MS })
+}
+
+/** Each resolves when its work has ended. */
+const programs: Record<string, (script: Script) => Promise<unknown>> = {
+  'a job': (script) => runJob(script, () => script.handle()),
+  async 'a job that continues'({ dure, name, handle }) {
+    const queue = dure.queue(name)
+    const handler = ({ signal }: Claim) => handle().then(() => signal.throwIfAborted())
+    await queue.work(handler, { attempts: 1, ifDisconnected: 'continue' })
+    await (await queue.add({}, patient)).result({ waitMs: PATIENCE_MS })
+  },
+  'a job that fails': (script) => {
+    let calls = 0
+    return runJob(script, async () => {
+      await script.handle()
+      if (++calls === 1) throw new Error('refused')
+    }).catch((error) => expect(error.message).toContain('refused'))
+  },
+  'a job that confirms': (script) =>
+    runJob(script, async (job) => {
+      await script.handle().then(() => script.promoted)
+      await script.dure.transact((tx) => tx.confirm(job, { result: 1 }), patient)
+    }),
+  'a job that confirms in SQL': (script) =>
+    runJob(script, async (job) => {
+      await script.handle()
+      await script.confirmInSql(job)
+    }),
+  async 'a job that hands its key over'({ dure, name, handle }) {
+    const queue = dure.queue<number>(name, { key: () => 'a', perKey: { concurrency: 1 } })
+    const jobs = await queue.addMany([1, 2], patient)
+    await queue.work(({ data }) => (data === 1 ? handle() : undefined), { attempts: 1, concurrency: 4 })
+    for (const job of jobs) await job.result({ waitMs: PATIENCE_MS })
+  },
+  async 'the last job of a batch'({ dure, name, handle }) {
+    const queue = dure.queue<number>(name)
+    const jobs = await queue.addMany([1, 2], patient)
+    const options = { size: 2, attempts: 1 }
+    await queue.workMany((batch) => (batch.at(-1)!.data === 2 ? handle() : undefined), options)
+    for (const job of jobs) await job.result({ waitMs: PATIENCE_MS })
+  },
+  'a step': (script) =>
+    runSaga(script, (steps) => steps.step('write', () => script.handle(), { attempts: 1, ...patient })),
+  'a compensation': (script) =>
+    runSaga(script, async (steps) => {
+      await steps.step('debit', () => {}, { undo: () => script.handle(), ...patient })
+      throw new Error('sold out')
+    }).catch((error) => expect(error.message).toContain('sold out')),
+  'a scheduled run': ({ dure, name, handle }) =>
+    new Promise<void>((onNextRun) => {
+      let first: string | undefined
+      dure.schedule(name, { everyMs: 1_000 }, ({ id }) => (id === (first ??= id) ? handle() : onNextRun()))
+    }),
+  async 'an event'({ dure, name, handle, promoted }) {
+    const topic = dure.topic<string>(name, { key: () => 'a' })
+    const last = gate()
+    const handler = ({ data }: { data: string }) => (data === 'first' ? handle() : last.resolve())
+    await topic.subscribe('audit', handler, { attempts: 1 })
+    await topic.publish('first', patient)
+    await promoted
+    await topic.publish('last', patient)
+    await last.promise
+  },
+}
+
+/** Calls that share a commit with those of other handlers, in the async context of the first. */
+const sharedWrites: Record<string, (dure: Dure, name: string) => Promise<unknown>> = {
+  transact: (dure, name) => dure.transact((tx) => tx.put(dure.keyspace('shared'), name, 1), patient),
+  publish: (dure, name) => dure.topic('shared').publish(name, patient),
+  'debounced add': (dure, name) =>
+    dure.queue('shared').add(name, { debounce: { key: 'a', delayMs: 60_000 }, ...patient }),
+}
+
+/** All handlers with one timing share a client, and so its batches and its leases. */
+const TIMINGS = ['during the outage', 'after the loss is known'] as const
+
+const blockCases = Object.keys(programs).flatMap((program) =>
+  TIMINGS.flatMap((timing) => [true, false].map((isLost) => ({ program, timing, isLost }))),
+)
+const titleOf = ({ program, timing, isLost }: (typeof blockCases)[number]) =>
+  `${program}, ${timing}, ${isLost}`
+
+async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
+  const servers = cleanup.use(await testPostgres({ replicas: 1 }))
+  const [cutOff, killed, promoted, known] = [gate(), gate(), gate(), gate()]
+  const start = async (onLoss?: () => void) => {
+    const engine = postgres({ url: servers.urls[0]!, replicas: [servers.urls[1]!] })
+    const warn = ({ event }: { event?: string }) => event === 'commits-lost' && onLoss?.()
+    const logger = { warn, error() {} }
+    return cleanup.use(await open({ engine, logger, livenessTimeoutMs: PATIENCE_MS }))
+  }
+  const clients = {
+    'during the outage': { dure: await start(), ending: killed.promise },
+    'after the loss is known': { dure: await start(known.resolve), ending: known.promise },
+  }
+  const inSql = async <Result>(use: (tx: pg.Client) => Promise<Result>) => {
+    await promoted.promise
+    await using connections = new AsyncDisposableStack()
+    const tx = connections.adopt(new pg.Client(servers.urls[1]!), (client) => client.end())
+    await tx.connect()
+    await tx.query('begin')
+    const result = await use(tx)
+    await tx.query('commit')
+    return result
+  }
+
+  const [started, written] = [new Set<string>(), new Set<string>()]
+  const outcomes = new Map<string, Promise<unknown>>()
+  const launch = async (
+    title: string,
+    { timing, isLost }: Omit<(typeof blockCases)[number], 'program'>,
+    program: (script: Script) => Promise<unknown>,
+  ) => {
+    const { dure, ending } = clients[timing]
+    const name = `case-${outcomes.size}`
+    const marks = dure.keyspace('marks')
+    let runs = 0
+    const handle: Script['handle'] = async (write = () => marks.put(name, 1, patient)) => {
+      runs++
+      if (!isLost) await write()
+      started.add(name)
+      await cutOff.promise
+      if (isLost) await write()
+      written.add(name)
+      await ending
+    }
+    const confirmInSql = (work: Claim) =>
+      inSql((tx) => dure.transact((own) => own.confirm(work, { result: 1 }), { tx, ...patient }))
+    const ended = program({ dure, name, handle, promoted: promoted.promise, confirmInSql })
+    const outcomeOf = async (result: unknown) => ({
+      runs,
+      result,
+      isMarked: (await marks.get(name, patient)).exists,
+    })
+    // The error is the case's result, and fails its test.
+    outcomes.set(title, ended.then(outcomeOf).catch(String))
+    await Promise.race([until(() => started.has(name)), ended])
+  }
+  for (const each of blockCases) await launch(titleOf(each), each, programs[each.program]!)
+  const lost = { timing: 'during the outage', isLost: true } as const
+  for (const [kind, write] of Object.entries(sharedWrites))
+    for (const copy of [1, 2, 3])
+      await launch(`${kind} ${copy}`, lost, (script) =>
+        runJob(script, () => script.handle(() => write(script.dure, script.name))),
+      )
+  await launch('no write', lost, (script) => runJob(script, () => script.handle(async () => {})))
+  await launch('progress', lost, async (script) => {
+    const pages = script.dure.keyspace('pages')
+    const starts: unknown[] = []
+    await runJob(script, async (job) => {
+      starts.push(job.progress)
+      for (let page = Number(job.progress ?? 0); page < 3; page++) {
+        const render = () => pages.put(String(page), true, patient)
+        await (page === 1 ? script.handle(render).then(() => script.promoted) : render())
+        await job.report(page + 1)
+      }
+    })
+    return { starts, pages: (await Array.fromAsync(pages.list())).map(({ key }) => key) }
+  })
+
+  // This client has no lease and no watch, so nothing tells it of the failover.
+  const { store } = await start()
+  const [keptWrites, lostWrites] = [HandlerWrites.start(store), HandlerWrites.start(store)]
+  const { version } = await recordingIn(keptWrites, () => store.put(utf8('kept'), utf8(''), patient))
+  await until(async () => (await servers.query('2', `select from dure.entry where version = ${version}`))[0])
+  await servers.cutOff(['2'])
+  await until(async () => (await servers.query('1', 'select from pg_stat_replication')).length === 0)
+
+  cutOff.resolve()
+  await recordingIn(lostWrites, () => store.put(utf8('lost'), utf8(''), patient))
+  await until(() => written.size === outcomes.size)
+  await servers.kill('1')
+  killed.resolve()
+  await servers.promote('2')
+  promoted.resolve()
+  const writeInSql = (
+    writes: HandlerWrites | undefined,
+    beforeWrite?: (tx: pg.Client) => Promise<unknown>,
+  ) => {
+    const fence = {
+      comparisons: [dependingOn({ key: utf8('claim'), version: absent }, writes)],
+      operations: [],
+    }
+    return inSql(async (tx) => {
+      await beforeWrite?.(tx)
+      return stagingOf(store).stage!({ commits: [], fence }, { tx, ...patient })
+    }).catch(({ code }) => code)
+  }
+  const unaware = Promise.all([writeInSql(keptWrites), writeInSql(lostWrites)])
+  const writeAfterSnapshot = async (tx: pg.Client) => {
+    await store.put(utf8('before'), utf8(''), patient)
+    await tx.query('set transaction isolation level repeatable read; select 1')
+    await recordingIn(keptWrites, () => store.put(utf8('after'), utf8(''), patient))
+  }
+  outcomes.set('unaware client', unaware)
+  outcomes.set(
+    'old snapshot',
+    unaware.then(() => writeInSql(keptWrites, writeAfterSnapshot)),
+  )
+  return outcomes
+}
+
+describe.runIf(requirePostgres())('after a failover that has lost commits', () => {
+  const cleanup = new AsyncDisposableStack()
+  let outcomes: Map<string, Promise<unknown>>
+  beforeAll(async () => {
+    outcomes = await failOverAfterWrites(cleanup)
+  })
+  afterAll(() => cleanup.disposeAsync())
+
+  const lost = blockCases.filter(({ isLost }) => isLost)
+  const kept = blockCases.filter(({ isLost }) => !isLost)
+
+  test.for(lost)('$program runs again if its write was lost, and it ends $timing', async (each) => {
+    expect(await outcomes.get(titleOf(each))).toMatchObject({ runs: 2, isMarked: true })
+  })
+
+  test.for(kept)('$program runs once if its write has survived, and it ends $timing', async (each) => {
+    expect(await outcomes.get(titleOf(each))).toMatchObject({ runs: 1, isMarked: true })
+  })
+
+  test.for(Object.keys(sharedWrites))('each job runs again whose %s shared a lost commit', async (kind) => {
+    for (const copy of [1, 2, 3]) expect(await outcomes.get(`${kind} ${copy}`)).toMatchObject({ runs: 2 })
+  })
+
+  test('a job without writes runs once', async () => {
+    expect(await outcomes.get('no write')).toMatchObject({ runs: 1 })
+  })
+
+  test('a job resumes from the progress that it had reported before the lost write', async () => {
+    expect(await outcomes.get('progress')).toMatchObject({
+      result: { starts: [undefined, 1], pages: ['0', '1', '2'] },
+    })
+  })
+
+  test('an SQL transaction finds a lost write before its client has noticed the failover', async () => {
+    expect(await outcomes.get('unaware client')).toEqual([true, 'lease-lost'])
+  })
+
+  test('a write that is newer than the snapshot of an SQL transaction does not count as lost', async () => {
+    expect(await outcomes.get('old snapshot')).toBe(true)
+  })
+})
