@@ -2,7 +2,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
-import { type Claim, type Dure, open } from '../../src/entries/index.ts'
+import { type Claim, type Dure, type Job, open } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { dependingOn, HandlerWrites, recordingIn } from '../../src/ports/key-value/handler-writes.ts'
 import { stagingOf } from '../../src/ports/key-value/sql-transaction.ts'
@@ -27,7 +27,7 @@ interface Script {
 }
 
 /** Its only attempt must not be used up by a repetition. */
-async function runJob({ dure, name }: Script, handler: Parameters<ReturnType<Dure['queue']>['work']>[0]) {
+async function runJob({ dure, name }: Script, handler: (job: Job<unknown>) => Promise<void>) {
   const queue = dure.queue(name)
   await queue.work(handler, { attempts: 1 })
   await (await queue.add({}, patient)).result({ waitMs: PATIENCE_MS })
