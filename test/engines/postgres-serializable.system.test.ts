@@ -55,7 +55,7 @@ const addUniqueJob = (schema: string, id: string, tx: pg.Client) =>
 const calls: Record<string, (store: Store, id: string) => Promise<Call>> = {
   ...Object.fromEntries(
     Object.entries(ownClaims).map(([kind, claim]) => [
-      `confirm a ${kind}`,
+      `confirm their ${kind}`,
       async (store: Store, id: string) => confirm(store.dure, await claim(store, id)),
     ]),
   ),
