@@ -104,7 +104,7 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
 
 /** Calls that share a commit with those of other handlers, in the async context of the first. */
 const sharedWrites: Record<string, (dure: Dure, name: string) => Promise<unknown>> = {
-  transact: (dure, name) => dure.transact((tx) => tx.put(dure.keyspace('shared'), name, 1), patient),
+  lock: (dure, name) => dure.lock(name, () => {}),
   publish: (dure, name) => dure.topic('shared').publish(name, patient),
   'debounced add': (dure, name) =>
     dure.queue('shared').add(name, { debounce: { key: 'a', delayMs: 60_000 }, ...patient }),

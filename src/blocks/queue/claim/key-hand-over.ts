@@ -12,7 +12,6 @@ import {
   type ClaimAttempt,
   type ClaimedJob,
   type ClaimWriter,
-  claimRowOf,
   hasFailed,
   type Tenure,
 } from './claim-writer.ts'
@@ -173,10 +172,11 @@ export class KeyHandOver {
 
   async #commit(attempt: ClaimAttempt, batch: readonly Planned[]): Promise<void> {
     const { writer } = this.#dependencies
+    const rows = batch.flatMap(({ ended, next }) => [ended, next])
     const comparisons = [
       ...attempt.preconditions,
       batch[0]!.limitsRow,
-      ...batch.flatMap(({ ended, next }) => [claimRowOf(ended), { key: next.key, version: next.version }]),
+      ...rows.map(({ key, version }) => ({ key, version })),
     ]
     const operations = batch.flatMap((each) => each.operations)
     try {
