@@ -14,7 +14,7 @@ export interface Point {
   readonly node: PlacedNode
 }
 
-export const positionOf = (id: PlacedId): string => hash('md5', idText(id))
+const positionOf = (id: PlacedId): string => hash('md5', idText(id))
 
 /** The immutable points of one set of nodes on the circle of MD5 digests. */
 export class VirtualNodes {
