@@ -30,7 +30,7 @@
  * | State       | Fields                             | Transition                          | Next state        |
  * | ----------- | ---------------------------------- | ----------------------------------- | ----------------- |
  * | owed        | undo: 'asked', undoFailures        | asUndone                            | undone            |
- * |             |                                    | asEarlierUndone, if it has earlier  | half undone       |
+ * |             |                                    | asEarlierUndone, between two calls  | half undone       |
  * | half undone | undo: 'asked', isEarlierUndone     | asUndone                            | undone            |
  * | undone      | undo: 'done'                       |                                     |                   |
  *
