@@ -102,9 +102,12 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
   },
 }
 
+const counting = { initial: 0, evolve: (count: number, _: { type: 'counted' }) => count + 1 }
+
 /** Calls that share a commit with those of other handlers, in the async context of the first. */
 const sharedWrites: Record<string, (dure: Dure, name: string) => Promise<unknown>> = {
-  lock: (dure, name) => dure.lock(name, () => {}),
+  decide: (dure, name) =>
+    dure.eventStore('counts', counting).decide(name, () => [{ type: 'counted' }], patient),
   publish: (dure, name) => dure.topic('shared').publish(name, patient),
   'debounced add': (dure, name) =>
     dure.queue('shared').add(name, { debounce: { key: 'a', delayMs: 60_000 }, ...patient }),
