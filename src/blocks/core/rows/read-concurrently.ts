@@ -2,7 +2,7 @@ const CONCURRENT_READS = 8
 
 /** Yields the result of `read` for each item, in order. It reads several at a time, because their time is mostly latency. */
 export async function* readConcurrently<Item, Result>(
-  items: AsyncIterable<Item>,
+  items: AsyncIterable<Item> | Iterable<Item>,
   read: (item: Item) => Promise<Result>,
 ): AsyncGenerator<Result> {
   const batch: Item[] = []

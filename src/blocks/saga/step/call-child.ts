@@ -15,7 +15,7 @@ import { withChild } from '../storage/step-transitions.ts'
 import { abandonChild } from './abandon-child.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkChild, compensationOf } from './check-steps.ts'
-import { keptMessagesFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
+import { expectReplies, keptInboxFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
 import { awaitMessage } from './receive-step.ts'
 
 /** Implements `steps.call`: starts a child saga, and waits for the message that reports its end. */
@@ -47,7 +47,7 @@ export function callChild<Input, Result>(
     if (existing !== undefined && hasLost(call.frame.branch))
       await scheduler.write(call, () => abandonChild(scheduler, call))
     const record = await startChild(scheduler, call, existing, kind, input)
-    if (!scheduler.isDryRun && keptMessagesFor(scheduler.journal, name) !== undefined)
+    if (!scheduler.isDryRun && keptInboxFor(scheduler.journal, name) !== undefined)
       await scheduler.write(call, () => releaseKeptMessages(scheduler.context, scheduler.journal, name))
     const end = await awaitMessage(scheduler, call, record, {
       names: [endMessage(name)],
@@ -109,11 +109,10 @@ async function startChild(
     if (hasStarted) return withChild(await scheduler.begin(call, record, fields), child)
     if (created.status === 'rejected') throw created.reason
     record = withChild(await scheduler.begin(call, record, { ...fields, child }), child)
-    const start = withFirstInbox(
-      startOf(kind.name, child.id, created.value.run, created.value.input),
-      kind.name,
-      keptMessagesFor(journal, step),
-    )
+    const kept = keptInboxFor(journal, step)
+    const { run, input: encoded } = created.value
+    const start = withFirstInbox(startOf(kind.name, child.id, run, encoded), kind.name, kept)
+    if (kept) await request(() => expectReplies(kind.context, journal, { saga: kind.name, start, kept }))
     const isTaken = await request(() => startSaga(kind, start, { holding: journal.claimed.claim }))
     if (isTaken) continue
     // The branch may have lost while the child was being started.

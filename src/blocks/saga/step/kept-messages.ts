@@ -1,29 +1,56 @@
+import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { SagaStart } from '../start.ts'
 import { childInboxName } from '../storage/child-messages.ts'
-import { type Message, putInbox, readInbox } from '../storage/inbox.ts'
+import { type Inbox, KEYS_MAX, putInbox, readInbox } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
+import { putReply, replyKey } from '../storage/replies.ts'
 import { rowKey } from '../storage/saga-rows.ts'
 
 /** The idempotency key that shows that a child has started with the kept messages. */
 const KEPT_KEY = '\0kept'
 
-/** The entry of the inbox with the messages that a retry has kept for the next child of this step. */
-export function keptMessagesFor({ inbox }: Journal, step: string): Message | undefined {
+/** The inbox that a retry has kept for the next child of this step. */
+export function keptInboxFor({ inbox }: Journal, step: string): Inbox | undefined {
   const wanted = childInboxName(step)
-  return inbox.messages.find(({ name }) => name === wanted)
+  return inbox.messages.find(({ name }) => name === wanted)?.data as Inbox | undefined
 }
 
 /** Adds the kept messages to the commit that starts a child, so that they precede its deadlines and any new message. */
-export function withFirstInbox(start: SagaStart, saga: string, kept: Message | undefined): SagaStart {
+export function withFirstInbox(start: SagaStart, saga: string, kept: Inbox | undefined): SagaStart {
   if (kept === undefined) return start
-  const inbox = { messages: kept.data as Message[], keys: [KEPT_KEY] }
-  return {
-    ...start,
-    operations: [...start.operations, putInbox({ key: rowKey(saga, 'in', start.id) }, inbox)],
-  }
+  const keys = [...kept.keys.filter((key) => key !== KEPT_KEY), KEPT_KEY].slice(-KEYS_MAX)
+  const put = putInbox({ key: rowKey(saga, 'in', start.id) }, { ...kept, keys })
+  return { ...start, operations: [...start.operations, put] }
 }
+
+/**
+ * Marks the replies to the kept questions as pending, or a repeated `run.ask` would take them for expired. One commit may
+ * not hold them all, so this precedes the child's start.
+ */
+export async function expectReplies(
+  { store }: BlockContext,
+  { claimed }: Journal,
+  { saga, start, kept }: { readonly saga: string; readonly start: SagaStart; readonly kept: Inbox },
+): Promise<void> {
+  const puts = kept.messages.flatMap(({ replyTo }) =>
+    replyTo === undefined ? [] : putReply(replyKey(saga, start.id, replyTo), { isPending: true }),
+  )
+  // If a comparison fails, so does the start, which has the same ones.
+  const comparisons = [start.unused, claimed.claim]
+  while (puts.length > 0)
+    await store.commit({ comparisons, operations: puts.splice(0, limits.commitOperationsMax) })
+}
+
+interface Releases {
+  /** The names of the inboxes to remove in the next commit. */
+  readonly names: Set<string>
+  last: Promise<void>
+}
+
+/** Children that start together share a commit, because each would otherwise conflict with all others. */
+const releases = new WeakMap<Journal, Releases>()
 
 /** Removes the kept messages from the parent's inbox once the child has started. It can be repeated after a crash. */
 export async function releaseKeptMessages(
@@ -40,6 +67,18 @@ export async function releaseKeptMessages(
       `${where}: the child of the step ${step} may lack the messages that a retry has kept, as when a release before 0.8 has started it. Send what is still needed to ${saga}/${id}`,
     )
   }
-  for (let kept = keptMessagesFor(journal, step); kept !== undefined; kept = keptMessagesFor(journal, step))
-    await journal.take(step, journal.steps.get(step)!, kept)
+  const pending = releases.get(journal) ?? { names: new Set<string>(), last: Promise.resolve() }
+  releases.set(journal, pending)
+  pending.names.add(childInboxName(step))
+  pending.last = pending.last.then(() => removeNamed(journal, pending.names))
+  await pending.last
+}
+
+async function removeNamed(journal: Journal, names: Set<string>): Promise<void> {
+  while (names.size > 0) {
+    const { inbox } = journal
+    const removed = [...names]
+    const messages = inbox.messages.filter(({ name }) => !names.has(name))
+    if (await journal.writeInbox({ ...inbox, messages })) for (const name of removed) names.delete(name)
+  }
 }

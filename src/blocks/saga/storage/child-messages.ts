@@ -1,26 +1,40 @@
-import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../../core/classify-error.ts'
-import type { Message } from './inbox.ts'
+import { readConcurrently } from '../../core/rows/read-concurrently.ts'
+import { type Inbox, type Message, readInbox } from './inbox.ts'
 import { readSteps } from './remaining-effects.ts'
-import { type RunRecord, readRun, rowKey, type StepRecord } from './saga-rows.ts'
-import { type TakenMessage, takenMessages } from './taken-messages.ts'
+import { isRepeated, type Progress, type RunRecord, readRun, rowKey, type StepRecord } from './saga-rows.ts'
+import { type TakenMessage, takenMessages, withTakenMessages } from './taken-messages.ts'
 import { isChildOf } from './tombstone.ts'
 
 /** The name of the message in a parent's inbox whose data is the first inbox of that step's next child. */
 export const childInboxName = (step: string): string => `\0${step}\0`
 
-export const isChildInbox = ({ name }: Message): boolean => name.startsWith('\0') && name.endsWith('\0')
+const isChildInbox = ({ name }: Message): boolean => name.startsWith('\0') && name.endsWith('\0')
+
+/** False for the messages that report the end of a child or of jobs, which belong to one step of one journal. */
+export const outlivesSteps = (message: Message): boolean =>
+  !message.name.startsWith('\0') || isChildInbox(message)
 
 /** Replaces each inbox of a child with the messages in it. */
 export const unwrapped = (messages: readonly Message[]): Message[] =>
-  messages.flatMap((each) => (isChildInbox(each) ? unwrapped(each.data as Message[]) : each))
+  messages.flatMap((each) => (isChildInbox(each) ? unwrapped((each.data as Inbox).messages) : each))
 
-/** What the descendants of a run have received. A step of a child is named `call/step`. */
+/** Each of the `inboxes` replaces an earlier one for its step. */
+export function withChildInboxes(inbox: Inbox, inboxes: readonly Message[]): Inbox {
+  const names = new Set(inboxes.map(({ name }) => name))
+  return { ...inbox, messages: [...inbox.messages.filter(({ name }) => !names.has(name)), ...inboxes] }
+}
+
+/** The messages of one child and its descendants. A step of a child is named `call/step`. */
 export interface ChildMessages {
+  readonly step: string
+  /** The messages that their steps have received. */
   readonly taken: readonly TakenMessage[]
-  /** The same messages, wrapped for the run's inbox. */
-  readonly inboxes: readonly Message[]
-  /** The reason for each child whose messages cannot be known, by its step. */
+  /** Those and the unread ones, with their idempotency keys, wrapped for the parent's inbox. Absent if there are none. */
+  readonly wrapped?: Message | undefined
+  /** The reason for each descendant whose messages cannot be known, by its step. */
   readonly unknown: readonly (readonly [step: string, reason: string])[]
 }
 
@@ -30,30 +44,39 @@ interface Run {
   readonly run: RunRecord
 }
 
-type Steps = Iterable<readonly [string, StepRecord]>
+type Call = readonly [step: string, record: StepRecord]
 
-/** Reads the messages that the children of these steps, and their descendants, have received. */
+/** Reads the messages of the children that these steps have started. They are final once those children have ended. */
 export async function readChildMessages(
   store: KeyValueStore,
   parent: Run,
-  steps: Steps,
-  call: CallOptions,
-): Promise<ChildMessages> {
-  const taken: TakenMessage[][] = []
-  const inboxes: Message[] = []
-  const unknown: (readonly [string, string])[] = []
-  for (const [step, record] of steps) {
-    const child = record.child && (await readChild(store, parent, record, call))
-    if (typeof child === 'string') unknown.push([step, child])
-    if (typeof child !== 'object') continue
-    const own = takenMessages(child.steps)
-    const inner = await readChildMessages(store, child, child.steps, call)
-    const data = [...own.map(({ message }) => message), ...inner.inboxes]
-    if (data.length > 0) inboxes.push({ name: childInboxName(step), data })
-    taken.push([...own, ...inner.taken].map((each) => ({ ...each, step: `${step}/${each.step}` })))
-    for (const [path, reason] of inner.unknown) unknown.push([`${step}/${path}`, reason])
+  steps: Iterable<Call>,
+): Promise<ChildMessages[]> {
+  const calls = [...steps].filter(([, { child }]) => child !== undefined)
+  const children: ChildMessages[] = []
+  for await (const child of readConcurrently(calls, (call) => readTree(store, parent, call)))
+    children.push(child)
+  return children
+}
+
+async function readTree(store: KeyValueStore, parent: Run, [step, record]: Call): Promise<ChildMessages> {
+  const child = await readChild(store, parent, record)
+  if (typeof child !== 'object') return { step, taken: [], unknown: child ? [[step, child]] : [] }
+  // An unfinished retry of the child itself has already kept or dropped the messages of its steps.
+  const own = takenMessages(child.steps).filter((each) => !isRepeated(child, each.record))
+  const inner = await readChildMessages(store, child, child.steps)
+  const unread = { messages: child.inbox.messages.filter(outlivesSteps), keys: child.inbox.keys }
+  const inbox = withChildInboxes(
+    withTakenMessages(unread, own),
+    inner.flatMap(({ wrapped }) => wrapped ?? []),
+  )
+  const taken = [...own, ...inner.flatMap((each) => each.taken)]
+  return {
+    step,
+    taken: taken.map((each) => ({ ...each, step: `${step}/${each.step}` })),
+    wrapped: inbox.messages.length === 0 ? undefined : { name: childInboxName(step), data: inbox },
+    unknown: inner.flatMap((each) => each.unknown).map(([path, reason]) => [`${step}/${path}`, reason]),
   }
-  return { taken: taken.flat(), inboxes, unknown }
 }
 
 /** Returns the reason if the child's journal is not available, and undefined if the child never started. */
@@ -61,19 +84,21 @@ async function readChild(
   store: KeyValueStore,
   parent: Run,
   { child, end }: StepRecord,
-  { signal, timeoutMs }: CallOptions,
-): Promise<(Run & { readonly steps: ReadonlyMap<string, StepRecord> }) | string | undefined> {
+): Promise<(Run & Progress & { readonly inbox: Inbox }) | string | undefined> {
   const { saga, id } = child!
   try {
     // The steps come first, because a run that still exists afterwards had not lost any.
-    const steps = await readSteps(store, { saga, id }, { signal, timeoutMs })
-    const stored = await store.get(rowKey(saga, 'run', id), { signal, timeoutMs })
-    const run = stored.exists ? readRun(stored, `the saga ${saga}/${id}`) : undefined
+    const steps = await readSteps(store, { saga, id }, {})
+    const [stored, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)])
+    const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
     if (run === undefined || !isChildOf(parent, run)) return end && 'was removed'
+    // An operator has skipped its compensation, so it still uses its messages.
+    if (run.endedAt === undefined) return 'has not ended'
     // The new child starts with its first generation, whose messages are no longer stored.
-    return run.generation ? 'has continued as new' : { saga, id, run, steps }
+    if (run.generation) return 'has continued as new'
+    return { saga, id, run, steps, inbox: readInbox(saga, id, inbox!).inbox }
   } catch (error) {
-    // The retry itself needs no access to the child, so it only warns.
+    // The repair can go on without these messages, so it only warns.
     if (hasCode(error, 'forbidden') || hasCode(error, 'corrupt')) return 'cannot be read'
     throw error
   }

@@ -101,7 +101,7 @@ export const putInbox = ({ key }: Pick<Comparison, 'key'>, inbox: Inbox): Operat
 /** The known sizes of inboxes as JSON, so that appending many messages does not serialize the inbox for each. */
 const sizes = new WeakMap<Inbox, number>()
 
-const jsonBytes = (value: unknown): number => Buffer.byteLength(JSON.stringify(value))
+export const jsonBytes = (value: unknown): number => Buffer.byteLength(JSON.stringify(value))
 
 const sizeOf = (inbox: Inbox): number => sizes.get(inbox) ?? sizes.set(inbox, jsonBytes(inbox)).get(inbox)!
 

@@ -353,6 +353,17 @@ export class Journal {
     return true
   }
 
+  /** Replaces `this.inbox`. If it has changed in the store, this method refreshes it instead, and returns false. */
+  async writeInbox(inbox: Inbox): Promise<boolean> {
+    const before = this.#inbox
+    const comparisons = [this.claimed.claim, { key: before.key, version: before.version }]
+    const result = await this.withRetries(() => this.#chain.commit(comparisons, [putInbox(before, inbox)]))
+    if (!result.committed && result.found[0] !== this.claimed.claim.version) throw claimLost(this.claimed)
+    if (!result.committed) await this.readInbox()
+    else if (this.#inbox === before) this.#inbox = { ...before, version: result.version, inbox }
+    return result.committed
+  }
+
   /** Stores the value of `steps.report`, unless it is stored already. */
   async writeReport(value: Uint8Array): Promise<void> {
     if (this.#report.value !== undefined && equalBytes(this.#report.value, value)) return

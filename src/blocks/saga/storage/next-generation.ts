@@ -1,7 +1,7 @@
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { isChildInbox } from './child-messages.ts'
+import { outlivesSteps } from './child-messages.ts'
 import { type Message, putInbox } from './inbox.ts'
 import type { Journal } from './journal.ts'
 import { type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
@@ -86,7 +86,7 @@ export function returnedMessages({
  * gave back (`returned`), and drops the completion messages of child sagas and jobs that belong to old steps.
  */
 function carryOver({ inbox, claimed: { saga, id } }: Journal, returned: readonly Message[]): Operation[] {
-  const kept = inbox.messages.filter((each) => !each.name.startsWith('\0') || isChildInbox(each))
+  const kept = inbox.messages.filter(outlivesSteps)
   if (returned.length === 0 && kept.length === inbox.messages.length) return []
   const next = { ...inbox, messages: [...returned, ...kept] }
   const sizeBytes = Buffer.byteLength(JSON.stringify(next))

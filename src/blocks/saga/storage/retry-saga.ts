@@ -1,9 +1,6 @@
-import { namedList } from '../../../foundation/text/counted.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { logOf } from '../../core/monitor.ts'
-import { type ChildMessages, readChildMessages } from './child-messages.ts'
 import type { Inbox } from './inbox.ts'
 import { readSteps } from './remaining-effects.ts'
 import { putReply, replyKey } from './replies.ts'
@@ -24,6 +21,7 @@ import {
   replyStepOf,
   type TakenMessage,
   takenMessages,
+  warnOfAssumedNames,
   withTakenMessages,
 } from './taken-messages.ts'
 import { type RunCall, resumed, updateSaga } from './update-saga.ts'
@@ -44,14 +42,8 @@ interface Rewind {
   readonly taken: readonly TakenMessage[]
   /** The `replyTo` of the questions among them that have no reply. */
   readonly unanswered: readonly string[]
-  /** The steps that no earlier retry repeats already. */
-  readonly repeated: readonly (readonly [string, StepRecord])[]
-}
-
-interface Rewound extends Rewind {
-  readonly children: ChildMessages
-  /** Whether the inbox has room for the messages of the children. */
-  readonly hasRoom: boolean
+  /** The `order` of each step among them that has started a child. */
+  readonly calls: readonly number[]
 }
 
 /** Resumes a stuck saga. Its worker then changes the journal (`worker/repair.ts`). Returns false if it is not stuck. */
@@ -61,7 +53,7 @@ export async function retrySaga(
   id: string,
   { from, keepMessages, acceptChanges, isBulk, ...call }: RetryCall = {},
 ): Promise<boolean> {
-  const retried = await updateSaga<Rewound | boolean>(context, saga, id, call, async ({ run, inbox }) => {
+  const retried = await updateSaga<Rewind | boolean>(context, saga, id, call, async ({ run, inbox }) => {
     const update = resumed(context, run)
     if (update === undefined) return [undefined, false]
     const frontier = acceptChanges ? await waived(context, { saga, id, run }, call) : undefined
@@ -79,25 +71,21 @@ export async function retrySaga(
     if (!steps.has(from))
       refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const rewind = rewindTo(from, { run, steps })
+    // The children may still get messages, so the worker collects theirs after it has compensated them.
+    const keptCalls = [...(run.repair?.keptCalls ?? []), ...(keepMessages ? rewind.calls : [])]
     const next: RunRecord = {
       ...update.run,
       round: rewind.round,
-      repair: { failed: update.run.repair?.failed, fromOrder: rewind.fromOrder },
+      repair: { failed: update.run.repair?.failed, fromOrder: rewind.fromOrder, keptCalls },
       frontier,
       scopesUndo: true,
     }
-    const children = await readChildMessages(context.store, { saga, id, run }, rewind.repeated, call)
-    const own = keepMessages && rewind.taken.length > 0 ? refilled(inbox, rewind, `${saga}/${id}`) : inbox
-    const all = { ...own, messages: [...own.messages, ...children.inboxes] }
-    const hasRoom = sizeOf(all) <= DATA_BYTES_MAX
-    const kept = keepMessages && { inbox: hasRoom ? all : own }
-    return [
-      { run: next, ...kept, more: [markRepaired(saga, id)] },
-      { ...rewind, children, hasRoom },
-    ]
+    const kept = keepMessages &&
+      rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
+    return [{ run: next, ...kept, more: [markRepaired(saga, id)] }, rewind]
   })
   if (typeof retried !== 'object') return retried ?? false
-  if (keepMessages) warnOfUnkept(context, saga, id, retried)
+  if (keepMessages) warnOfAssumedNames(context, { saga, id }, retried.taken)
   else await dropMessages(context, saga, id, retried)
   return true
 }
@@ -113,18 +101,16 @@ function rewindTo(from: string, { run, steps }: Progress): Rewind {
   const isNewlyRepeated = (record: StepRecord): boolean =>
     rootOf(steps, record).order >= fromOrder && !isRepeated({ run, steps }, record)
   const taken = takenMessages(steps).filter(({ record }) => isNewlyRepeated(record))
-  const repeated = [...steps].filter(([, record]) => isNewlyRepeated(record))
+  const calls = records.filter((record) => record.child && isNewlyRepeated(record)).map(({ order }) => order)
   const unanswered = taken.flatMap(({ step, message }) =>
     steps.has(replyStepOf(step)) ? [] : (message.replyTo ?? []),
   )
-  return { fromOrder, round, taken, unanswered, repeated }
+  return { fromOrder, round, taken, unanswered, calls }
 }
-
-const sizeOf = (inbox: Inbox): number => Buffer.byteLength(JSON.stringify(inbox))
 
 function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
   const next = withTakenMessages(inbox, taken)
-  const sizeBytes = sizeOf(next)
+  const sizeBytes = Buffer.byteLength(JSON.stringify(next))
   if (sizeBytes <= DATA_BYTES_MAX) return next
   return refuseArgument(
     `the saga ${name} was not retried, because its inbox would have ${sizeBytes} bytes with the messages to keep`,
@@ -132,46 +118,16 @@ function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
   )
 }
 
-/** Names the messages that a retry with `keepMessages` may not deliver again. */
-function warnOfUnkept(
-  context: BlockContext,
-  saga: string,
-  id: string,
-  { taken, children, hasRoom }: Rewound,
-): void {
-  logDropped(
-    context,
-    { saga, id },
-    [...taken, ...(hasRoom ? children.taken : [])].filter(({ isNameAssumed }) => isNameAssumed),
-    (messages) =>
-      `the retry assumes the names of ${messages} that a release before 0.7 received. If such a step has sentAs, send its message again`,
-  )
-  logDropped(
-    context,
-    { saga, id },
-    hasRoom ? [] : children.taken,
-    (messages) =>
-      `the retry drops ${messages} that children had received, because the run's inbox takes at most ${DATA_BYTES_MAX} bytes. Send what is still needed to the new children`,
-  )
-  if (children.unknown.length === 0) return
-  const where = `saga ${saga}/${id}`
-  const named = children.unknown.map(([step, reason]) => `${step} (its child ${reason})`)
-  logOf(context).warn(
-    { event: 'message-dropped', where, steps: children.unknown.map(([step]) => step) },
-    `${where}: the retry cannot keep any messages of the ${namedList('step', named)}. Send what is still needed to the new children`,
-  )
-}
-
 async function dropMessages(
   context: BlockContext,
   saga: string,
   id: string,
-  { taken, unanswered, children }: Rewound,
+  { taken, unanswered }: Rewind,
 ): Promise<void> {
   logDropped(
     context,
     { saga, id },
-    [...taken, ...children.taken],
+    taken,
     (messages) =>
       `the retry drops ${messages} that the run had received. Send what is still needed again, with new idempotency keys; a retry with keepMessages does that itself`,
   )

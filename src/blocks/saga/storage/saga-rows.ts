@@ -94,11 +94,13 @@ export interface RunRecord {
    * those from `fromOrder` on. Both name steps by their `order`. `earlier` is set if the worker continues an earlier retry.
    * `cleanup` names steps that ran because of the failure, which only a retry with `from` may pass.
    * `isInRace` is set if the failure had decided a race, which is open again.
+   * `keptCalls` lists the repeated steps whose next children get the messages of the old ones.
    */
   readonly repair?:
     | {
         readonly failed?: readonly number[]
         readonly fromOrder?: number
+        readonly keptCalls?: readonly number[] | undefined
         readonly earlier?: readonly number[]
         readonly cleanup?: readonly string[] | undefined
         readonly isInRace?: true | undefined
@@ -274,6 +276,8 @@ export interface StepRecord extends Sealed {
   readonly takenFrom?: readonly string[]
   /** For `steps.receive`: what a retry needs to put its message back. Releases before 0.7 do not record it. */
   readonly envelope?: { readonly name: string; readonly replyTo?: string | undefined }
+  /** For `steps.receive`: the name that it waits for, which a retry gives to a result of `run.skip`. Releases before 0.8 do not record it. */
+  readonly sentAs?: string | undefined
   /** Whether a retry has disposed of the step's message. A loop then skips it in every replay. */
   readonly isDropped?: true
   /** The name of the message that a branch of `steps.race` waits for. */

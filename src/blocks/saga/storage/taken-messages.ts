@@ -18,7 +18,7 @@ export interface TakenMessage {
   readonly step: string
   readonly record: StepRecord
   readonly message: Message
-  /** Before 0.7, `steps.receive` did not record its `sentAs`, so the name of the step stands in for it. */
+  /** An earlier release has not recorded the `sentAs` of `steps.receive`, so the name of the step stands in for it. */
   readonly isNameAssumed?: boolean
 }
 
@@ -36,12 +36,14 @@ export function takenMessages(steps: ReadonlyMap<string, StepRecord>): TakenMess
 }
 
 function messageOf(step: string, record: StepRecord): TakenMessage | undefined {
-  const { end, untilMs, occurredAt: sentAt, child, jobs } = record
+  const { end, untilMs, child, jobs } = record
+  const sentAt = record.occurredAt ?? (isSkippedWait(record) ? untilMs : undefined)
   if (end === undefined || 'failed' in end || child || jobs) return undefined
   // Only the steps that wait for a message have both times.
   if (untilMs === undefined || sentAt === undefined) return undefined
   const { result } = end
-  const envelope = record.envelope ?? record.received
+  const skipped = isSkippedWait(record) && record.sentAs ? { name: record.sentAs } : undefined
+  const envelope: StepRecord['envelope'] = record.envelope ?? record.received ?? skipped
   if (envelope !== undefined)
     return { step, record, message: { name: envelope.name, data: result, sentAt, replyTo: envelope.replyTo } }
   if (isTurn(step, result))
@@ -55,6 +57,10 @@ function messageOf(step: string, record: StepRecord): TakenMessage | undefined {
     ? undefined
     : { step, record, message: { name: step, data: result, sentAt }, isNameAssumed: true }
 }
+
+/** `run.skip` moves the deadline of a step to its end. Sleeps and handlers are told apart by their own fields. */
+const isSkippedWait = ({ untilMs, endedAt, kind, failures, undo }: StepRecord): boolean =>
+  untilMs === Math.floor(endedAt!) && (kind ?? failures ?? undo) === undefined
 
 function isTurn(step: string, result: unknown): result is Turn {
   const { name, value: _value, replyTo: _replyTo, ...others } = (result ?? {}) as Partial<Turn>
@@ -88,5 +94,19 @@ export function logDropped(
   logOf(context).warn(
     { event: 'message-dropped', where, count: dropped.length, steps: dropped.map(({ step }) => step) },
     `${where}: ${explain(`${counted(dropped.length, 'message')} (${named.join(', ')})`)}`,
+  )
+}
+
+export function warnOfAssumedNames(
+  context: BlockContext,
+  run: { readonly saga: string; readonly id: string },
+  kept: readonly TakenMessage[],
+): void {
+  logDropped(
+    context,
+    run,
+    kept.filter(({ isNameAssumed }) => isNameAssumed),
+    (messages) =>
+      `the retry assumes the names of ${messages} that an earlier release did not record. If such a step has sentAs, send its message again`,
   )
 }

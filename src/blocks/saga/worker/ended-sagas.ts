@@ -161,7 +161,7 @@ export class EndedSagas {
         identity: parent.identity,
         generation: parent.generation ?? 0,
       })
-    } else if (await this.#canCompensate(owner)) {
+    } else if ((await this.#canCompensate(owner)) || (await this.#awaitsRetry(owner))) {
       // The parent releases its children when it is removed. These checks cover a crash then, and `continueAsNew`.
       const delayMs = Math.min(Math.max(nowMs - run.endedAt!, SCAN_INTERVAL_MS), HOLD_MS_MAX)
       next = { ...next, isHeld: true, dueAt: nowMs + delayMs }
@@ -195,6 +195,21 @@ export class EndedSagas {
       : [...deleteTombstone(check), ...(await putTombstone(this.#context, check, dueAt - addedAt))]
     const operations = withoutRepeats([{ kind: 'delete', key }, ...changes])
     await this.#context.store.commit({ comparisons: [{ key, version }], operations })
+  }
+
+  /** Whether a retry of an ancestor has yet to collect the messages of its descendants. */
+  async #awaitsRetry({ saga, id }: Parent): Promise<boolean> {
+    try {
+      const stored = await this.#context.store.get(rowKey(saga, 'run', id))
+      if (!stored.exists) return false
+      const { repair, endedAt, owner } = readRun(stored, `the saga ${saga}/${id}`)
+      if (endedAt === undefined && repair?.keptCalls?.length) return true
+      return owner !== undefined && (await this.#awaitsRetry(owner))
+    } catch (error) {
+      // A missing role for an ancestor must not keep the run past its retention. The retry then reports the loss.
+      if (hasCode(error, 'forbidden')) return false
+      throw error
+    }
   }
 
   /** Whether the parent may still compensate its child. Until then, it may also read the child's result. */

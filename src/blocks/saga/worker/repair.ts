@@ -21,6 +21,7 @@ import {
   withMessageConsumed,
 } from '../storage/step-transitions.ts'
 import { lookUpJobs } from '../storage/unreported-jobs.ts'
+import { collectChildMessages } from './collect-child-messages.ts'
 
 /**
  * Prepares the journal of a retried run: deletes the steps to repeat, which have been compensated, and reopens the
@@ -37,6 +38,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
     const root = rootOf(steps, record)
     return root.end === undefined || isRetried(root)
   }
+  await collectChildMessages(context, journal)
   for (const [name, record] of [...steps].sort(([, left], [, right]) => right.order - left.order)) {
     const { jobs, takenFrom = [] } = record
     if (isRepeated(journal, record)) {
