@@ -6,7 +6,7 @@ import { Guarantee, Violation, verify } from '../../harness/verify.ts'
 import type { Deployment, Exit, Process } from '../deployment.ts'
 import { MINUTE_MS, SECOND_MS, type Workload } from '../workload.ts'
 import { afterRetry, beforeDeploy, openMessages, whenSettled } from './checkpoints.ts'
-import { generate, type Operation, type Program, type Release, type Send } from './generator.ts'
+import { generate, type Name, type Operation, type Program, type Release, type Send } from './generator.ts'
 import { guarantees, invariants } from './guarantees.ts'
 import {
   type History,
@@ -20,11 +20,14 @@ import {
 import { canReplay, codeOf, defineCart, type Input, LAST_WAIT_MS, refuses } from './saga-code.ts'
 
 const ENDS = new Guarantee('saga-messages', 'a run ends once its code is back')
+const SUPPLIES = new Guarantee('saga-messages', 'an operator can skip the turn that a loop waits for')
 
 /** More than the keys that an inbox remembers. */
 const FLOOD_MESSAGES = 1_001
 /** Covers a takeover, the time until a failing replay is stuck or is tried again, and the steps of a backlog. */
 const SETTLE_MS = 3 * MINUTE_MS
+/** Covers a takeover, and the steps of a backlog. */
+const IDLE_AFTER_MS = MINUTE_MS
 
 /** One entity, under deploys of two releases and the repairs of an operator. */
 export const cart: Workload<Program, Operation> = {
@@ -95,6 +98,8 @@ class CartApplication {
     switch (operation.kind) {
       case 'send':
         return isAlive && this.#send(operation)
+      case 'supply':
+        return isAlive && this.#supply(operation.name)
       case 'repeat':
         return isAlive && this.#repeat(operation.question)
       case 'flood':
@@ -131,24 +136,31 @@ class CartApplication {
     { name, via, isLarge = false, fails = false }: Omit<Send, 'kind'>,
     reusedKey?: string,
   ): Promise<void> {
-    const { messages } = this.#history
-    const id = messages.length
+    const id = this.#history.messages.length
     const key = reusedKey ?? (via.includes('keyed') ? `${id}` : undefined)
-    const message: Message = {
-      id,
-      name,
-      via,
-      isLarge,
-      fails,
-      key,
-      life: this.#life,
-      sentAtMs: Date.now(),
-      effects: [],
-      answers: [],
-    }
-    messages.push(message)
+    const message = this.#addMessage({ name, via, isLarge, fails, key })
     if (via.endsWith('send')) await this.#run.send(name, { id, isLarge }, { idempotencyKey: key })
     else this.#ask(message, via === 'impatient keyed ask' ? SECOND_MS : undefined)
+  }
+
+  /** `skip` is refused while a worker runs a step, so the operator waits until the run is idle. */
+  async #supply(name: Name): Promise<void> {
+    const { advance, complete } = this.#deployment.environment
+    await advance(IDLE_AFTER_MS)
+    const state = await this.#observe()
+    const turn = state.steps.find((step) => step.state === 'waiting' && /^changes \d+$/.test(step.name))
+    if (state.state !== 'waiting' || turn === undefined || this.#isRewinding(state)) return
+    const { id } = this.#addMessage({ name, via: 'skip', isLarge: false, fails: false, key: undefined })
+    const isSkipped = await complete(this.#run.skip(turn.name, { name, value: { id, isLarge: false } }))
+    SUPPLIES.applied()
+    if (!isSkipped) throw new Violation(SUPPLIES, `${turn.name} was not skipped`)
+  }
+
+  #addMessage(fields: Pick<Message, 'fails' | 'isLarge' | 'key' | 'name' | 'via'>): Message {
+    const { messages } = this.#history
+    const id = messages.length
+    messages.push({ ...fields, id, life: this.#life, sentAtMs: Date.now(), effects: [], answers: [] })
+    return messages[id]!
   }
 
   /** After a timeout, the caller asks again with the same key, as the error advises. */
@@ -163,7 +175,8 @@ class CartApplication {
     const keyed = this.#history.messages.filter(({ via }) => via.endsWith('keyed ask')).reverse()
     const message = keyed.find(({ key }) => key === pick(keyed, question)!.key)
     if (message?.life === this.#life) this.#ask(message)
-    else if (message !== undefined) await this.#send(message, message.key)
+    else if (message !== undefined)
+      await this.#send({ ...message, via: message.via as Send['via'] }, message.key)
   }
 
   async #flood(): Promise<void> {
@@ -228,10 +241,12 @@ class CartApplication {
       : from.name.split(' ')
     const repeated = turnsOf(this.#history, state).filter(({ number }) => number >= Number(first))
     const deleted = repeated.slice(kind === 'apply' ? 1 : 0)
-    const dropped = keepMessages ? [] : deleted
+    // The result of a skip was never in the inbox, so a retry discards it like any other result.
+    const sent = deleted.filter(({ message }) => message.via !== 'skip')
+    const kept = keepMessages ? sent : []
+    const dropped = keepMessages ? [] : sent
     for (const { message } of repeated) for (const effect of message.effects) effect.isRewound = true
-    for (const { message } of dropped) message.droppedAtMs = Date.now()
-    for (const { message } of keepMessages ? deleted : []) message.keptAtMs = Date.now()
+    for (const turn of deleted) turn.message[kept.includes(turn) ? 'keptAtMs' : 'droppedAtMs'] = Date.now()
     this.#rewound = from
     this.#fixSteps()
     this.#deployment.record(`the run is retried from ${from.name}`)

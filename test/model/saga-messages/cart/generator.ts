@@ -2,7 +2,8 @@ import type { SeededRandom } from '../../../../src/runtime/seeded-random.ts'
 import type { Exit } from '../deployment.ts'
 import { MINUTE_MS, type Scenario, SECOND_MS, times } from '../workload.ts'
 
-export type Name = 'add' | 'checkout' | 'remove' | 'view'
+/** No release lists `discount`, so only an operator can make the loop yield it. */
+export type Name = 'add' | 'checkout' | 'discount' | 'remove' | 'view'
 
 /** The `wide` release can replay every run, and accepts every message. A deploy may go in either direction. */
 export type Release = 'narrow' | 'wide'
@@ -33,6 +34,8 @@ export interface Send {
 
 export type Operation =
   | Send
+  /** An operator skips the turn that the loop waits for, and supplies its message. */
+  | { readonly kind: 'supply'; readonly name: Name }
   | { readonly kind: 'repeat'; readonly question: number }
   | { readonly kind: 'wait'; readonly durationMs: number }
   /** Without `exit`, an old worker stays beside the new one. */
@@ -75,7 +78,13 @@ export function generate(random: SeededRandom): Scenario<Program, Operation> {
       wait(random),
       ...episode(random),
     ])
-  return { program, operations: episodes.flat() }
+  const operations = episodes.flat()
+  if (random.chance(0.4))
+    operations.splice(random.integer(0, operations.length), 0, {
+      kind: 'supply',
+      name: random.pick(['add', 'discount', 'discount', 'remove'] as const),
+    })
+  return { program, operations }
 }
 
 /** Operations that follow each other in practice. Independent draws would rarely find a run that needs a repair. */

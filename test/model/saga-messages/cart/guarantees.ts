@@ -68,7 +68,9 @@ export const guarantees = defineGuarantees<History>('saga-messages', {
   *'the messages that both releases accept are handled in order'({ program, messages, lives }) {
     for (const { final } of lives) {
       const all = (final!.result as number[] | undefined) ?? (final!.input as Input).ids
-      const ids = all.filter((id) => accepts(codeOf(program, 'narrow'), messages[id]!))
+      // An operator's message takes the place of the next one in the inbox.
+      const sent = all.filter((id) => messages[id]!.via !== 'skip')
+      const ids = sent.filter((id) => accepts(codeOf(program, 'narrow'), messages[id]!))
       if (ids.length > 1) yield APPLIED
       if (ids.some((id, at) => at > 0 && id <= ids[at - 1]!)) yield `the order is ${ids}`
     }

@@ -26,7 +26,9 @@ export interface Effect {
 }
 
 /** An accepted message. A question that is repeated with its key is the same message, until the run is restarted. */
-export interface Message extends Payload, Pick<Send, 'name' | 'via'> {
+export interface Message extends Payload {
+  readonly name: Name
+  readonly via: Send['via'] | 'skip'
   readonly key: string | undefined
   readonly life: Life
   readonly sentAtMs: number
@@ -54,7 +56,7 @@ export interface History {
   readonly lives: Life[]
   /** A message's id is its index. */
   readonly messages: Message[]
-  /** The names that the loop of each release has yielded, also in replays. */
+  /** The names of the sent messages that the loop of each release has yielded, also in replays. */
   readonly yielded: Record<Release, Set<Name>>
 }
 

@@ -39,7 +39,7 @@ export const refuses = (code: Code, { name, isLarge }: Message): boolean =>
   code.refusesLarge && name === 'add' && isLarge
 
 export const accepts = (code: Code, message: Message): boolean =>
-  code.names.includes(message.name) && !refuses(code, message)
+  (code.names.includes(message.name) || message.via === 'skip') && !refuses(code, message)
 
 export const canReplay = (code: Code, { number, message }: Turn): boolean =>
   accepts(code, message) && number <= code.generationSize
@@ -76,8 +76,8 @@ export function defineCart(
       ...(program.hasWaitMs && { waitMs: 30 * DAY_MS }),
     })
     for await (const { name, value, number, reply } of changes) {
-      history.yielded[release].add(name)
       const message = history.messages[value.id]!
+      if (message.via !== 'skip') history.yielded[release].add(name)
       const receipt = await steps.step<string>(
         `apply ${number}`,
         ({ key }) => apply(message, key, generation),
