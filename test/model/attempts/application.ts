@@ -10,7 +10,7 @@ import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { topics } from '../topics/application.ts'
 import { type Operation, OUTAGE_AFTER_MS, type Outage, operation, type Setup, setup } from './generator.ts'
-import { guarantees, type Task } from './guarantees.ts'
+import { type Disconnection, guarantees, type Task } from './guarantees.ts'
 import { runHandler } from './run-handler.ts'
 
 /** The schedule keeps the processes busy, so virtual time is not free. */
@@ -49,6 +49,7 @@ class AttemptsApplication implements Application<Operation> {
   readonly #unscheduled: number[] = []
   readonly #scheduled = new Map<number, number | undefined>()
   readonly #schedules = new Map<Process, Schedule>()
+  readonly #disconnections: Disconnection[] = []
   #clock: Process | undefined
   #operations = 0
   #isRemoved = false
@@ -122,6 +123,7 @@ class AttemptsApplication implements Application<Operation> {
       world: this.#world,
       setup: this.#setup,
       tasks: this.#tasks,
+      disconnections: this.#disconnections,
       joinedMs: this.#joinedMs,
     })
   }
@@ -163,6 +165,14 @@ class AttemptsApplication implements Application<Operation> {
     const affected = worker === undefined ? [...workers] : [pick(workers, worker)!]
     const durationsMs = affected.map((_, at) => durationMs + reconnectDelaysMs[at]!)
     const reconnect = this.#world.cutOff(affected, Math.max(...durationsMs), keepAliveAgesMs)
+    const line = this.#world.trace.length
+    for (const [at, process] of affected.entries())
+      this.#disconnections.push({
+        line,
+        process,
+        durationMs: durationsMs[at]!,
+        keepAliveAgeMs: keepAliveAgesMs[at]!,
+      })
     await Promise.all([
       ...affected.map((process, at) => this.#sleep(durationsMs[at]!).then(() => reconnect(process))),
       newWorkerAfterMs !== undefined &&

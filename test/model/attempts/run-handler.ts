@@ -11,6 +11,7 @@ export async function runHandler(world: World, process: Process, task: Task, cla
   if (process.state === 'gone') return never()
   const { name, plan, runs } = task
   const run: Run = {
+    process,
     start: world.log(`${name} starts on ${process.name}`),
     startMs: Date.now(),
     endMs: Infinity,
@@ -27,6 +28,10 @@ export async function runHandler(world: World, process: Process, task: Task, cla
     if (claim.signal.aborted) seeAbort()
     else claim.signal.addEventListener('abort', seeAbort)
   }
+  const loseLease = (): void => {
+    if (run.end === undefined && process.state !== 'gone') run.leaseLost ??= world.log(`${name} has no lease`)
+  }
+  for (const { signal } of process.connection.leases?.() ?? []) signal.addEventListener('abort', loseLease)
   try {
     if (plan.onAbort !== 'ignores it' && plan.onAbort !== 'reads its signal late') readSignal()
     if (index === 0 && plan.blocksMs) world.pause(process, plan.blocksMs)

@@ -141,7 +141,7 @@ class ComputingApplication implements Application<Operation> {
   }
 
   #noteLeases(process: Process): void {
-    for (const lease of process.connection.leases!) this.#leases.set(lease, process)
+    for (const lease of process.connection.leases!()) this.#leases.set(lease, process)
   }
 
   /** The scenario does this only between operations. */

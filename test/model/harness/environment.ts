@@ -28,7 +28,7 @@ export interface Connection {
   /** See `TestProcess.compute`. Do not combine it with `disconnect`, because the keep-alive after it would get through. */
   compute?(durationMs: number): void
   /** The leases that the process holds now. */
-  readonly leases?: ReadonlySet<Lease>
+  leases?(): readonly Lease[]
 }
 
 /** A store and a clock. */
@@ -52,15 +52,21 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
     },
   })
   const { store, runtime } = process
+  /** Leases that get no further keep-alive. Their signals abort only when they expire. */
+  const expiring = new Set<Lease>()
   /** Virtual leases send no keep-alives, so this does what an engine does when they fail. The result resumes them. */
   const stopKeepAlives = (lease: ReferenceLease, ageMs: number): (() => void) => {
     const sentMs = world.clock.nowMs - ageMs
     world.model.renew(lease.id, lease.ttlMs - ageMs)
     Object.assign(lease, { [keepAliveAge]: () => world.clock.nowMs - sentMs })
-    // A client gives up its lease before the store does.
+    // The last keep-alive that could renew the lease is sent shortly before it expires.
     const givingUp = runtime.timer(0.9 * lease.ttlMs - ageMs, () => {
       store.leases.delete(lease)
-      world.clock.timer(0.1 * lease.ttlMs, () => lease.checkExpiry(Infinity))
+      expiring.add(lease)
+      world.clock.timer(0.1 * lease.ttlMs, () => {
+        expiring.delete(lease)
+        lease.checkExpiry(Infinity)
+      })
     })
     return () => {
       givingUp.cancel()
@@ -73,7 +79,7 @@ function connect(world: TestWorld, name: string, onRequest: () => void): Connect
     runtime,
     kill: () => process.kill(),
     compute: (durationMs) => process.compute(durationMs),
-    leases: store.leases,
+    leases: () => [...store.leases, ...expiring],
     pause(durationMs) {
       process.pause()
       world.clock.timer(durationMs, () => {
