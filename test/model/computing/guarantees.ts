@@ -9,6 +9,8 @@ const LEASE_MS = 10_000
 /** A lease, and the poll that finds it ended. */
 const RECOVERY_MS_MAX = LEASE_MS + 2_000
 const WAIT_MS_MAX = 120_000
+/** How long others wait for a worker that has announced a pile-up. */
+const ANNOUNCED_MS_MAX = 3 * LEASE_MS
 /** With `ifDisconnected: 'continue'`, a worker gets this long to reconnect. Events and schedules lack that option. */
 const RECONNECT_MS = 8_000
 
@@ -73,6 +75,9 @@ function* briefKeepsLease(task: Task, { round }: Context): Findings {
   yield* runsOnce(task)
 }
 
+const outlastsAnnouncement = ({ runs: [first, second] }: Task): boolean =>
+  second !== undefined && Math.min(first!.endMs, second.startMs) >= first!.startMs + ANNOUNCED_MS_MAX
+
 function* pileUpIsSurvived(task: Task, { workers, round }: Context): Findings {
   const { name, plan, runs, outcome } = task
   if (!isBrief(round) || plan === 'crashes' || computesAtStart(plan)) return
@@ -80,7 +85,7 @@ function* pileUpIsSurvived(task: Task, { workers, round }: Context): Findings {
   if (new Set(round.lostLeases).size < round.lostLeases.length)
     yield `a worker lost two leases in the round of ${name}`
   // A worker learns of a pile-up when a handler ends. Otherwise it is one long block, which each worker may repeat.
-  if (plan.thenWaitsMs === 0) yield* runsOnce(task)
+  if (plan.thenWaitsMs === 0 && !outlastsAnnouncement(task)) yield* runsOnce(task)
   else if (runs.length > workers || outcome !== 'done')
     yield `${name} ran ${runs.length} times, and is ${outcome}`
 }

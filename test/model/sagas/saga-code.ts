@@ -2,7 +2,7 @@ import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Step, Steps } from '../../../src/blocks/saga/steps.ts'
 import { DAY_MS, ignore } from '../harness/draw.ts'
-import { addEffect, DEFAULT_GRACE_MS, handle } from '../harness/handler.ts'
+import { addEffect, DEFAULT_GRACE_MS, handle, type Work } from '../harness/handler.ts'
 import type { Process } from '../harness/world.ts'
 import { handleJob } from '../jobs/handle-job.ts'
 import type { Instruction } from './generator.ts'
@@ -65,7 +65,9 @@ export class SagaCode {
     const undo =
       compensation &&
       ((step: Step) => {
-        if (actions[0]!.hasReturned) actions[0]!.isUndoneWithoutResult ||= result === undefined
+        if (actions[0]!.hasReturned)
+          actions[0]!.isUndoneWithoutResult ||=
+            result === undefined && !this.#isForRepetition(compensation, name)
         return handle(world, this.#process, compensation, step, () => this.#change(actions, step, -1))
       })
     switch (instruction.kind) {
@@ -113,6 +115,16 @@ export class SagaCode {
       case 'throw':
         throw new Error(`${path} throws as planned`)
     }
+  }
+
+  /** If a retry has reopened an aborted step, the worker warns, and calls its undo a second time without a result. */
+  #isForRepetition({ attempts }: Work, step: string): boolean {
+    const first = attempts.find(({ outcome }) => outcome === 'returns')
+    const warning = `is being compensated, but the step ${step} has only the result`
+    return (
+      first !== undefined &&
+      this.#history.world.trace.slice(0, first.start).some((line) => line.includes(warning))
+    )
   }
 
   /** Applies or reverses the effects of actions, as the guide recommends. */
