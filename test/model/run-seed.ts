@@ -19,6 +19,7 @@ import { reservations } from './reservation/application.ts'
 import { sagaEdits } from './saga-edits/application.ts'
 import { runScenario } from './saga-messages/run-scenario.ts'
 import { runProgram } from './saga-replay/run-program.ts'
+import { sagaUndo } from './saga-undo/application.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
@@ -61,6 +62,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { attempts },
   SAGA_MESSAGES,
   { computing },
+  { sagaUndo },
 ]
 const MILLION = 1_000_000
 

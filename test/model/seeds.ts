@@ -13,8 +13,8 @@ const RARE_SEEDS = [
   8000036, // A generated saga replies to a question.
   10000250, // A worker crashes between the claim and the start of a debounced job that has no delay.
   12000084, // A member loses its lease just after it has handled a replayed dead letter.
-  14000070, // One saga asks another in a burst, after that one has asked it.
   14000089, // An overdue timer holds a loop's messages while a late handler runs.
+  14000100, // One saga asks another in a burst, after that one has asked it.
   14000183, // A run continues as new before messages that it has handled.
   14000224, // A deploy lists a message again that an operator has let the loop skip.
   14000249, // A message is sent after a late step of several minutes would have ended.
@@ -25,6 +25,7 @@ const RARE_SEEDS = [
   15000025, // Many saga steps compute briefly.
   15000053, // A scheduled run blocks the only process, and batches resume together.
   15000136, // A saga loses a step to a block, and then to a crash.
+  16000031, // The repetition of an aborted step books more items, and is then refused.
 ]
 
 /** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */
