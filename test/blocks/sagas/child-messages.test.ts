@@ -130,7 +130,7 @@ async function stuckBeside(body: (steps: SagaSteps) => unknown, { depth = 1, kee
     expect(logged('message-dropped')).toEqual([])
     return run.result({ waitMs: 0 })
   }
-  return { dure, run, world, receiver, retry, result }
+  return { dure, run, world, receiver, retry, result, logged }
 }
 
 const twoVotes = async (steps: SagaSteps) => [
@@ -203,21 +203,29 @@ test('descendants outlive their retention until a slow retry has their messages'
   expect(await receiver().state()).toBeUndefined()
 })
 
-test.for([0, 1])('the results of run.skip are kept as messages, %i calls deep', async (depth) => {
-  const body = async (steps: SagaSteps) => {
-    await steps.sleep('cool off', 5 * MINUTE)
-    const address = await steps.receive('where to', { sentAs: 'address' })
-    for await (const { value } of steps.messages('input', ['item'])) return [address, value]
-    return [address]
-  }
-  const { dure, run, receiver, retry, result } = await stuckBeside(body, { depth })
-  const skips = { 'cool off': 'no message', 'where to': 'Seoul', 'input 1': { name: 'item', value: 'tea' } }
-  for (const [step, value] of Object.entries(skips)) {
-    expect(await receiver().skip(step, value)).toBe(true)
-    await dure.advance(MINUTE)
-  }
-  await dure.advance(2 * HOUR)
-  await retry()
-  expect(await result()).toEqual(['Seoul', 'tea'])
-  for (const each of [run, receiver('~1')]) expect((await each.state())?.unreceived).toBeUndefined()
-})
+test.for([0, 1])(
+  'the results of run.skip are not kept, and a warning names them, %i calls deep',
+  async (depth) => {
+    const body = async (steps: SagaSteps) => {
+      await steps.sleep('cool off', 5 * MINUTE)
+      const address = await steps.receive('where to', { sentAs: 'address' })
+      for await (const { value } of steps.messages('input', ['item'])) return [address, value]
+      return [address]
+    }
+    const { dure, run, receiver, retry, logged } = await stuckBeside(body, { depth })
+    const skips = { 'cool off': 'no message', 'where to': 'Seoul', 'input 1': { name: 'item', value: 'tea' } }
+    for (const [step, value] of Object.entries(skips)) {
+      expect(await receiver().skip(step, value)).toBe(true)
+      await dure.advance(MINUTE)
+    }
+    await dure.advance(2 * HOUR)
+    await retry()
+    await dure.advance(10 * MINUTE)
+    const steps = ['where to', 'input 1'].map((step) => 'inner/'.repeat(depth) + step)
+    expect(logged('message-dropped')).toMatchObject([{ steps }])
+    await receiver('~1').send('address', 'Busan')
+    await receiver('~1').send('item', 'coffee')
+    await dure.advance(DAY)
+    expect(await run.result({ waitMs: 0 })).toEqual(['Busan', 'coffee'])
+  },
+)

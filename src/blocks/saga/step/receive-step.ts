@@ -27,7 +27,6 @@ export function receiveStep<Message>(
     const isStale = existing?.failures !== undefined || (existing?.kind === 'sleep' && untilMs >= NEVER)
     const record = await scheduler.begin(call, isStale ? withoutWait(existing!) : existing, {
       untilMs,
-      sentAs,
       ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
       ...(call.frame.branch && !existing && { racesFor: sentAs }),
     })
@@ -39,13 +38,7 @@ export function receiveStep<Message>(
         const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
         const envelope = { name: sentAs, replyTo }
         const received = branches.length === 0 ? undefined : { ...envelope, branches }
-        return {
-          end: data === undefined ? {} : { result: data },
-          envelope,
-          received,
-          sentAs: undefined,
-          lagMs: undefined,
-        }
+        return { end: data === undefined ? {} : { result: data }, envelope, received, lagMs: undefined }
       },
     })
     return scheduler.decode(call, end, schema)

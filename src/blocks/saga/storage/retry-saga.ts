@@ -21,7 +21,7 @@ import {
   replyStepOf,
   type TakenMessage,
   takenMessages,
-  warnOfAssumedNames,
+  warnOfUnkept,
   withTakenMessages,
 } from './taken-messages.ts'
 import { type RunCall, resumed, updateSaga } from './update-saga.ts'
@@ -85,7 +85,7 @@ export async function retrySaga(
     return [{ run: next, ...kept, more: [markRepaired(saga, id)] }, rewind]
   })
   if (typeof retried !== 'object') return retried ?? false
-  if (keepMessages) warnOfAssumedNames(context, { saga, id }, retried.taken)
+  if (keepMessages) warnOfUnkept(context, { saga, id }, retried.taken)
   else await dropMessages(context, saga, id, retried)
   return true
 }

@@ -276,8 +276,6 @@ export interface StepRecord extends Sealed {
   readonly takenFrom?: readonly string[]
   /** For `steps.receive`: what a retry needs to put its message back. Releases before 0.7 do not record it. */
   readonly envelope?: { readonly name: string; readonly replyTo?: string | undefined }
-  /** For `steps.receive`: the name that it waits for, which a retry gives to a result of `run.skip`. Releases before 0.8 do not record it. */
-  readonly sentAs?: string | undefined
   /** Whether a retry has disposed of the step's message. A loop then skips it in every replay. */
   readonly isDropped?: true
   /** The name of the message that a branch of `steps.race` waits for. */

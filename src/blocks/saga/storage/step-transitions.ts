@@ -147,7 +147,7 @@ export const withKeyUsedAt = (record: StepRecord, keyUsedAt: number | undefined)
 export const asEnded = (record: StepRecord, ending: Ending): StepRecord => changed(record, ending)
 
 /** What a kind of step makes of its message. */
-export type Receipt = Fields<'end' | 'envelope' | 'jobs' | 'lagMs' | 'received' | 'sentAs'>
+export type Receipt = Fields<'end' | 'envelope' | 'jobs' | 'lagMs' | 'received'>
 
 /** The step has taken its message, which may report the end of its child or its jobs. */
 export const asReceived = (

@@ -20,6 +20,8 @@ export interface TakenMessage {
   readonly message: Message
   /** An earlier release has not recorded the `sentAs` of `steps.receive`, so the name of the step stands in for it. */
   readonly isNameAssumed?: boolean
+  /** The result came from `run.skip`. A retry does not keep it, so that the step can get the real message. */
+  readonly isSkipped?: boolean
 }
 
 export const replyStepOf = (turn: string): string => `${turn} reply`
@@ -36,14 +38,14 @@ export function takenMessages(steps: ReadonlyMap<string, StepRecord>): TakenMess
 }
 
 function messageOf(step: string, record: StepRecord): TakenMessage | undefined {
-  const { end, untilMs, child, jobs } = record
-  const sentAt = record.occurredAt ?? (isSkippedWait(record) ? untilMs : undefined)
+  const { end, occurredAt: sentAt, untilMs, child, jobs } = record
   if (end === undefined || 'failed' in end || child || jobs) return undefined
+  const { result } = end
+  if (sentAt === undefined && result !== undefined && isSkippedWait(record))
+    return { step, record, message: { name: 'the result of run.skip' }, isSkipped: true }
   // Only the steps that wait for a message have both times.
   if (untilMs === undefined || sentAt === undefined) return undefined
-  const { result } = end
-  const skipped = isSkippedWait(record) && record.sentAs ? { name: record.sentAs } : undefined
-  const envelope: StepRecord['envelope'] = record.envelope ?? record.received ?? skipped
+  const envelope = record.envelope ?? record.received
   if (envelope !== undefined)
     return { step, record, message: { name: envelope.name, data: result, sentAt, replyTo: envelope.replyTo } }
   if (isTurn(step, result))
@@ -71,7 +73,8 @@ function isTurn(step: string, result: unknown): result is Turn {
 export function withTakenMessages(inbox: Inbox, taken: readonly TakenMessage[]): Inbox {
   const waiting = [...inbox.messages]
   const messages: Message[] = []
-  for (const { message } of taken) {
+  for (const { message, isSkipped } of taken) {
+    if (isSkipped) continue
     while ((waiting[0]?.sentAt ?? Infinity) < message.sentAt!) messages.push(waiting.shift()!)
     messages.push(message)
   }
@@ -97,11 +100,18 @@ export function logDropped(
   )
 }
 
-export function warnOfAssumedNames(
+/** Names the messages that a retry with `keepMessages` may not deliver again. */
+export function warnOfUnkept(
   context: BlockContext,
   run: { readonly saga: string; readonly id: string },
   kept: readonly TakenMessage[],
 ): void {
+  logDropped(
+    context,
+    run,
+    kept.filter(({ isSkipped }) => isSkipped),
+    (messages) => `the retry does not keep ${messages}. Send the real message, or skip the step again`,
+  )
   logDropped(
     context,
     run,

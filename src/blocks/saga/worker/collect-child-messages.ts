@@ -10,7 +10,7 @@ import {
 import { jsonBytes } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { DATA_BYTES_MAX, isRepeated } from '../storage/saga-rows.ts'
-import { logDropped, warnOfAssumedNames } from '../storage/taken-messages.ts'
+import { logDropped, warnOfUnkept } from '../storage/taken-messages.ts'
 
 /** Leaves room in the inbox, because the run may need a message before it starts its children again. */
 const INBOX_BYTES_MAX = 0.9 * DATA_BYTES_MAX
@@ -46,9 +46,9 @@ async function keep(
   journal: Journal,
   children: readonly ChildMessages[],
 ): Promise<void> {
-  const { fitting, unfit } = await storeWhatFits(journal, children)
-  const taken = fitting.flatMap((each) => each.taken)
-  warnOfAssumedNames(context, journal.claimed, taken)
+  const unfit = await storeWhatFits(journal, children)
+  const taken = children.flatMap((each) => (unfit.includes(each) ? [] : each.taken))
+  warnOfUnkept(context, journal.claimed, taken)
   const unknown = [
     ...children.flatMap((each) => each.unknown),
     ...unfit.map(({ step, wrapped }) => {
@@ -65,11 +65,8 @@ async function keep(
   )
 }
 
-/** A child gets all its messages or none, so that it never sees them with a gap. */
-async function storeWhatFits(
-  journal: Journal,
-  children: readonly ChildMessages[],
-): Promise<Record<'fitting' | 'unfit', ChildMessages[]>> {
+/** A child gets all its messages or none, so that it never sees them with a gap. Returns those that get none. */
+async function storeWhatFits(journal: Journal, children: readonly ChildMessages[]): Promise<ChildMessages[]> {
   const withMessages = children.filter(({ wrapped }) => wrapped !== undefined)
   const names = new Set(withMessages.map(({ wrapped }) => wrapped!.name))
   for (;;) {
@@ -88,7 +85,6 @@ async function storeWhatFits(
       }
     }
     const inboxes = fitting.map(({ wrapped }) => wrapped!)
-    if (names.size === 0 || (await journal.writeInbox(withChildInboxes(others, inboxes))))
-      return { fitting, unfit }
+    if (names.size === 0 || (await journal.writeInbox(withChildInboxes(others, inboxes)))) return unfit
   }
 }
