@@ -2,6 +2,7 @@ import { type Dure, DureError, type Keyspace, type Topic } from 'dure'
 
 /** Long enough for another consumer to take over from one that has crashed. */
 const DECISION_TIMEOUT_MS = 30_000
+const ROOMS_AT_ONCE = 16
 
 interface BookingRequest {
   readonly room: string
@@ -25,13 +26,16 @@ export class LogHotel {
   static async open(dure: Dure): Promise<LogHotel> {
     const hotel = new LogHotel(dure)
     // The requests for one room arrive in order, one at a time, so these transactions never compete.
-    await hotel.#requests.subscribe('reception', (event) =>
-      dure.transact(async (tx) => {
-        const { room, guest } = event.data
-        const booking = await tx.get(hotel.#bookings, room)
-        if (!booking.exists) tx.put(hotel.#bookings, room, guest)
-        tx.confirm(event)
-      }),
+    await hotel.#requests.subscribe(
+      'reception',
+      (event) =>
+        dure.transact(async (tx) => {
+          const { room, guest } = event.data
+          const booking = await tx.get(hotel.#bookings, room)
+          if (!booking.exists) tx.put(hotel.#bookings, room, guest)
+          tx.confirm(event)
+        }),
+      { concurrency: ROOMS_AT_ONCE },
     )
     return hotel
   }

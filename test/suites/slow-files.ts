@@ -33,6 +33,7 @@ export const SLOW_SYSTEM_PATHS: readonly string[] = [
   'test/engines/stores/idle-stores',
   'test/engines/stores/kept-copies',
   'test/engines/stores/restores',
+  'test/examples/hotel.system',
   'test/examples/ml-tour',
   'test/examples/shop',
   'test/examples/travel',
