@@ -26,6 +26,11 @@ export class ExperimentLog {
     await this.#notes.put(id, note)
   }
 
+  /** Whether a note is visible. An `eventual` read asks only one replica, so it can miss the cause of another note. */
+  async has(id: string, consistency: 'causal' | 'eventual'): Promise<boolean> {
+    return (await this.#notes.get(id, { consistency })).exists
+  }
+
   /** Returns the text of a note's ancestors, oldest first, followed by its own. */
   async lineage(id: string): Promise<string[]> {
     const texts = new Map<string, string>()

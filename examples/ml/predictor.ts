@@ -7,6 +7,9 @@ import { loadModel, MODEL } from './training.ts'
 
 const FEATURES_TTL_MS = 24 * 3_600_000
 
+/** The feature store is leaderless, and one replica is enough: stale features are better than none. */
+export const FEATURE_QUORUMS = { copies: 3, write: 1, read: 1 } as const
+
 /** Serves predictions from any node that is running. Only `open` and `reload` need a majority. */
 export class Predictor {
   /** How often this server has run the model. */
@@ -31,8 +34,7 @@ export class Predictor {
   /** Keeps the features in `dure`, unless `features` is a keyspace of another store. */
   static async open(dure: Dure, features?: Keyspace<Features>): Promise<Predictor> {
     if (features !== undefined) return new Predictor(dure, features)
-    // Leaderless, and one replica is enough: stale features are better than none.
-    await dure.createKeyspace('features', { copies: 3, write: 1, read: 1 })
+    await dure.createKeyspace('features', FEATURE_QUORUMS)
     return new Predictor(dure, dure.keyspace('features'))
   }
 
