@@ -16,6 +16,11 @@ export class ServiceProcess implements AsyncDisposable {
     this.#tracesUrl = tracesUrl
   }
 
+  /** The address of the process that was started last. */
+  get url(): string {
+    return this.#url
+  }
+
   async start(): Promise<void> {
     const args = [this.#name, ...this.#connect.flatMap((address) => ['--connect', address])]
     if (this.#tracesUrl !== undefined) args.push('--traces', this.#tracesUrl)

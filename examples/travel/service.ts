@@ -5,6 +5,7 @@ import { serve } from '@hono/node-server'
 import { sendTraces } from 'dure'
 import { Hono } from 'hono'
 import { bookingService } from './bookings.ts'
+import { comparingAgency } from './comparison/agency.ts'
 import { openAt } from './store.ts'
 import { addressesOf, tripOf } from './trip.ts'
 import { reactToEvents } from './trip-by-events.ts'
@@ -22,20 +23,22 @@ const [name = ''] = positionals
 if (values.traces !== undefined) sendTraces({ service: name, url: values.traces })
 const dure = await openAt(values.connect)
 
-const services = new Map([
+const services = new Map<string, () => Hono | Promise<Hono>>([
   ['hotel', () => bookingService(dure, name, ({ guest }) => `a room for ${guest}`)],
   ['airline', () => bookingService(dure, name, ({ guest }) => `a seat for ${guest}`)],
   ['bank', () => bookingService(dure, name, ({ guest }) => `paid by ${guest}`)],
   // The agency has no routes: it only runs the trip sagas.
   ['agency', () => new Hono()],
+  // Books by two-phase commit, TCC or a saga. Its store must be on the PostgreSQL server of the providers.
+  ['comparing-agency', () => comparingAgency(dure, values.connect[0]!)],
 ])
 const start = services.get(name)
 if (start === undefined)
   throw new Error(`there is no service "${name}": choose ${[...services.keys()].join(' or ')}`)
 
-const working = name === 'agency' ? [await tripOf(dure).work()] : await reactToEvents(dure, name)
+const working = name.endsWith('agency') ? [await tripOf(dure).work()] : await reactToEvents(dure, name)
 const server = serve(
-  { fetch: start().fetch, port: Number(values.port), hostname: '127.0.0.1' },
+  { fetch: (await start()).fetch, port: Number(values.port), hostname: '127.0.0.1' },
   async ({ port }) => {
     await addressesOf(dure).put(name, `http://127.0.0.1:${port}`)
     if (process.send) process.send({ port })

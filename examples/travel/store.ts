@@ -1,5 +1,6 @@
 import { type Dure, open } from 'dure'
 import { postgres } from 'dure/engines/postgres'
+import { wrap } from './terminal.ts'
 
 /** The store's location: cluster addresses, or a PostgreSQL URL. */
 type StoreAddress = readonly string[]
@@ -7,10 +8,10 @@ type StoreAddress = readonly string[]
 const isPostgres = (address: StoreAddress): boolean => /^postgres(ql)?:/.test(address[0] ?? '')
 
 /**
- * Logs one line per entry, so that stack traces do not clutter the demo. An application would pass pino, or keep the
+ * Logs only each entry's message, so that stack traces do not clutter the demo. An application would pass pino, or keep the
  * default.
  */
-const logLine = (_fields: unknown, message: string): void => console.error(`   log: ${message}`)
+const logLine = (_fields: unknown, message: string): void => console.error(`${wrap(message, '     log: ')}\n`)
 const logger = { warn: logLine, error: logLine }
 
 export const openAt = (address: StoreAddress, { tracing = false } = {}): Promise<Dure> =>

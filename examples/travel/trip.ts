@@ -5,7 +5,12 @@ export interface Trip {
   readonly id: string
   readonly guest: string
   readonly card: string
+  /** The day of arrival, as `YYYY-MM-DD`. */
+  readonly checkIn?: string
 }
+
+/** Whether this is a day of the calendar, written as `YYYY-MM-DD`. */
+export const isIsoDate = (date: string): boolean => new Date(date).toJSON()?.slice(0, 10) === date
 
 /** The address of each service, which the service registers when it starts. */
 export const addressesOf = (dure: Dure) => dure.keyspace<string>('addresses')

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { bookingService, bookingsOf } from '../../examples/travel/bookings.ts'
+import { repairDeadLetters } from '../../examples/travel/error-processor.ts'
 import { addressesOf, type Trip, tripOf } from '../../examples/travel/trip.ts'
 import { reactToEvents, topicOf } from '../../examples/travel/trip-by-events.ts'
 import { type TestDure, testDure } from '../../src/entries/testing.ts'
@@ -68,4 +69,21 @@ test.for([303, 404, 408, 429, 503])('a booking is retried after the status %i', 
   await book(paid)
   await dure.advance(60_000)
   await expectBooked(dure, ['t-1'])
+})
+
+test('the error processor replays the dates that it can correct without guessing, and keeps the others', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const book = await byEvents(dure)
+  const unrepairable = ['03/01/2027', '2027-02-30', '2027.2.30', 'next Friday']
+  const dates = ['2027-03-01', '2027.3.1', '2027/12/24', ...unrepairable]
+  for (const [index, checkIn] of dates.entries()) await book({ ...paid, id: `t-${index}`, checkIn })
+  await dure.advance(1_000)
+  await expectBooked(dure, ['t-0'])
+
+  const repairs = await repairDeadLetters(dure)
+  expect(repairs.flatMap(({ corrected }) => corrected ?? []).sort()).toEqual(['2027-03-01', '2027-12-24'])
+  await dure.advance(60_000)
+  await expectBooked(dure, ['t-0', 't-1', 't-2'])
+  const letters = await collect(topicOf(dure, 'trip-asked').deadLetters('hotel'))
+  expect(letters.map(({ data }) => data.checkIn).sort()).toEqual(unrepairable)
 })
