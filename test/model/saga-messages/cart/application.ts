@@ -241,10 +241,12 @@ class CartApplication {
       : from.name.split(' ')
     const repeated = turnsOf(this.#history, state).filter(({ number }) => number >= Number(first))
     const deleted = repeated.slice(kind === 'apply' ? 1 : 0)
-    const dropped = keepMessages ? [] : deleted
+    // The result of a skip was never in the inbox, so a retry discards it like any other result.
+    const sent = deleted.filter(({ message }) => message.via !== 'skip')
+    const kept = keepMessages ? sent : []
+    const dropped = keepMessages ? [] : sent
     for (const { message } of repeated) for (const effect of message.effects) effect.isRewound = true
-    for (const { message } of dropped) message.droppedAtMs = Date.now()
-    for (const { message } of keepMessages ? deleted : []) message.keptAtMs = Date.now()
+    for (const turn of deleted) turn.message[kept.includes(turn) ? 'keptAtMs' : 'droppedAtMs'] = Date.now()
     this.#rewound = from
     this.#fixSteps()
     this.#deployment.record(`the run is retried from ${from.name}`)

@@ -38,11 +38,8 @@ export function codeOf(program: Program, release: Release): Code {
 export const refuses = (code: Code, { name, isLarge }: Message): boolean =>
   code.refusesLarge && name === 'add' && isLarge
 
-/** A retry with `keepMessages` puts an operator's message into the inbox, where it is like any other. */
-const isSupplied = ({ via, keptAtMs }: Message): boolean => via === 'skip' && keptAtMs === undefined
-
 export const accepts = (code: Code, message: Message): boolean =>
-  (code.names.includes(message.name) || isSupplied(message)) && !refuses(code, message)
+  (code.names.includes(message.name) || message.via === 'skip') && !refuses(code, message)
 
 export const canReplay = (code: Code, { number, message }: Turn): boolean =>
   accepts(code, message) && number <= code.generationSize
@@ -80,7 +77,7 @@ export function defineCart(
     })
     for await (const { name, value, number, reply } of changes) {
       const message = history.messages[value.id]!
-      if (!isSupplied(message)) history.yielded[release].add(name)
+      if (message.via !== 'skip') history.yielded[release].add(name)
       const receipt = await steps.step<string>(
         `apply ${number}`,
         ({ key }) => apply(message, key, generation),
