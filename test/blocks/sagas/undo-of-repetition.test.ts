@@ -92,3 +92,24 @@ test.for([
   expect(ended).toMatchObject({ state: 'undone', results })
   expect((await dure.keyspace<number>('refunds').get('count')).value).toBe(1)
 })
+
+test('a repetition that fails before the retried step returns is not taken for changed code', async () => {
+  const { dure, deploy } = await releases({ undoOn: [] })
+  const calls = { cutShort: 0, retried: 0 }
+  const cutShort = async ({ signal }: Step) => {
+    if (++calls.cutShort === 1) return dure.sleep(2_000).then(() => signal.aborted)
+    if (calls.cutShort <= 3) throw new Error('down')
+    return false
+  }
+  const retried = async () => {
+    if (++calls.retried <= 3) throw new Error('down')
+    await dure.sleep(1_000)
+  }
+  const options = { attempts: 2, backoffMs: 0 }
+  const saga = await deploy((steps) =>
+    Promise.all([steps.step('a', cutShort, options), steps.step('b', retried, options)]),
+  )
+  const run = await saga.start(0, { id: 'a' })
+  await dure.advance(HOUR)
+  expect(await stateOf(run)).toBe('done')
+})

@@ -46,6 +46,8 @@ export class StopPoint {
     this.#waits = new Set(own.filter(([, record]) => isPlainWait(record)).map(([name]) => name))
     this.#awaited = new Set(awaited.map(([name]) => name))
     const beside = new Set(frontier?.beside)
+    // A step that was cut short had an end when the frontier was stored, and a retry has reopened it since.
+    for (const [, { order, earlier }] of own) if (earlier !== undefined) beside.add(order)
     // A worker that closed during a step has stored no frontier, so any open step may have been in flight.
     const isCutOff = frontier === undefined && next.some((name) => !steps.has(name))
     for (const [, { order, end, kind }] of isCutOff ? own : [])

@@ -241,10 +241,9 @@ class CartApplication {
       : from.name.split(' ')
     const repeated = turnsOf(this.#history, state).filter(({ number }) => number >= Number(first))
     const deleted = repeated.slice(kind === 'apply' ? 1 : 0)
-    // The result of a skip was never in the inbox, so a retry discards it like any other result.
-    const sent = deleted.filter(({ message }) => message.via !== 'skip')
-    const kept = keepMessages ? sent : []
-    const dropped = keepMessages ? [] : sent
+    // The result of a skip was never in the inbox, so a retry drops and reports it even with keepMessages.
+    const kept = keepMessages ? deleted.filter(({ message }) => message.via !== 'skip') : []
+    const dropped = deleted.filter((turn) => !kept.includes(turn))
     for (const { message } of repeated) for (const effect of message.effects) effect.isRewound = true
     for (const turn of deleted) turn.message[kept.includes(turn) ? 'keptAtMs' : 'droppedAtMs'] = Date.now()
     this.#rewound = from
