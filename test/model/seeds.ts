@@ -15,8 +15,8 @@ const RARE_SEEDS = [
   12000084, // A member loses its lease just after it has handled a replayed dead letter.
   14000089, // An overdue timer holds a loop's messages while a late handler runs.
   14000100, // One saga asks another in a burst, after that one has asked it.
-  14000183, // A run continues as new before messages that it has handled.
   14000224, // A deploy lists a message again that an operator has let the loop skip.
+  14000231, // A run continues as new before messages that it has handled.
   14000249, // A message is sent after a late step of several minutes would have ended.
   14000461, // A run had stopped in the body of a message that its loop now skips.
   15000017, // A schedule loses a run to a block, and then to a crash.
