@@ -20,6 +20,14 @@ describe('dure test', () => {
     [['--workload', 'bnak'], 'Did you mean bank?'],
     [['--workload', 'bank', '--nemesis', 'kil'], 'Choose from kill, pause, partition, packet, member'],
     [['--workload', 'bank', '--nodes', '0'], 'Use a whole number from 1 to 9.'],
+    [['--workload', 'bank', '--nodes', 'five'], 'or 2 to 9 different names, such as n1,n2,n3'],
+    [['--workload', 'bank', '--nodes', 'n1,n1'], 'different names'],
+    [['--workload', 'bank', '--nodes', 'n1,,n3'], 'different names'],
+    [['--workload', 'bank', '--nodes', 'a,b,c,d,e,f,g,h,i,j'], '2 to 9 different names'],
+    [
+      ['--workload', 'bank', '--nodes', '127.0.0.1:1,127.0.0.1:2'],
+      'To test a running cluster, use --endpoints',
+    ],
     [['--workload', 'bank', '--engine', 'redis'], 'Allowed choices are embedded, etcd'],
     [
       ['--workload', 'bank', '--engine', 'etcd', '--endpoints', 'x:1', '--nemesis', 'kill'],
@@ -40,6 +48,23 @@ describe('dure test', () => {
     ])
     expect(ran).toMatchObject({ code: 64, stdout: '' })
     expect(ran.stderr).toContain(words)
+  })
+
+  test('--nodes takes names, and starts one node for each', async () => {
+    const args = [
+      '--workload',
+      'bank',
+      '--nodes',
+      'n1,n2',
+      '--nemesis',
+      'none',
+      '--time-limit',
+      '1',
+      '--json',
+    ]
+    const { stdout, stderr } = await runInProcess(['test', ...args, '--store', store])
+    expect(stderr).toMatch(/reports number them: n1 is 1, n2 is 2\.\nbank on 2 nodes/)
+    expect(JSON.parse(stdout)).toMatchObject({ nodes: ['1', '2'] })
   })
 
   test('leaves no files behind if the run fails to start', async () => {

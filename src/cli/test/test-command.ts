@@ -13,6 +13,7 @@ import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { Progress } from '../output/progress.ts'
 import { wholeNumber } from '../parse/arguments.ts'
+import { countOrNames, describeNames } from './node-names.ts'
 import { sqlPlanOf } from './sql-plans.ts'
 import { workloadNames } from './workload-names.ts'
 
@@ -21,7 +22,8 @@ interface TestOptions extends GlobalOptions {
   readonly check?: string
   readonly engine: EngineName
   readonly endpoints?: readonly string[]
-  readonly nodes: number
+  /** A count, or the names of the nodes. */
+  readonly nodes: number | readonly string[]
   readonly timeLimit: number
   readonly rate: number
   readonly concurrency: number
@@ -70,7 +72,12 @@ export function addTestCommand(program: Command, context: CommandContext): void 
     .option('--endpoints <host:port,...>', 'test this running cluster instead of starting one', (text) =>
       text.split(',').map((endpoint) => endpoint.trim()),
     )
-    .option('--nodes <count>', 'number of nodes to start', wholeNumber(1, 9), defaults.nodes)
+    .option(
+      '--nodes <count|names>',
+      'number of nodes to start, or their names, such as n1,n2,n3',
+      countOrNames,
+      defaults.nodes,
+    )
     .option(
       '--time-limit <seconds>',
       'duration of the load, excluding healing, final reads and the check',
@@ -157,6 +164,8 @@ function plainName(text: string): string {
 async function test(context: CommandContext, options: TestOptions, command: Command): Promise<void> {
   if (options.check !== undefined) return checkAgain(context, options.check, command)
   const plans = await plansOf(options, command)
+  if (typeof options.nodes !== 'number' && options.endpoints === undefined)
+    say(context, describeNames(options.nodes))
   const { recordTest } = await import('../../proof/runs/run-test.ts')
   const { RunDirectory } = await import('../../proof/runs/store/run-directory.ts')
   const { shell, styles } = context
@@ -201,10 +210,11 @@ async function plansOf(options: TestOptions, command: Command): Promise<readonly
     )
   }
   const { engine, endpoints, seed = Math.floor(Math.random() * SEED_MAX) } = options
+  const nodes = typeof options.nodes === 'number' ? options.nodes : options.nodes.length
   const sql = sqlPlanOf(
     engine,
     options.workload,
-    command.getOptionValueSource('nodes') === 'cli' ? options.nodes : undefined,
+    command.getOptionValueSource('nodes') === 'cli' ? nodes : undefined,
   )
   const usual = sql?.usualFaults ?? defaults.faultKinds
   const faultKinds = options.nemesis ?? (endpoints === undefined ? usual : [])
@@ -220,7 +230,7 @@ async function plansOf(options: TestOptions, command: Command): Promise<readonly
       engine,
       ...(endpoints !== undefined && { endpoints }),
       ...(options.certificates !== undefined && { certificates: resolve(options.certificates) }),
-      nodes: sql?.nodes ?? options.nodes,
+      nodes: sql?.nodes ?? nodes,
       workers: options.concurrency,
       ratePerSecond: options.rate,
       timeLimitMs,
