@@ -1,6 +1,7 @@
 import type { Dure } from '../../app/dure.ts'
 
-const EVERY_MS = 50
+export const CALLS_PER_SECOND = 20
+const EVERY_MS = 1_000 / CALLS_PER_SECOND
 const TIMEOUT_MS = 2_000
 /** How long calls are retained. Reports never ask for older ones. */
 const KEPT_MS = 5 * 60_000

@@ -72,27 +72,36 @@ test('a killed service is restarted, and the report says how long that took', as
     /breaker open after .*: guard shelf, in .*\n(.*\n)* +breaker closed .*: guard shelf/,
   )
   expect(chaos.stdout).toMatch(
-    /^\d\d:\d\d:\d\d {2}stock killed: recovered after \d+.*\n +before \d+\/s, p99 .* · during .*% failed · after .*\n/,
+    /^\d\d:\d\d:\d\d {2}stock killed: recovered after \d+.*\n +CALLS +SUCCEEDED +FAILED +P99\n +before +\d+\/s .*\n +during +\d+\/s +[1-9]\d*% .*\n +after .*\n/,
   )
   expect(chaos.stderr).toMatch(
-    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\n.*1 fault: recovered from each/,
+    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\nNo data is checked.*P99 +the time.*1 fault: recovered from each/s,
   )
   expect(chaos.code).toBe(0)
   expect(await pid()).not.toBe(before)
 
+  const late = await run(['chaos', '--target-services', 'stock', '--for', '1ms'])
+  expect(late.stderr).toContain('No fault is planned: add --now')
+
   const check = ['--check', 'echo looking; echo 2 orders are lost; exit 3']
-  const checked = await run(['chaos', '--target-services', 'stock', '--now', '--seed', '7', ...check])
-  expect(checked).toMatchObject({
+  // The registration of an earlier process ends during the fault, and the service recovers without it.
+  const earlier = await stock.register({ url: `http://127.0.0.1:${port}` })
+  const store = new ReferenceStore(model)
+  const victims = () =>
+    Array.fromAsync(store.range(prefixRange(utf8(VICTIMS))), ({ value }) => readVictim(value))
+  const unharmed = await victims()
+  const checking = run(['chaos', '--target-services', 'stock', '--now', '--seed', '7', ...check])
+  await expect.poll(victims).not.toEqual(unharmed)
+  await earlier[Symbol.asyncDispose]()
+  expect(await checking).toMatchObject({
     code: 1,
-    stdout: expect.stringMatching(/\n +invalid: 2 orders are lost\n$/),
+    stdout: expect.stringMatching(/\n +invalid: 2 orders are lost\n\n$/),
     stderr: expect.stringContaining('invalid  stopped after fault 1: --seed 7'),
   })
 
   // The agent ends the fault on its own timer, without any further command.
-  const store = new ReferenceStore(model)
-  for await (const { value } of store.range(prefixRange(utf8(VICTIMS)))) {
-    await store.put(faultKey(readVictim(value)), encode({ kind: 'pause', forMs: 2_000 }))
-  }
+  for (const victim of await victims())
+    await store.put(faultKey(victim), encode({ kind: 'pause', forMs: 2_000 }))
   await expect.poll(() => isAnswering(pid)).toBe(false)
   await expect.poll(() => isAnswering(pid)).toBe(true)
   interrupted.abort()

@@ -12,10 +12,10 @@ import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
-import { expectedFaults } from './chaos-plan.ts'
+import { type ChaosPlan, expectedFaults, plannedFaults } from './chaos-plan.ts'
 import type { ServiceFault } from './fault-rows.ts'
 import { type FaultReport, isPassed, Monkey } from './monkey.ts'
-import { describeFault, renderFaultReport } from './render-fault-report.ts'
+import { describeFault, REPORT_LEGEND, renderFaultReport } from './render-fault-report.ts'
 
 const FAULT_MS = 10_000
 /**
@@ -101,6 +101,7 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
       context,
       `about ${counted(expected, 'fault')} in ${formatDuration(forMs)}, on ${processes} of ${services.join(', ')} (seed ${seed})`,
     )
+    if (!options.json) for (const line of introduction(plan)) say(context, line)
     for await (const each of monkey.run(interrupted)) {
       report.push(each)
       await recordVerdict(store, verdictOf(each))
@@ -126,6 +127,17 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
     context,
     `${stderr('good', report[0]?.checked === undefined ? 'healthy' : 'valid')}  ${counted(report.length, 'fault')}: ${sum}`,
   )
+}
+
+/** Says what to expect, because the first report can be minutes away. */
+function* introduction(plan: ChaosPlan): Generator<string> {
+  const [first] = plannedFaults(plan)
+  if (first === undefined)
+    return yield 'No fault is planned: add --now, or raise --for or --kill-probability.'
+  if (!plan.now)
+    yield `The first fault comes in ${formatDuration(first.afterMs)}. With --now, it comes at once.`
+  if (plan.check === undefined) yield 'No data is checked. To check it after each fault, add --check COMMAND.'
+  yield REPORT_LEGEND
 }
 
 /** Converts a report into the record that the dashboard shows. */

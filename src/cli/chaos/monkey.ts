@@ -112,7 +112,7 @@ export class Monkey {
         `cannot inject ${fault.kind}, because ${problem}: omit --pause and --slow-ms`,
       )
     }
-    const { length: count } = await this.#dure.service(victim.service).instances()
+    const count = (await this.#urlsOf(victim.service)).length
     this.#breakers = []
     const at = new Date()
     const beganMs = performance.now()
@@ -159,13 +159,19 @@ export class Monkey {
     signal: AbortSignal,
   ): Promise<boolean> {
     const victim = (await this.victims()).find((each) => each.id === id)
-    const instances = await this.#dure.service(service).instances()
-    if (victim?.isRunning !== true || instances.length < count) return false
+    const urls = await this.#urlsOf(service)
+    if (victim?.isRunning !== true || urls.length < count) return false
     // After a `kill`, wait until the program has been restarted: the old process keeps responding until the signal
     // reaches it.
     if (fault.kind === 'kill' && victim.starts === starts) return false
-    const responses = await Promise.all(instances.map(({ url }) => isResponding(url, signal)))
+    const responses = await Promise.all(urls.map((url) => isResponding(url, signal)))
     return responses.every((isHealthy) => isHealthy)
+  }
+
+  /** A process that was killed earlier stays registered for some seconds, beside its successor at the same URL. */
+  async #urlsOf(service: string): Promise<readonly string[]> {
+    const instances = await this.#dure.service(service).instances()
+    return [...new Set(instances.map(({ url }) => url))]
   }
 
   /**
