@@ -47,6 +47,7 @@ if (flags.includes('--help') || flags.includes('-h')) {
     // The offsets of a consumer group belong either to the store or to Kafka, so each has its own cluster.
     const directory = kafka.length > 0 ? 'data/kafka' : 'data/local'
     if (kafka.length > 0) {
+      await exitWithoutKafka(kafka[1]?.split(',') ?? [])
       // The dashboard starts before the shop's broker, so it needs the broker's address in advance.
       const port = kafka[1] === undefined ? await freePort() : undefined
       if (port !== undefined) shop.push(`--broker-port=${port}`)
@@ -56,7 +57,7 @@ if (flags.includes('--help') || flags.includes('-h')) {
   }
 }
 
-/** The defaults of V8, glibc and the nodes suit one busy server, but the demo has ten quiet processes. */
+/** The defaults of V8, glibc and the nodes suit one busy server, but the demo has many quiet processes. */
 function limitMemory() {
   process.env.NODE_OPTIONS = `--max-semi-space-size=2 --v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`
   // NODE_OPTIONS does not allow these flags. The shop's processes inherit them from here.
@@ -82,6 +83,15 @@ function importFlags() {
   // A cluster that has all cities skips the sample, which would overwrite the user's changes to them.
   process.env.DURE_DEMO_SAMPLE_OF = ALL_CITIES
   return [`--import=${generated(SAMPLE_CITIES, 'write-cities.js')}`]
+}
+
+/** The shop checks this too, but only after the nodes have started. */
+async function exitWithoutKafka(brokers) {
+  const { requireKafka } = await import('../examples/shop/demo/require-kafka.ts')
+  await requireKafka(brokers).catch((error) => {
+    console.error(`npm start: ${error.message}`)
+    process.exit(1)
+  })
 }
 
 async function freePort() {

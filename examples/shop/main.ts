@@ -2,15 +2,18 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs, styleText } from 'node:util'
+import { parseArgs } from 'node:util'
 import { z } from 'zod'
 import { parseDatabases } from './common/databases.ts'
 import type { ServiceName } from './common/service.ts'
 import { isPostgresUrl } from './common/store.ts'
+import { announce } from './demo/announce.ts'
 import { LocalCluster } from './demo/local-cluster.ts'
+import { isLanguage, localLanguage, Narrator } from './demo/narrator.ts'
+import { requireKafka } from './demo/require-kafka.ts'
 import { runLive } from './demo/run-live.ts'
 import { startKafka } from './demo/start-kafka.ts'
-import { type Shop, startShop } from './demo/start-shop.ts'
+import { startShop } from './demo/start-shop.ts'
 import { tour } from './demo/tour.ts'
 
 const options = {
@@ -34,16 +37,19 @@ const options = {
   port: { type: 'string' },
   /** Puts the page where it is beside `dure up` with this base port. `--port` overrides it. */
   'base-port': { type: 'string' },
-  /** Removes the fault controls and the product form. */
+  /** Removes the fault controls and the product form, and allows no faults from `dure chaos`. */
   'read-only': { type: 'boolean', default: false },
   /** How the tour stops the payment service. With SIGTERM, the service first hands over its work. */
   signal: { type: 'string', default: 'SIGKILL' },
+  /** The language of the tour: `en` or `ko`. By default, that of the locale. */
+  language: { type: 'string' },
 } as const
 
 /** `dure up -- PROGRAM` sets these variables. */
 const { DURE_CONNECT, DURE_HTTP, DURE_DIRECTORY, DURE_DASHBOARD, DURE_BASE_PORT = '8080' } = process.env
 const PAGE_AFTER_BASE_PORT = 20
 const PAGE_PORT_MAX = 65_530
+const EXIT_USAGE = 64
 
 const cleanup = new AsyncDisposableStack()
 const interrupted = new Promise((resolve) => {
@@ -61,7 +67,9 @@ await cleanup.disposeAsync()
 process.exit()
 
 async function run(): Promise<void> {
-  const { values, positionals } = parseArgs({ options, allowPositionals: true })
+  const { values, positionals } = parseFlags()
+  const { language = localLanguage() } = values
+  if (!isLanguage(language)) exitWithUsage(`--language is ${language}: use en or ko`)
   const stray = positionals.find((address) => !(isPostgresUrl(address) ? values.postgres : values.kafka))
   if (stray !== undefined) throw new Error('an address needs --kafka HOST:PORT or --postgres postgres://…')
   const wanted = parseDatabases(values.database)
@@ -74,6 +82,9 @@ async function run(): Promise<void> {
   const brokerPort = values['broker-port'] === undefined ? undefined : Number(values['broker-port'])
   if (brokerPort !== undefined && !z.int().min(1).max(65_535).safeParse(brokerPort).success)
     throw new Error(`--broker-port is ${values['broker-port']}: use a number from 1 to 65535`)
+  const kafka = positionals.filter((address) => !isPostgresUrl(address)).flatMap((list) => list.split(','))
+  // In Compose, the broker may start long after the storefront.
+  if (values.kafka && !(storefrontOnly && kafka.length > 0)) await requireKafka(kafka)
 
   const cluster =
     !values.postgres && DURE_DIRECTORY && DURE_HTTP ? new LocalCluster(DURE_DIRECTORY, DURE_HTTP) : undefined
@@ -82,7 +93,6 @@ async function run(): Promise<void> {
     : await clusterAt(DURE_CONNECT)
   const databases = new Map<ServiceName, string>()
   for (const [name, url] of wanted) databases.set(name, await postgresAt(url))
-  const kafka = positionals.filter((address) => !isPostgresUrl(address)).flatMap((list) => list.split(','))
   if (values.kafka && kafka.length === 0) {
     const directory = join(cluster?.directory ?? temporaryDirectory(), 'kafka')
     kafka.push(cleanup.use(await startKafka(directory, brokerPort)).address)
@@ -90,16 +100,41 @@ async function run(): Promise<void> {
   if (values.kafka) console.error(`The shop's topics are in Kafka at ${kafka}.`)
 
   const dashboardUrl = cluster && DURE_DASHBOARD
+  const allowsChaos = staysOpen && !readOnly && !storefrontOnly
   const shop = await startShop(
-    { store: { connect, kafka }, databases, storefrontOnly, host, port, cluster, dashboardUrl, readOnly },
+    {
+      store: { connect, kafka },
+      databases,
+      storefrontOnly,
+      host,
+      port,
+      cluster,
+      dashboardUrl,
+      readOnly,
+      allowsChaos,
+    },
     cleanup,
   )
-  if (!isLive) await tour(shop, values.signal as NodeJS.Signals)
-  if (!staysOpen)
-    return console.log('\nThe code is in examples/shop. To use its page and break it yourself: npm start')
+  const narrator = new Narrator(language)
+  if (!isLive) await tour(shop, values.signal as NodeJS.Signals, narrator)
+  if (!staysOpen) return console.log(`\n${narrator.text.farewell}`)
   cleanup.use(runLive(shop))
-  announce(shop)
+  announce(shop, cluster?.directory)
   await interrupted
+}
+
+function parseFlags() {
+  try {
+    return parseArgs({ options, allowPositionals: true })
+  } catch (error) {
+    const [problem] = (error as Error).message.split(/\.\s/)
+    return exitWithUsage(`${problem}: examples/shop/main.ts lists the options`)
+  }
+}
+
+function exitWithUsage(message: string): never {
+  console.error(`shop: ${message}`)
+  process.exit(EXIT_USAGE)
 }
 
 function pagePort(port: string | undefined, basePort: string | undefined): number {
@@ -128,15 +163,4 @@ async function clusterAt(addresses: string | undefined): Promise<readonly string
 
 function temporaryDirectory(): string {
   return cleanup.adopt(mkdtempSync(join(tmpdir(), 'dure-shop-')), (path) => rmSync(path, { recursive: true }))
-}
-
-function announce({ url, dashboardUrl, ownDashboardUrls }: Shop): void {
-  const bold = (text: string): string => styleText('bold', text, { stream: process.stderr })
-  console.error(
-    `\n${bold('The shop is open')}, and simulated customers order once a second while you watch its page\n`,
-  )
-  console.error(`  shop       ${bold(url)}`)
-  console.error(`  dashboard  ${bold(dashboardUrl.replace(/\/$/, ''))}`)
-  for (const [name, own] of ownDashboardUrls) console.error(`  ${name.padEnd(9)}  ${own}`)
-  console.error()
 }

@@ -24,6 +24,8 @@ const { values, positionals } = parseArgs({
     traces: { type: 'string' },
     /** OpenTelemetry's SDK records the spans. */
     sdk: { type: 'boolean' },
+    /** Exits when stdin closes, so that a service that the demo has started does not outlive it. */
+    'exit-with-stdin': { type: 'boolean' },
   },
 })
 const name = serviceNames.find((each) => each === positionals[0])
@@ -32,8 +34,7 @@ if (name === undefined) {
   process.exit(64)
 }
 
-// A service that the demo has started does not outlive it.
-process.on('disconnect', () => process.exit())
+if (values['exit-with-stdin']) process.stdin.on('close', () => process.exit()).resume()
 
 if (values.traces !== undefined) {
   if (values.sdk) (await import('./common/sdk-traces.ts')).sendTracesBySdk(name, values.traces)
@@ -53,8 +54,7 @@ app.get('/health', async (c) => {
 const { server, url } = await listen(app, Number(values.port), values.host)
 await Promise.all(service.workers.map((start) => retryDuringOutage(start)))
 const registration = await retryDuringOutage(() => dure.service(name).register({ url }))
-if (process.send) process.send({ url })
-else console.log(`the ${name} service is at ${url}`)
+console.log(`the ${name} service is at ${url}`)
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve))
 // First callers stop sending, then the requests in flight finish, and then the workers.

@@ -1,8 +1,9 @@
-import { spawnSync } from 'node:child_process'
+import { exec, spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { jsonClient } from '../../examples/shop/common/json-client.ts'
 import { Descendants } from '../../src/cli/child-process/descendants.ts'
@@ -12,6 +13,7 @@ import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { ImportMarker } from '../../src/transfer/import/import-marker.ts'
 import { npmStart, SHOP_IS_OPEN } from './npm-start.ts'
 
+const ROOT = join(import.meta.dirname, '../..')
 const SEOUL = 'KR/Seoul/37.566,126.9784'
 const SOON = { timeout: 90_000, interval: 500 }
 
@@ -76,7 +78,8 @@ test('Ctrl-C ends every process of the shop, and a second start continues its or
   writeFileSync(own, JSON.stringify([{ country: 'KR', name: 'Home', lat: '36', lng: '127' }]))
   await using first = await npmStart([...flags, '--import', own], SHOP_IS_OPEN)
   const processes = new Descendants(first.pid)
-  expect(processes.living().size).toBe(11)
+  // The command, five nodes, the storefront, and four services, each under `dure service run`.
+  expect(processes.living().size).toBe(15)
   const before = shopOf(first.output())
   const order = { customer: 'alice', lines: [{ sku: 'tea/green', count: 1 }], city: 'KR/Home/36,127' }
   await expect
@@ -95,6 +98,18 @@ test('Ctrl-C ends every process of the shop, and a second start continues its or
     .toMatchObject({ state: 'shipped', city: { name: 'Home' } })
   await expect.poll(() => after('GET', '/wallets/alice'), SOON).toEqual({ balance: 388 })
   await expect.poll(() => after('GET', '/demo/audit'), SOON).toMatchObject({ verdict: 'balanced' })
+})
+
+test.for([
+  ['', /^npm start: Kafka was not found.*: KAFKA_HOME is not set/],
+  [import.meta.dirname, /^npm start: Kafka was not found.*: KAFKA_HOME is .*, which has no folder libs/],
+] as const)('npm start -- --kafka without Kafka says so, and starts nothing (%#)', ([home, message]) => {
+  const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'bin/start.js'), '--kafka', ...flags], {
+    env: { ...process.env, KAFKA_HOME: home },
+    encoding: 'utf8',
+  })
+  expect([status, stderr]).toEqual([1, expect.stringMatching(message)])
+  expect(existsSync(join(directory, 'data'))).toBe(false)
 })
 
 test('npm start -- --postgres runs the shop and its dashboard without a cluster', async () => {
@@ -124,7 +139,7 @@ test.for([
   expect([status, `${stdout}${stderr}`]).toEqual([code, expect.stringMatching(message)])
 })
 
-test('on three nodes the shop is healthy, and sends its spans after a node is killed and at dure down', async () => {
+test('on three nodes the shop is healthy, recovers from dure chaos, and sends its spans after a node is killed and at dure down', async () => {
   await using started = await npmStart([...flags, '--nodes=3', '--otlp-port=0'], SHOP_IS_OPEN)
   const shop = shopOf(started.output())
   const status = async () => (await fetch(`http://127.0.0.1:${basePort + 1}/status`)).json()
@@ -132,6 +147,12 @@ test('on three nodes the shop is healthy, and sends its spans after a node is ki
   await expect
     .poll(status, SOON)
     .toMatchObject({ keyspaces: expect.arrayContaining([healthy('shop-carts'), healthy('shop-reviews')]) })
+
+  // The command that the shop suggests, but only its first fault, which is a pause.
+  const suggested = /npx dure (chaos .*\\\n.*\\\n.*)/.exec(started.output())![1]!.replaceAll('\\\n', '')
+  const { stdout } = await promisify(exec)(`node bin/dure.js ${suggested} --for 1ms`, { cwd: ROOT })
+  expect(stdout).toMatch(/payment paused for 10\.0 s: recovered after \d.*\n +valid: the books balance/s)
+  expect(stdout).toMatch(/^ +breaker .* after \d/m)
 
   await askSupervisor(join(directory, 'data'), { command: 'kill', node: 1 })
   await expect

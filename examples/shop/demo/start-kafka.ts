@@ -1,24 +1,20 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { mkdirSync, openSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { accepts } from './require-kafka.ts'
 
 const CLUSTER_ID = Buffer.from('dure-shop-broker').toString('base64url')
 
-/** Starts one broker of the Kafka in `KAFKA_HOME`. A directory that was used before keeps its events. */
+/** Starts one broker of the Kafka that `requireKafka` has found. A directory that was used before keeps its events. */
 export async function startKafka(
   directory: string,
   wantedPort?: number,
 ): Promise<AsyncDisposable & { readonly address: string }> {
-  const home = process.env.KAFKA_HOME
-  if (!home || !existsSync(join(home, 'libs'))) {
-    throw new Error(
-      'Kafka was not found. Unpack a release from https://kafka.apache.org/downloads, set KAFKA_HOME to its directory and put java in the PATH, or give the address of a running broker: `--kafka 127.0.0.1:9092`',
-    )
-  }
+  const home = process.env.KAFKA_HOME!
   const [port, controllerPort] = await Promise.all([wantedPort ?? freePort(), freePort()])
   const settingsPath = join(directory, 'server.properties')
   const logPath = join(directory, 'kafka.log')
@@ -50,13 +46,14 @@ export async function startKafka(
   const broker = spawn('java', [...java, 'kafka.Kafka', settingsPath], { stdio: ['ignore', log, log] })
   process.on('exit', () => broker.kill('SIGKILL'))
   const exited = once(broker, 'exit')
-  while (!(await accepts(port))) {
+  const address = `127.0.0.1:${port}`
+  while (!(await accepts(address))) {
     if ((broker.exitCode ?? broker.signalCode) !== null)
       throw new Error(`Kafka did not start: see ${logPath}`)
     await sleep(200)
   }
   return {
-    address: `127.0.0.1:${port}`,
+    address,
     async [Symbol.asyncDispose]() {
       broker.kill()
       await exited
@@ -68,11 +65,4 @@ async function freePort(): Promise<number> {
   await using server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   return (server.address() as AddressInfo).port
-}
-
-function accepts(port: number): Promise<boolean> {
-  const socket = connect(port, '127.0.0.1')
-  return new Promise<boolean>((resolve) => {
-    socket.once('connect', () => resolve(true)).once('error', () => resolve(false))
-  }).finally(() => socket.destroy())
 }

@@ -7,7 +7,7 @@ import { type JsonClient, jsonClient } from '../common/json-client.ts'
 import { retryDuringOutage } from '../common/outage.ts'
 import { type ServiceName, serviceNames } from '../common/service.ts'
 import { KEEP_MS } from '../common/settings.ts'
-import { lineLogger, openStore, type StoreOptions } from '../common/store.ts'
+import { isPostgresUrl, lineLogger, openStore, type StoreOptions } from '../common/store.ts'
 import { ORDER_SAGA } from '../order/order-saga.ts'
 import { gateway } from '../storefront/gateway.ts'
 import { pageRoutes, sameOriginOnly } from '../storefront/page-routes.ts'
@@ -32,6 +32,8 @@ export interface ShopOptions {
   /** Without one, the shop serves the dashboard itself. */
   readonly dashboardUrl: string | undefined
   readonly readOnly: boolean
+  /** Lets `dure chaos` inject faults into the services. It takes one more process for each. */
+  readonly allowsChaos?: boolean
 }
 
 export interface Shop {
@@ -46,6 +48,8 @@ export interface Shop {
   readonly services: readonly ServiceProcess[]
   readonly log: RecentLog
   readonly isPageOpen: () => boolean
+  /** The flag with which `dure chaos` finds the services, if they allow it. */
+  readonly chaosStore: string | undefined
 }
 
 /** A hidden tab does not poll, so it counts as open for long enough to look at the dashboard. */
@@ -101,9 +105,12 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   const traces = hasTraces ? `${url}/demo/v1/traces` : undefined
   // Sends its last spans after the services have stopped, and before the server that forwards them closes.
   if (traces) cleanup.use(sendTraces({ service: 'storefront', url: traces }))
+  const chaosStore = options.allowsChaos ? storeFlag(store) : undefined
   for (const [i, name] of options.storefrontOnly ? [] : serviceNames.entries()) {
     const args = argumentsOf(name, options, traces)
-    services.push(new ServiceProcess(name, { args, port: port === 0 ? 0 : port + 1 + i, log: log.write }))
+    services.push(
+      new ServiceProcess(name, { args, port: port === 0 ? 0 : port + 1 + i, log: log.write, chaosStore }),
+    )
   }
   cleanup.defer(async () => {
     // Its running steps need the other services.
@@ -123,8 +130,12 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
     services,
     log,
     isPageOpen: () => performance.now() - polledAtMs < PAGE_OPEN_MS,
+    chaosStore,
   }
 }
+
+const storeFlag = ({ connect }: StoreOptions): string =>
+  `${isPostgresUrl(connect[0]) ? '--postgres' : '--connect'}=${connect}`
 
 function argumentsOf(
   name: ServiceName,

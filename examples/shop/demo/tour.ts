@@ -4,6 +4,7 @@ import { describeAudit } from '../audit/audit.ts'
 import type { Order } from '../order/orders.ts'
 import { WELCOME_GIFT } from '../payment/wallets.ts'
 import type { Review } from '../user/reviews.ts'
+import type { Narrator } from './narrator.ts'
 import type { Shop } from './start-shop.ts'
 
 const PATIENCE_MS = 90_000
@@ -23,9 +24,19 @@ async function until<Body>(request: () => Promise<Body>, isExpected = (_body: Bo
   throw new Error(`the shop did not respond as expected for ${PATIENCE_MS / 1_000} seconds: ${last}`)
 }
 
+/** Stops the tour before it explains something that has not happened. */
+function requireOutcome({ id, state, reason }: Order, expected: Order['state' | 'reason']): void {
+  if ((reason ?? state) !== expected)
+    throw new Error(`the order ${id} should be ${expected}, but is ${reason ?? state}`)
+}
+
 /** Shows the shop in a terminal. `signal` is what stops the payment service. */
-export async function tour({ api, audit, services }: Shop, signal: NodeJS.Signals): Promise<void> {
-  const say = console.log
+export async function tour(
+  { api, audit, services }: Shop,
+  signal: NodeJS.Signals,
+  narrator: Narrator,
+): Promise<void> {
+  const { text } = narrator
   const payment = services.find(({ name }) => name === 'payment')!
   // The store may have seen an earlier tour.
   const customer = `alice-${randomBytes(3).toString('hex')}`
@@ -38,52 +49,60 @@ export async function tour({ api, audit, services }: Shop, signal: NodeJS.Signal
     return until(() => api<Order>('PUT', path, { customer, lines, city }))
   }
 
-  async function showEnd({ id, total }: Order): Promise<void> {
-    const { state, reason } = await until(
+  /** Waits until the order has ended, and returns Alice's balance. */
+  async function balanceAfter({ id, total }: Order, expected: Order['state' | 'reason']): Promise<number> {
+    const ended = await until(
       () => api<Order>('GET', `/orders/${id}`),
       (order) => order.state !== 'open',
     )
-    if (state === 'shipped') spent += total
+    requireOutcome(ended, expected)
+    if (ended.state === 'shipped') spent += total
     // The balance comes from a projection, so it follows shortly after the payment.
     const { balance } = await until(
       () => api<{ balance: number }>('GET', `/wallets/${customer}`),
       (wallet) => wallet.balance === WELCOME_GIFT - spent,
     )
-    say(`   The order is ${state}${reason ? ` (${reason})` : ''}. Alice has ${balance} coins.`)
+    return balance
   }
 
-  say('A shop of four services: user, catalogue, order and payment. Each is a process with its own data.')
+  console.log(text.introduction.join('\n'))
 
-  say(`\n1. Alice signs up, which gives her ${WELCOME_GIFT} coins, and orders green tea.`)
+  narrator.step(text.firstOrder.title(WELCOME_GIFT))
   await until(() => api('PUT', `/customers/${customer}`, { name: 'Alice', email: `${customer}@example.com` }))
-  await showEnd(await place({ 'tea/green': 1 }))
+  const tea = await place({ 'tea/green': 1 })
+  narrator.result(text.firstOrder.seen(tea.total, await balanceAfter(tea, 'shipped')), text.firstOrder.why)
 
-  say('\n2. The payment service is killed. Alice still orders a teapot.')
+  narrator.step(text.outage.title)
   await payment.stop(signal)
   const teapot = await place({ 'ceramics/teapot': 1 })
-  say(`   The order is accepted and ${teapot.state}. Its saga retries the charge.`)
+  requireOutcome(teapot, 'open')
+  narrator.result(text.outage.seen, text.outage.why)
 
-  say('\n3. Meanwhile she writes a review. It is stored at once, and the search index catches up.')
+  narrator.step(text.review.title)
   await until(() =>
     api('PUT', `/reviews/${customer}`, { sku: 'tea/green', text: '녹차는 설탕이 필요 없어요' }),
   )
+  const query = '녹차 설탕'
   const [review] = await until(
-    () => api<Review[]>('GET', '/reviews?q=녹차+설탕'),
+    () => api<Review[]>('GET', `/reviews?q=${encodeURIComponent(query)}`),
     (found) => found.length > 0,
   )
-  say(`   A search for "녹차 설탕" finds "${review!.text}".`)
+  narrator.result(text.review.seen(query, review!.text), text.review.why)
 
-  say('\n4. The payment service is started again, and charges the teapot once.')
+  narrator.step(text.recovery.title)
   await payment.start()
-  await showEnd(teapot)
+  narrator.result(text.recovery.seen(teapot.total, await balanceAfter(teapot, 'shipped')), text.recovery.why)
 
-  say('\n5. She orders a cup and three moon jars. There are only two jars, so the held cup is released.')
-  await showEnd(await place({ 'ceramics/cup': 1, 'ceramics/moon-jar': 3 }))
+  narrator.step(text.soldOut.title)
+  const jars = await place({ 'ceramics/cup': 1, 'ceramics/moon-jar': 3 })
+  narrator.result(text.soldOut.seen(await balanceAfter(jars, 'sold-out')), text.soldOut.why)
 
-  say('\n6. She sends tea to Tromsø. The carrier refuses it after she has paid, so the saga refunds her.')
-  await showEnd(await place({ 'tea/green': 1 }, 'NO/Tromsø'))
+  narrator.step(text.refund.title)
+  const parcel = await place({ 'tea/green': 1 }, 'NO/Tromsø')
+  narrator.result(text.refund.seen(await balanceAfter(parcel, 'undeliverable')), text.refund.why)
 
+  narrator.step(text.audit.title)
   const report = await until(audit, ({ verdict }) => verdict !== 'unknown')
-  if (report.verdict === 'unbalanced') throw new Error(describeAudit(report))
-  say(`\n7. The audit finds that ${describeAudit(report)}.`)
+  if (report.verdict !== 'balanced') throw new Error(describeAudit(report))
+  narrator.result(text.audit.seen(report), text.audit.why)
 }
