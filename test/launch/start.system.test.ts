@@ -73,7 +73,7 @@ test('a Ctrl-C while the nodes start is acknowledged, and the rest of the start 
   await expect.poll(started.output, SOON).toMatch(/starting 1 node in .*\n+stopping …\nstopped\n$/)
 })
 
-test('Ctrl-C ends every process of the shop, and a second start continues its orders and keeps its cities', async () => {
+test('Ctrl-C ends every process of the shop, and a second start keeps its orders and cities, and recovers from dure chaos', async () => {
   const own = join(directory, 'own.json')
   writeFileSync(own, JSON.stringify([{ country: 'KR', name: 'Home', lat: '36', lng: '127' }]))
   await using first = await npmStart([...flags, '--import', own], SHOP_IS_OPEN)
@@ -98,6 +98,12 @@ test('Ctrl-C ends every process of the shop, and a second start continues its or
     .toMatchObject({ state: 'shipped', city: { name: 'Home' } })
   await expect.poll(() => after('GET', '/wallets/alice'), SOON).toEqual({ balance: 388 })
   await expect.poll(() => after('GET', '/demo/audit'), SOON).toMatchObject({ verdict: 'balanced' })
+
+  // The command that the shop suggests, but only its first fault, which is a pause.
+  const suggested = /npx dure (chaos .*\\\n.*\\\n.*)/.exec(second.output())![1]!.replaceAll('\\\n', '')
+  const { stdout } = await promisify(exec)(`node bin/dure.js ${suggested} --for 1ms`, { cwd: ROOT })
+  expect(stdout).toMatch(/payment paused for 10\.0 s: recovered after \d.*\n +valid: the books balance/s)
+  expect(stdout).toMatch(/^ +breaker .* after \d/m)
 })
 
 test.for([
@@ -139,7 +145,7 @@ test.for([
   expect([status, `${stdout}${stderr}`]).toEqual([code, expect.stringMatching(message)])
 })
 
-test('on three nodes the shop is healthy, recovers from dure chaos, and sends its spans after a node is killed and at dure down', async () => {
+test('on three nodes the shop is healthy, and sends its spans after a node is killed and at dure down', async () => {
   await using started = await npmStart([...flags, '--nodes=3', '--otlp-port=0'], SHOP_IS_OPEN)
   const shop = shopOf(started.output())
   const status = async () => (await fetch(`http://127.0.0.1:${basePort + 1}/status`)).json()
@@ -147,12 +153,6 @@ test('on three nodes the shop is healthy, recovers from dure chaos, and sends it
   await expect
     .poll(status, SOON)
     .toMatchObject({ keyspaces: expect.arrayContaining([healthy('shop-carts'), healthy('shop-reviews')]) })
-
-  // The command that the shop suggests, but only its first fault, which is a pause.
-  const suggested = /npx dure (chaos .*\\\n.*\\\n.*)/.exec(started.output())![1]!.replaceAll('\\\n', '')
-  const { stdout } = await promisify(exec)(`node bin/dure.js ${suggested} --for 1ms`, { cwd: ROOT })
-  expect(stdout).toMatch(/payment paused for 10\.0 s: recovered after \d.*\n +valid: the books balance/s)
-  expect(stdout).toMatch(/^ +breaker .* after \d/m)
 
   await askSupervisor(join(directory, 'data'), { command: 'kill', node: 1 })
   await expect

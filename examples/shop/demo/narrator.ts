@@ -1,7 +1,7 @@
 import { en, type Text } from './text-en.ts'
 import { ko } from './text-ko.ts'
 
-export const texts = { en, ko }
+const texts = { en, ko }
 export type Language = keyof typeof texts
 
 export const isLanguage = (name: string): name is Language => Object.hasOwn(texts, name)
