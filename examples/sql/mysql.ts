@@ -5,7 +5,6 @@ import { mysqlPools, mysqlShards, type Setup } from './servers.ts'
 /** Uses running MySQL servers, the first of which is the primary. It creates its own databases, and drops them. */
 export async function onMysql(dure: Dure, given: readonly string[]): Promise<Setup> {
   const prefix = `dure_example_${crypto.randomUUID().slice(0, 8)}`
-  console.log(`Using MySQL. The databases ${prefix}_… are dropped at the end.`)
   await using starting = new AsyncDisposableStack()
   const admin = starting.adopt(await mysql2.createConnection(given[0]!), (connection) => connection.end())
   const created = starting.use(new AsyncDisposableStack())
@@ -23,13 +22,13 @@ export async function onMysql(dure: Dure, given: readonly string[]): Promise<Set
   return {
     servers: Object.assign(starting.move(), { urls }),
     ...mysqlPools(dure, 'mysql', urls),
-    async sharded(names) {
+    async sharded(names, mapName = 'default') {
       const shards: Record<string, { primary: string; replicas: string[] }> = {}
       for (const name of names) {
         const [primary, ...replicas] = await create(name)
         shards[name] = { primary: primary!, replicas }
       }
-      return mysqlShards(dure.databases({ kind: 'mysql', shards }), 'utf8mb4_0900_bin')
+      return mysqlShards(dure.databases({ kind: 'mysql', name: mapName, shards }), 'utf8mb4_0900_bin')
     },
   }
 }

@@ -1,6 +1,5 @@
 /** Everything that differs between PostgreSQL, MariaDB and MySQL. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type {
   Dure,
   MergeOptions,
@@ -13,12 +12,19 @@ import { testMariadb, testPostgres } from 'dure/testing'
 import { type Dialect, MysqlDialect, PostgresDialect } from 'kysely'
 import mysql2 from 'mysql2'
 import pg from 'pg'
+import { waitUntil } from './wait-until.ts'
 
 /** The part of the shard API that the example uses, with a kysely dialect in place of each pool. */
 export interface Shards extends AsyncDisposable {
-  readonly on: (user: string) => Dialect
+  readonly on: (shardKey: string) => Dialect
   readonly each: (run: (dialect: Dialect, name: string) => Promise<unknown>) => Promise<void>
   readonly search: <Row extends object>(text: string, options: MergeOptions) => Promise<Row[]>
+  /** Like `search`, for a query that kysely builds. */
+  readonly scatter: <Row extends object>(
+    run: (dialect: Dialect) => Promise<Row[]>,
+    options?: MergeOptions,
+  ) => Promise<Row[]>
+  readonly status: ShardedMariadb['status']
   readonly rebalance: (tables: ShardTables, options?: { without: string[] }) => Promise<void>
   /** Compares strings byte by byte, so that groups from different shards can be merged. */
   readonly exactly: string
@@ -29,6 +35,7 @@ export interface Shards extends AsyncDisposable {
 /** The faults that leave the shop with only stale replicas. */
 export interface Partition {
   readonly cutOffReplicas: () => Promise<void>
+  readonly reconnectReplicas: () => Promise<void>
   /** The shop cannot distinguish a stopped primary from one on the other side of a network partition. */
   readonly stopPrimary: () => Promise<void>
   readonly heal: () => Promise<void>
@@ -42,16 +49,14 @@ export interface Setup {
   readonly replacePrimary?: () => Promise<void>
   /** Missing if the example did not start the servers. */
   readonly partition?: Partition
-  readonly sharded: (names: readonly string[]) => Promise<Shards>
+  /** Creates a database for each name. Each set of shards needs its own `mapName`. */
+  readonly sharded: (names: readonly string[], mapName?: string) => Promise<Shards>
 }
 
 const addresses = (names: readonly string[], url: string) =>
   Object.fromEntries(names.map((name) => [name, new URL(`/${name}`, url).href]))
 
 export async function onPostgres(dure: Dure): Promise<Setup> {
-  console.log(
-    'Starting PostgreSQL from npm packages, with two replicas. They lag by 20 ms, as if in another data center.',
-  )
   const servers = await testPostgres({ replicas: 2, lagMs: 20 })
   const [primary, ...replicas] = servers.urls as [string, ...string[]]
   return {
@@ -69,9 +74,13 @@ export async function onPostgres(dure: Dure): Promise<Setup> {
         await servers.cutOff(['2', '3'])
         // A replica disconnects only when it has reloaded its settings.
         const admin = createPool(primary)
-        while ((await admin.query('select from pg_stat_replication')).rowCount !== 0) await sleep(20)
+        await waitUntil(
+          'the replicas disconnect',
+          async () => (await admin.query('select from pg_stat_replication')).rowCount === 0,
+        )
         await admin.end()
       },
+      reconnectReplicas: () => servers.cutOff([]),
       stopPrimary: () => servers.stop('1'),
       heal: () => servers.start('1').then(() => servers.cutOff([])),
     },
@@ -80,15 +89,17 @@ export async function onPostgres(dure: Dure): Promise<Setup> {
       await servers.promote('2')
       await servers.start('1')
     },
-    async sharded(names: readonly string[]): Promise<Shards> {
+    async sharded(names: readonly string[], mapName = 'default'): Promise<Shards> {
       const admin = createPool(servers.urls[1]!)
       for (const name of names) await admin.query(`create database ${name}`)
       await admin.end()
-      const shards = dure.databases({ shards: addresses(names, servers.urls[1]!) })
+      const shards = dure.databases({ name: mapName, shards: addresses(names, servers.urls[1]!) })
       return {
-        on: (user) => new PostgresDialect({ pool: shards.on(user).pool }),
+        on: (shardKey) => new PostgresDialect({ pool: shards.on(shardKey).pool }),
         each: (run) => shards.each(({ pool }, name) => run(new PostgresDialect({ pool }), name)),
         search: (text, options) => shards.search((pool) => pool.query(text), options),
+        scatter: (run, options) => shards.search((pool) => run(new PostgresDialect({ pool })), options),
+        status: () => shards.status(),
         rebalance: (tables, options) => shards.rebalance(tables, options),
         exactly: '',
         createdAt: 'created_at',
@@ -99,23 +110,27 @@ export async function onPostgres(dure: Dure): Promise<Setup> {
 }
 
 export async function onMariadb(dure: Dure): Promise<Setup> {
-  console.log('Starting MariaDB with two replicas.')
   const servers = await testMariadb({ replicas: 2 })
   return {
     servers,
     ...mysqlPools(dure, 'mariadb', servers.urls),
     partition: {
       cutOffReplicas: () => servers.cutOff(['2', '3']),
+      reconnectReplicas: () => servers.cutOff([]),
       stopPrimary: () => servers.stop('1'),
       heal: () => servers.start('1').then(() => servers.cutOff([])),
     },
     replacePrimary: () => servers.promote('2'),
-    async sharded(names: readonly string[]): Promise<Shards> {
+    async sharded(names: readonly string[], mapName = 'default'): Promise<Shards> {
       for (const name of names) {
         await servers.query('2', `create database ${name} character set utf8mb4`)
         await servers.query('2', `grant all on ${name}.* to app@'127.0.0.1'`)
       }
-      const shards = dure.databases({ kind: 'mariadb', shards: addresses(names, servers.urls[1]!) })
+      const shards = dure.databases({
+        kind: 'mariadb',
+        name: mapName,
+        shards: addresses(names, servers.urls[1]!),
+      })
       return mysqlShards(shards, 'utf8mb4_nopad_bin')
     },
   }
@@ -141,9 +156,11 @@ export function mysqlPools(
 
 export function mysqlShards(shards: ShardedMariadb, collation: string): Shards {
   return {
-    on: (user) => new MysqlDialect({ pool: shards.on(user).pool }),
+    on: (shardKey) => new MysqlDialect({ pool: shards.on(shardKey).pool }),
     each: (run) => shards.each(({ pool }, name) => run(new MysqlDialect({ pool }), name)),
     search: (text, options) => shards.search((pool) => pool.promise().query(text), options),
+    scatter: (run, options) => shards.search((pool) => run(new MysqlDialect({ pool })), options),
+    status: () => shards.status(),
     rebalance: (tables, options) => shards.rebalance(tables, options),
     exactly: `collate ${collation}`,
     createdAt: 'unix_timestamp(created_at)',

@@ -2,13 +2,18 @@ import type { Dure } from 'dure'
 import { sessions } from 'dure/hono'
 import { Kysely, sql } from 'kysely'
 import { CUSTOMERS, missing } from './customer.ts'
+import type { Customers, Sales } from './measurements.ts'
+import { Narrator } from './narrator.ts'
 import type { Shards } from './servers.ts'
 import { shop, tables } from './shop.ts'
 
-const say = (text: string) => console.log(text)
-
 /** The shop on two shards, then three. Here they share a server; each could have its own, with replicas. */
-export async function showShards(dure: Dure, shards: Shards): Promise<void> {
+export async function showShards(
+  dure: Dure,
+  shards: Shards,
+  narrator: Narrator = new Narrator(),
+): Promise<void> {
+  narrator.begin('shards', CUSTOMERS)
   await shards.each(async (dialect) => {
     for (const text of tables) await sql.raw(text).execute(new Kysely({ dialect }))
   })
@@ -18,34 +23,30 @@ export async function showShards(dure: Dure, shards: Shards): Promise<void> {
     const dialect = shards.on(user)
     return { writes: dialect, reads: dialect }
   }, sessions(dure))
-  const sayUsers = async () => {
-    const counts: string[] = []
-    await shards.each(async (dialect, name) => {
-      const { rows } = await sql`select name from users`.execute(new Kysely({ dialect }))
-      counts.push(`${rows.length} on ${name}`)
-    })
-    say(`   Users: ${counts.join(', ')}.`)
-  }
-
-  say(
-    '\n5. The same shop on two shards. Users and their orders are sharded, and each shard has all products.',
-  )
-  say(`   ${await missing([app], 'spread')} of ${CUSTOMERS} ask.`)
-  await sayUsers()
+  const missedBefore = await missing([app], 'customer')
+  const before = await readCustomers(shards)
   const newest = await shards.search<{ customer: string }>(
     `select customer, ${shards.createdAt} as created from orders order by created desc limit 3`,
     { orderBy: 'created desc', limit: 3 },
   )
-  say(`   The newest orders are those of ${newest.map(({ customer }) => customer).join(', ')}.`)
+  narrator.shards({ missing: missedBefore, before, newest: newest.map(({ customer }) => customer) })
 
-  say('\n6. Shard c is added while customers keep ordering.')
-  const during = missing([app], 'moving')
-  await shards.rebalance(shardKeys)
-  say(`   ${await during} of ${CUSTOMERS} ask.`)
-  await sayUsers()
-  const sold = await shards.search<{ product: string; count: string | number; sum: string }>(
+  narrator.begin('rebalance', CUSTOMERS)
+  const [missedDuring] = await Promise.all([missing([app], 'newcomer'), shards.rebalance(shardKeys)])
+  const sales = await shards.search<Sales>(
     `select product ${shards.exactly} as product, count(*) as count, sum(price) as sum from orders join products on name = product group by 1`,
     { combine: { count: 'sum', sum: 'sum' }, orderBy: 'sum desc' },
   )
-  say(`   Sold: ${sold.map(({ product, count, sum }) => `${count} × ${product} for ${sum}`).join(', ')}.`)
+  narrator.rebalance({ missing: missedDuring, before, after: await readCustomers(shards), sales })
+}
+
+/** Reads each database directly, without the router. */
+async function readCustomers(shards: Shards): Promise<Customers> {
+  const customers = new Map<string, string[]>()
+  await shards.each(async (dialect, shard) => {
+    const { rows } = await sql<{ name: string }>`select name from users`.execute(new Kysely({ dialect }))
+    const names = rows.map(({ name }) => name)
+    customers.set(shard, names)
+  })
+  return customers
 }
