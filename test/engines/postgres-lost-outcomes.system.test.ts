@@ -56,7 +56,7 @@ async function failOverBeforeOffsetCommits(cleanup: AsyncDisposableStack) {
       await cutOff.promise
       await handle(dure, event as never)
     }
-    await dure.topic(topic).subscribe('audit', handler, { attempts: 1 })
+    await dure.topic(topic).subscribe('audit', handler, { attempts: topic === 'unconfirmed' ? 2 : 1 })
     holdOffsetCommits(dure, promoted.promise)
     await publish(topic, 'kept')
     await until(() => seen.length === 1)

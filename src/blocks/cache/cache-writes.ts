@@ -1,4 +1,3 @@
-import { sharedWrite } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { combineInCallOrder, inCallOrder } from '../core/call-order.ts'
@@ -49,7 +48,7 @@ export class CacheWrites {
   /** Sends only the last of the waiting writes. Returns whether the key had a value before this write. */
   #write(key: string, request: Write | Promise<Write>, given: CallOptions): Promise<boolean> {
     const write = { subject: this.#subjectOf(key), kind: 'write', request, options: given }
-    const writing = combineInCallOrder<Write, boolean>(this.#context, write, async ([...calls], options) => {
+    return combineInCallOrder<Write, boolean>(this.#context, write, async ([...calls], options) => {
       const operations = [...calls.at(-1)!.request, deleteClaim(this.#name, key)]
       const result = await this.#context.store.commit({ operations }, options)
       let exists = result.committed && result.existed[0]!
@@ -58,7 +57,6 @@ export class CacheWrites {
         exists = call.request[0]!.kind === 'put'
       }
     })
-    return sharedWrite(this.#context.store, writing)
   }
 
   #subjectOf(key: string): string {

@@ -2,6 +2,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { hasConvertedPart } from '../../foundation/json/has-converted-part.ts'
 import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
+import { recordedForCaller, withoutRecording } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -191,13 +192,17 @@ export class Cache<Value = unknown, SchemaInput = never> {
     const target = { key: storedName('key', key), entry }
     const calledAt = this.#state.tick
     const found = await this.#lookUp(target, settings.staleMs)
-    if (found.value === undefined)
-      return this.#miss(target, compute, { found, calledAt, signal: options?.signal })
+    if (found.value === undefined) {
+      const recorded = recordedForCaller(compute)
+      return withoutRecording(() =>
+        this.#miss(target, recorded, { found, calledAt, signal: options?.signal }),
+      )
+    }
     this.#state.stats[found.counter]++
     if (found.counter === 'staleHits') {
       // The refreshed value keeps its tags, also if this caller has named fewer.
       const refreshed = { ...target, entry: { ...entry, tags: found.tags ?? entry.tags } }
-      this.#state.track(this.#refresh(refreshed, compute, found.version))
+      this.#state.track(withoutRecording(() => this.#refresh(refreshed, compute, found.version)))
     }
     return found.value
   }

@@ -1,5 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { HandlerWrites, recordingIn } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Timer } from '../../runtime/runtime.ts'
@@ -119,6 +120,10 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
   /** Set once the call has had to wait for others, or has shared an attempt with them. */
   #timer: Timer | undefined
   #stopListening: (() => void) | undefined
+  /** The commits of the calling handler. */
+  readonly #writes: HandlerWrites | undefined
+  /** The commits of the attempt that the call shares with others. They count for each call that it settles. */
+  #sharedWrites: HandlerWrites | undefined
 
   constructor(
     context: Context,
@@ -129,6 +134,7 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
     this.#runtime = context.runtime
     this.#queue = queue
     this.#call = call
+    this.#writes = HandlerWrites.current(context.store)
   }
 
   run(attempt: Attempt<unknown, unknown>): Promise<unknown> {
@@ -174,6 +180,7 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
   }
 
   #leave(): void {
+    if (this.#state === 'taken') this.#writes?.include(this.#sharedWrites)
     this.#state = 'settled'
     this.#queue.calls.delete(this)
     this.#timer?.cancel()
@@ -227,7 +234,11 @@ class QueuedCall implements CombinedCall<unknown, unknown> {
       if (this.#state === 'settled') return
       if (batch.length === 1) this.#state = 'alone'
       queue.isSilent ||= batch.some((call) => (call.#call.options.timeoutMs ?? 0) > SILENCE_MS_MAX)
-      await attempt({ [Symbol.iterator]: () => QueuedCall.#take(batch) }, this.#optionsOf(batch))
+      const isRecorded = batch.length > 1 && batch.some((call) => call.#writes !== undefined)
+      const shared = isRecorded ? HandlerWrites.start(this.#context.store) : undefined
+      for (const call of batch) call.#sharedWrites = shared
+      const calls = { [Symbol.iterator]: () => QueuedCall.#take(batch) }
+      await recordingIn(shared, () => attempt(calls, this.#optionsOf(batch)))
       this.#recordAnswer(true)
     } catch (error) {
       this.#recordAnswer(!hasCode(error, 'timeout') && !hasCode(error, 'unavailable'))

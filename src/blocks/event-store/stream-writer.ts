@@ -5,6 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
+import { relyOnOriginals } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -315,7 +316,10 @@ export class StreamWriter<State, Event> {
     const before = await store.get(idempotencyRow, call())
     const folded = await this.#reader.load(rows, call())
     const after = await store.get(idempotencyRow, call())
-    return before.exists && before.version === after.version && !folded.isRemoving ? folded : undefined
+    if (!before.exists || before.version !== after.version || folded.isRemoving) return undefined
+    return (await relyOnOriginals(store, [{ key: idempotencyRow, version: after.version }], call()))
+      ? folded
+      : undefined
   }
 
   /** Returns the state after a commit. A removal that overtakes its replay must not cause the decision to run again. */

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
+import { recordedForCaller, withoutRecording } from '../../ports/key-value/handler-writes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { checkTtl, limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { writeObstacleOf } from '../../ports/key-value/sql-transaction.ts'
@@ -149,10 +150,14 @@ export class Locks {
     const names = checkArguments(nameOrNames, body, options)
     options = { ...options }
     const descriptor = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
-    const withLock = (run: LockBody<Result>): Promise<Result> =>
-      inSpan(this.#context, descriptor, (span) =>
-        this.#withSession(() => this.#run(names, run, options, () => span?.addEvent('acquired'))),
+    const withLock = (run: LockBody<Result>): Promise<Result> => {
+      const recorded = recordedForCaller(run)
+      return withoutRecording(() =>
+        inSpan(this.#context, descriptor, (span) =>
+          this.#withSession(() => this.#run(names, recorded, options, () => span?.addEvent('acquired'))),
+        ),
       )
+    }
     return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
   }
 

@@ -1,7 +1,6 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import { sharedWrite } from '../../ports/key-value/handler-writes.ts'
 import type {
   CallOptions,
   Comparison,
@@ -156,7 +155,7 @@ export function addDebounced(
   const { key: name } = job.stored.debounce!
   const subject = `the debounce key ${JSON.stringify(name)} of the queue ${queue}`
   const add = { subject, kind: 'add', request: job, options: given, admittedAs: debouncedAdds(queue) }
-  const adding = combineInCallOrder<DebouncedAdd, string>(context, add, async (calls, options) => {
+  return combineInCallOrder<DebouncedAdd, string>(context, add, async (calls, options) => {
     const { value, version } = await store.get(key, options)
     // Merge only if the job that the `next` row points to still exists. Workers of older Dure releases leave that row
     // behind when the job ends, and adds that were merged into such a job would never run.
@@ -170,7 +169,6 @@ export function addDebounced(
     const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, options)
     if (committed) for (const add of adds) add.resolve(merges ? text(value) : first.id)
   })
-  return sharedWrite(store, adding)
 }
 
 /** Resolves like `validating`, but after the earlier adds with this key, which a schema may take longer to validate. */

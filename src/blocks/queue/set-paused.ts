@@ -1,5 +1,4 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { sharedWrite } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { combineInCallOrder } from '../core/call-order.ts'
 import { type QueueRef, rowKey } from './job-rows.ts'
@@ -16,10 +15,9 @@ export function setPaused(
   // Further options, such as `tx`, are for the store to check and to apply, so such a call is sent alone.
   const kind = Object.keys(rest).length === 0 ? 'pause' : undefined
   const call = { subject: `the pause of the queue ${queue}`, kind, request: isPaused, options: { ...given } }
-  const writing = combineInCallOrder<boolean, void>(context, call, async ([...calls], left) => {
+  return combineInCallOrder<boolean, void>(context, call, async ([...calls], left) => {
     const options = { ...rest, ...left }
     await (calls.at(-1)!.request ? store.put(key, utf8('{}'), options) : store.delete(key, options))
     for (const each of calls) each.resolve()
   })
-  return sharedWrite(store, writing)
 }

@@ -4,7 +4,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
 import { headerBytes } from '../../ports/event-log/headers.ts'
 import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
-import { sharedWrite, withoutRecording } from '../../ports/key-value/handler-writes.ts'
+import { HandlerWrites, recordingIn, withoutRecording } from '../../ports/key-value/handler-writes.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { type AdmittedKind, admit, isInBurst } from '../core/admission/admit.ts'
 import { aborted, type BlockContext, type BlockRuntime } from '../core/block-context.ts'
@@ -33,6 +33,8 @@ export interface PublishOptions extends CallOptions {
 interface PendingEvent extends KeyedEvent {
   readonly resolve: (appended: EventPlace) => void
   readonly reject: (error: unknown) => void
+  /** The commits of the calling handler. */
+  readonly writes: HandlerWrites | undefined
   state: 'waiting' | 'sent' | 'cancelled'
 }
 
@@ -66,21 +68,24 @@ export class Publisher {
    * if the event had already been sent.
    */
   publish(event: NewEvent, call: CallOptions, idempotencyKey?: string): Promise<EventPlace> {
-    const publish = (left: CallOptions): Promise<EventPlace> => this.#publish(event, left, idempotencyKey)
+    const writes = HandlerWrites.current(this.#context.store)
+    const publish = (left: CallOptions): Promise<EventPlace> =>
+      this.#publish(event, left, idempotencyKey, writes)
     // An external log limits its own requests, and its quotas extend the default timeout.
     if (!(this.#log instanceof StoredEventLog)) return publish(call)
     const kind = { ...this.#kind, isBatched: this.#isSending }
-    return sharedWrite(this.#context.store, admit(this.#context, kind, call, publish))
+    return admit(this.#context, kind, call, publish)
   }
 
   #publish(
     event: NewEvent,
     { timeoutMs, signal }: CallOptions,
-    idempotencyKey?: string,
+    idempotencyKey: string | undefined,
+    writes: HandlerWrites | undefined,
   ): Promise<EventPlace> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = withResolvers<EventPlace>()
-    const pending: PendingEvent = { event, idempotencyKey, resolve, reject, state: 'waiting' }
+    const pending: PendingEvent = { event, idempotencyKey, resolve, reject, writes, state: 'waiting' }
     this.#pending.push(pending)
     if (!this.#isSending) void withoutRecording(() => this.#send())
     const cancel = (code: 'timeout' | 'aborted', message: string): void => {
@@ -122,8 +127,15 @@ export class Publisher {
             place.then(batch[i]!.resolve, batch[i]!.reject)
           continue
         }
-        const places = await this.#append(batch)
-        for (const [i, place] of places.entries()) if (place !== undefined) batch[i]!.resolve(place)
+        const shared = batch.some(({ writes }) => writes)
+          ? HandlerWrites.start(this.#context.store)
+          : undefined
+        const places = await recordingIn(shared, () => this.#append(batch))
+        for (const [i, place] of places.entries()) {
+          if (place === undefined) continue
+          batch[i]!.writes?.include(shared)
+          batch[i]!.resolve(place)
+        }
         const rest = batch.filter((_, i) => places[i] === undefined)
         if (rest.length > 0) await this.#appendEachOnce(rest)
       } catch (error) {
@@ -160,7 +172,8 @@ export class Publisher {
     const log = this.#log
     const appendOnce =
       log instanceof StoredEventLog ? log.appenderOnce(this.#topic) : log.appendOnce!.bind(log, this.#topic)
-    for (const { event, idempotencyKey, resolve } of batch) resolve(await appendOnce(event, idempotencyKey!))
+    for (const { event, idempotencyKey, writes, resolve } of batch)
+      resolve(await recordingIn(writes, () => appendOnce(event, idempotencyKey!)))
   }
 
   /** Takes the next batch from the queue. Only a `StoredEventLog` can batch events that have idempotency keys. */

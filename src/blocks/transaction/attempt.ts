@@ -6,6 +6,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { described } from '../../foundation/text/described.ts'
+import { relyOnOriginals } from '../../ports/key-value/handler-writes.ts'
 import type {
   CallOptions,
   Comparison,
@@ -380,7 +381,11 @@ export class Attempt implements Tx, Staging {
     if (this.#indexes !== undefined)
       this.#indexRanges = await addIndexChanges(this.#indexes, this.#writes, changes, this.#options)
     if (this.#writeSets !== undefined) {
+      const readCount = comparisons.length
       for (const writes of this.#writeSets.values()) await writes.addTo(changes)
+      // If an original is gone, the commit's own comparison fails.
+      if (changes.operations.length === 0)
+        await relyOnOriginals(this.#store, comparisons.slice(readCount), this.#options())
     }
     const fitting = fittingOperations(changes)
     this.#operations = fitting

@@ -1,5 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { resultToJson } from '../../foundation/json/to-json.ts'
+import { relyOnOriginals } from '../../ports/key-value/handler-writes.ts'
 import type {
   CallOptions,
   Comparison,
@@ -28,7 +29,9 @@ export class StoredResult {
   /** Returns the result of an earlier call with this key, or undefined if there was none. */
   async read(store: KeyValueStore, options: CallOptions): Promise<{ readonly result?: unknown } | undefined> {
     const stored = await store.get(this.#key, options)
-    return stored.exists ? codec.decode(stored.value) : undefined
+    const isStored =
+      stored.exists && (await relyOnOriginals(store, [{ key: this.#key, version: stored.version }], options))
+    return isStored ? codec.decode(stored.value) : undefined
   }
 
   get comparison(): Comparison {

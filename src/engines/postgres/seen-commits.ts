@@ -11,7 +11,6 @@ import type { Warn } from './warnings.ts'
  * outlasts its lease learns from `losses` whether its own writes have survived.
  */
 export class SeenCommits implements CommitHistory {
-  lastWritten = 0
   readonly losses: number[] = []
   /** Marks all leases of the store as lost, and returns their ids. */
   loseLeases: () => readonly number[] = () => []
@@ -30,10 +29,6 @@ export class SeenCommits implements CommitHistory {
   /** Pass only results of `verified` statements, because a later commit would otherwise hide the loss of an earlier one. */
   saw(commit: number): void {
     this.#latest = Math.max(this.#latest, commit)
-  }
-
-  wrote(commit: number): void {
-    this.lastWritten = Math.max(this.lastWritten, commit)
   }
 
   /** Runs a statement that passes `latest` to `require_commit`. After a loss, it runs only once the leases have ended. */
@@ -55,7 +50,6 @@ export class SeenCommits implements CommitHistory {
     const latest = this.#latest
     const survivor = await this.#lastSurvivor(run, latest)
     this.losses.push(survivor)
-    this.lastWritten = Math.min(this.lastWritten, survivor)
     this.#lostLeases.push(...this.loseLeases())
     // The next commit first removes expired leases, which fences off the writes that their holders have queued.
     await run(`update ${this.#schema}.lease set due = least(due, clock_timestamp()) where id = any($1)`, [
@@ -67,7 +61,7 @@ export class SeenCommits implements CommitHistory {
     this.onRecovered()
     this.#warn(
       { event: 'commits-lost' },
-      `the schema ${this.#schema}: PostgreSQL has lost acknowledged commits in a failover or a restore, or its tables were truncated. This process gives up its leases, its workers continue from the stored state, and handlers whose writes were lost run again. Synchronous replication prevents such losses in a failover`,
+      `the schema ${this.#schema}: PostgreSQL has lost acknowledged commits in a failover or a restore, or its tables were truncated. This process gives up its leases, its workers continue from the stored state, and handlers whose writes were lost fail their attempt. Synchronous replication prevents such losses in a failover`,
     )
   }
 

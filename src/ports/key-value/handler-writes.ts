@@ -1,10 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Comparison, KeyValueStore } from './key-value-store.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { CallOptions, CommitResult, Comparison, KeyValueStore, Transaction } from './key-value-store.ts'
+import { absent } from './version.ts'
 
 /** What a client knows about its own commits, if a failover of its store can lose the latest ones. */
 export interface CommitHistory {
-  /** The version of the client's latest write. */
-  readonly lastWritten: number
   /**
    * For each loss that the client has detected, the last version that survived it. A loss is listed before any later commit is
    * acknowledged, and before the client's leases end.
@@ -54,9 +54,17 @@ export class HandlerWrites {
     return this.#isLost
   }
 
-  record(version = this.#history.lastWritten): void {
+  /** Call it as soon as the store has answered, before the client can detect the loss of this version. */
+  record(version: number): void {
     this.#checkLosses()
     this.#latest = Math.max(this.#latest, version)
+  }
+
+  /** Adds the commits that were made for several callers together. */
+  include(shared: HandlerWrites | undefined): void {
+    if (shared === undefined) return
+    this.record(shared.latest)
+    this.#isLost ||= shared.isLost
   }
 
   #checkLosses(): void {
@@ -70,23 +78,57 @@ export class HandlerWrites {
 export const recordingIn = <Result>(writes: HandlerWrites | undefined, handler: () => Result): Result =>
   writes === undefined ? handler() : scopes.run(writes, handler)
 
-/** Starts a loop that commits for many callers, so that its commits do not count for the one that started it. */
+/** Starts work whose commits do not count for the calling handler, such as Dure's bookkeeping or a loop that serves many callers. */
 export const withoutRecording = <Result>(start: () => Result): Result =>
   scopes.getStore() === undefined ? start() : scopes.run(undefined, start)
 
-/** Records a write for the calling handler, although it may be committed in the async context of another caller. */
-export function sharedWrite<Result>(
-  store: KeyValueStore,
-  writing: Promise<Result>,
-  hasWritten?: (result: Result) => boolean,
-): Promise<Result> {
-  const writes = HandlerWrites.current(store)
-  if (writes === undefined) return writing
-  return writing.then((result) => {
-    if (hasWritten?.(result) !== false) writes.record()
-    return result
-  })
+/** Wraps a callback of the application, so that its commits count for the calling handler even inside `withoutRecording`. */
+export function recordedForCaller<Argument, Result>(
+  callback: (argument: Argument) => Result,
+): (argument: Argument) => Result {
+  const writes = scopes.getStore()
+  return writes === undefined ? callback : (argument) => scopes.run(writes, callback, argument)
 }
+
+/**
+ * The version on which the caller of a commit relies, or 0. That is the commit's own if it has changed a row. If it was refused
+ * because a row exists, it is a duplicate, and relies on the original.
+ */
+export function versionReliedOn({ comparisons = [], operations }: Transaction, result: CommitResult): number {
+  if (!result.committed)
+    return comparisons.reduce(
+      (max, { version }, at) => (version === absent ? Math.max(max, result.found[at]!) : max),
+      0,
+    )
+  return operations.some(({ kind }, at) => kind !== 'delete' || result.existed[at]) ? result.version : 0
+}
+
+/**
+ * Makes the calling handler rely on the rows in which it has read that its call is a duplicate. That takes a commit, because the
+ * store does not detect the loss of a version that it has only read. Returns false if the latest of these versions is gone.
+ */
+export async function relyOnOriginals(
+  store: KeyValueStore,
+  rows: readonly Comparison[],
+  options: CallOptions & { readonly tx?: unknown },
+): Promise<boolean> {
+  if (options.tx !== undefined || HandlerWrites.current(store) === undefined) return true
+  const [latest] = rows.toSorted((left, right) => right.version - left.version)
+  if (latest === undefined || latest.version === absent) return true
+  const result = await store.commit(
+    { comparisons: [{ key: latest.key, version: absent }], operations: [] },
+    options,
+  )
+  return !result.committed && result.found[0]! >= latest.version
+}
+
+/** The failure of an attempt whose writes were lost. */
+export const lostWritesError = (): DureError =>
+  new DureError(
+    'lease-lost',
+    'a failover of the store has lost writes that the handler had made, so its attempt has failed. Synchronous replication prevents such losses',
+    { outcome: 'unknown' },
+  )
 
 const DEPENDENCY = Symbol('handler writes')
 type Dependent = Comparison & { readonly [DEPENDENCY]?: HandlerWrites }

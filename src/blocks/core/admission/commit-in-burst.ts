@@ -22,8 +22,8 @@ const sharesCommits = (context: BlockContext, kind: CallKind): boolean =>
   sharesCallsInBursts(context.store) && !keepsCommitOrder(context.store) && isInBurst(context, kind)
 
 /**
- * Commits like `store.commit`. While calls of this kind are queued, it may share a commit with others, and `existed` and
- * `numbers` then refer to the whole commit.
+ * Commits like `store.commit`. While calls of this kind are queued, it may share a commit with others, and
+ * `numbers` then refers to the whole commit.
  */
 export function commitInBurst(
   context: BlockContext,

@@ -1,4 +1,4 @@
-import { sharedWrite, withoutRecording } from '../../../ports/key-value/handler-writes.ts'
+import { HandlerWrites, versionReliedOn, withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type {
   CallOptions,
   CommitResult,
@@ -48,8 +48,8 @@ export class CommitBatcher<Changed extends Change = Change> {
   }
 
   /**
-   * Commits a change, possibly in a batch with others. In the result, `found` refers to this change only; `existed` and
-   * `numbers` refer to the whole batch.
+   * Commits a change, possibly in a batch with others. In the result, `found` and `existed` begin with the entries of this
+   * change; `numbers` refers to the whole batch.
    */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
@@ -57,7 +57,12 @@ export class CommitBatcher<Changed extends Change = Change> {
     const committing = operations.every(isSmall)
       ? this.#calls.add(change, { names, keyCount })
       : this.#calls.sendAlone(change)
-    return sharedWrite(this.#store, committing, ({ committed }) => committed && operations.length > 0)
+    const writes = HandlerWrites.current(this.#store)
+    if (writes === undefined) return committing
+    return committing.then((result) => {
+      writes.record(versionReliedOn(change, result))
+      return result
+    })
   }
 
   async #send(changes: readonly Changed[], options: CallOptions): Promise<(CommitResult | undefined)[]> {
@@ -76,7 +81,14 @@ export class CommitBatcher<Changed extends Change = Change> {
     if (extra !== undefined) operations.push(extra)
     const transaction = ranges.length > 0 ? { comparisons, ranges, operations } : { comparisons, operations }
     const result = await this.#store.commit(transaction, options)
-    if (result.committed || changes.length === 1) return changes.map(() => result)
+    if (changes.length === 1) return [result]
+    if (result.committed) {
+      let end = 0
+      return changes.map(({ operations: { length } }) => ({
+        ...result,
+        existed: result.existed.slice(end, (end += length)),
+      }))
+    }
     const allFound = [...result.found]
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)

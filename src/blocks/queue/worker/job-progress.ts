@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
@@ -54,7 +55,8 @@ export class ProgressWriter {
   report(progress: unknown): Promise<void> {
     const value = encodeProgress(progress)
     if (!this.#ended.signal.aborted) this.latest = value
-    const reported = this.#report(value)
+    // A lost report is no lost effect, because the next one replaces it.
+    const reported = withoutRecording(() => this.#report(value))
     // Prevent an unhandled rejection, because a handler need not await `report`. Such a handler still learns of a lost
     // claim from `job.signal`, or when its next commit under the claim fails.
     reported.catch(() => undefined)

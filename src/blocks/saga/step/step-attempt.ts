@@ -2,8 +2,10 @@
  * One attempt of a step's handler, in the order in which it happens. The helpers are synchronous on purpose: another
  * `await` on this path would change the order in which parallel steps end.
  */
+
 import { unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { type HandlerWrites, lostWritesError } from '../../../ports/key-value/handler-writes.ts'
 import { callAround } from '../../core/around.ts'
 import { unwatchedSignal } from '../../core/claim/claim.ts'
 import {
@@ -66,6 +68,8 @@ interface Attempt extends AttemptOptions {
   readonly where: string
   /** Whether the attempt stands for one during which the worker died. */
   readonly wasLost: boolean
+  /** Set once the handler has ended without a confirmation. Its outcome stands only if a failover has lost none of `writes`. */
+  unconfirmed?: { readonly step: Step; readonly writes: HandlerWrites | undefined }
 }
 
 /** What a handler returned, as the journal stores it, or the error that prevents storing it. */
@@ -113,11 +117,20 @@ export async function attemptAndStore(
       scheduler.hasAbortedOnlyAttempt ||= attempts === 1
       return before
     }
-    const next =
-      attempted.end === undefined || timeline.isNext(call, attempted)
-        ? timeline.ranked(call, attempted, { isHandler: true })
-        : asUnranked(attempted)
-    await timeline.whileWriting(() => journal.write(name, next))
+    const placed = (record: StepRecord): StepRecord =>
+      record.end === undefined || timeline.isNext(call, record)
+        ? timeline.ranked(call, record, { isHandler: true })
+        : asUnranked(record)
+    const { unconfirmed } = attempt
+    let next = placed(attempted)
+    try {
+      await timeline.whileWriting(() => journal.write(name, next, [], unconfirmed?.writes))
+    } catch (error) {
+      if (!unconfirmed?.writes?.isLost) throw error
+      timeline.withdraw(call)
+      next = placed(await afterLoss(attempt, unconfirmed.step))
+      await timeline.whileWriting(() => journal.write(name, next))
+    }
     if (scheduler.mode.kind === 'stepwise') scheduler.inFlight.stop()
     return next
   } finally {
@@ -161,6 +174,11 @@ async function attemptStep(attempt: Attempt): Promise<StepRecord | undefined> {
   const lookUp = async (): Promise<true | undefined> =>
     (confirmed = (await confirmation.fence(record)).end) && true
   const outcome = await handler.conclude(ending, lookUp, confirmation.isRequested)
+  const { writes } = handler
+  if (outcome.kind === 'finished' || outcome.kind === 'failed') {
+    if (writes?.isLost) return afterLoss(attempt, step)
+    attempt.unconfirmed = { step, writes }
+  }
   switch (outcome.kind) {
     case 'finished': {
       const next = afterReturn(attempt, outcome.result, confirmed)
@@ -259,6 +277,14 @@ function afterReturn(attempt: Attempt, returned: Returned, confirmed: StepEnd | 
     hasConfirmation: confirmed && true,
   })
   return 'failed' in end ? withKeyUsedAt(next, keys.usedAtMs()) : next
+}
+
+/** Fails an attempt whose writes a failover has lost, whatever its handler has returned or thrown. */
+async function afterLoss(attempt: Attempt, step: Step): Promise<StepRecord> {
+  const { scheduler, where, options } = attempt
+  const error = lostWritesError()
+  const policy = new FailurePolicy(scheduler.context, { kind: 'step', where }, options)
+  return afterFailure(attempt, error, policy, await policy.requestedAction(error, step))
 }
 
 /** Decides between a retry and a permanent failure. `requested` is what the step's `onError` has asked for. */

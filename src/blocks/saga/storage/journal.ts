@@ -3,6 +3,7 @@ import { equalBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
@@ -260,13 +261,18 @@ export class Journal {
     if (reason !== undefined) this.#stop.abort(new DureError('stopped', reason))
   }
 
-  /** Stores the record of a step, atomically with `more`. Throws `lease-lost` if another worker has claimed the saga. */
-  async write(name: string, record: StepRecord, more: readonly Operation[] = []): Promise<void> {
+  /** Stores the record of a step, atomically with `more`. Throws `lease-lost` if the claim or one of `writes` is lost. */
+  async write(
+    name: string,
+    record: StepRecord,
+    more: readonly Operation[] = [],
+    writes?: HandlerWrites,
+  ): Promise<void> {
     const own = this.#stepRow(name)
     const value = encode(record)
     const isFinished = record.end !== undefined && (!hasFailed(record) || record.undo === 'done')
     const operations: Operation[] = [{ kind: 'put', key: own.key, value }, ...more]
-    const version = await this.#commit(own, operations, undefined, isFinished ? 'finished' : 'other')
+    const version = await this.#commit(own, operations, undefined, isFinished ? 'finished' : 'other', writes)
     this.#setRow(name, { value, version: version! })
     this.steps.set(name, record)
   }
@@ -434,8 +440,9 @@ export class Journal {
     operations: readonly Operation[],
     inbox?: Comparison,
     kind: 'finished' | 'release' | 'other' = 'other',
+    writes?: HandlerWrites,
   ): Promise<Version | undefined> {
-    const { claim } = this.claimed
+    const claim = dependingOn(this.claimed.claim, writes)
     const rows = inbox === undefined ? [own] : [own, inbox]
     const comparisons = [claim, ...rows.map(({ key, version }) => ({ key, version }))]
     // A suspended run depends on its pending steps too, such as the start of a child.

@@ -1,5 +1,5 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import { sharedWrite } from '../../../ports/key-value/handler-writes.ts'
+import { relyOnOriginals, withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { AdmittedKind } from '../../core/admission/admit.ts'
@@ -78,7 +78,7 @@ export async function sendMessage(
     // Only the application's sends deliver first. Those of workers must not wait behind a burst of them.
     const admittedAs = deliverFirst && sendsTo(saga)
     const queued = { subject: subjectOf(saga, id), kind, request, options, admittedAs }
-    return sharedWrite(context.store, combineInCallOrder(context, queued, sendTogether(target, deliverFirst)))
+    return combineInCallOrder(context, queued, sendTogether(target, deliverFirst))
   }
   const decide = (snapshot: Snapshot) => append(target, snapshot, [request], options)
   const [outcome = 'not-running'] = (await updateSaga(context, saga, id, options, decide, commit)) ?? []
@@ -89,12 +89,12 @@ export async function sendMessage(
 function sendTogether(target: Target, deliverFirst: SendCall['deliverFirst']): Attempt<Send, boolean> {
   const { context, saga, id } = target
   return async (calls, options) => {
-    await deliverFirst?.(options)
+    await withoutRecording(() => deliverFirst?.(options))
     let taken: readonly CombinedCall<Send, boolean>[] = []
-    let run: RunRecord | undefined
+    let found: Snapshot | undefined
     let version: Version | undefined
     const decide = (snapshot: Snapshot) => {
-      run = snapshot.run
+      found = snapshot
       taken = takeForOneCommit(calls)
       const sends = taken.map(({ request }) => request)
       return append(target, snapshot, sends, options)
@@ -106,7 +106,11 @@ function sendTogether(target: Target, deliverFirst: SendCall['deliverFirst']): A
       return result.committed
     }
     const ended = await attemptUpdate(context, saga, id, { options, decide, commit })
-    if (ended === 'conflict') {
+    const hasOnlyRead = ended !== 'conflict' && version === undefined && ended.value?.includes('duplicate')
+    if (
+      ended === 'conflict' ||
+      (hasOnlyRead && !(await relyOnOriginals(context.store, [found!.inboxRow], options)))
+    ) {
       for (const call of takeForOneCommit(calls))
         if (++call.request.conflicts === ATTEMPTS_MAX) call.reject(tooManyUpdates(saga, id))
     } else if (ended.value === undefined) for (const call of calls) call.resolve(false)
@@ -114,7 +118,7 @@ function sendTogether(target: Target, deliverFirst: SendCall['deliverFirst']): A
       for (const [at, outcome] of ended.value.entries()) {
         const call = taken[at]!
         if (outcome === 'appended' || outcome === 'duplicate')
-          call.request.onSent?.(run!, outcome === 'appended' ? version : undefined)
+          call.request.onSent?.(found!.run, outcome === 'appended' ? version : undefined)
         if (typeof outcome === 'object') call.reject(outcome.error)
         else call.resolve(outcome !== 'not-running')
       }

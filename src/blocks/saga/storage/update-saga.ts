@@ -46,6 +46,8 @@ export interface Snapshot {
   /** Holds while `run` is current. */
   readonly runRow: Comparison
   readonly inbox: Inbox
+  /** Holds while `inbox` is current. */
+  readonly inboxRow: Comparison
   /**
    * Whether a worker has claimed the saga, even if that worker has since died. If so, only the inbox may be changed.
    */
@@ -148,7 +150,8 @@ export async function attemptUpdate<Value>(
   const { job: waiting, session } = decodeLive(queueRow)
   const isClaimed = session !== undefined || waiting.isLost === true
   const runRow = { key: runKey, version: stored.version }
-  const [update, value] = await decide({ run, runRow, inbox: inbox.inbox, isClaimed, session })
+  const inboxRow = { key: inbox.key, version: inbox.version }
+  const [update, value] = await decide({ run, runRow, inbox: inbox.inbox, inboxRow, isClaimed, session })
   if (update === undefined) return { value }
   const operations: Operation[] = [...(update.more ?? [])]
   if (update.inbox !== undefined) operations.push(putInbox(inbox, update.inbox))
@@ -166,11 +169,7 @@ export async function attemptUpdate<Value>(
         ...withoutRepeats([...withdraw(runtime, queue, waiting), ...enqueueSaga(saga, id, next, nowMs)]),
       )
   }
-  const comparisons = [
-    runRow,
-    { key: queueRow.key, version: queueRow.version },
-    { key: inbox.key, version: inbox.version },
-  ]
+  const comparisons = [runRow, { key: queueRow.key, version: queueRow.version }, inboxRow]
   return (await commit({ comparisons, operations })) ? { value } : 'conflict'
 }
 

@@ -1,6 +1,7 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import { withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type {
   CommitResult,
   Comparison,
@@ -54,7 +55,8 @@ export class WriteChain {
     let [basis] = this.conditionsOf(own, latest)
     for (;;) {
       const all = basis === undefined ? comparisons : [...comparisons, basis]
-      const result = await this.#store.commit({ comparisons: all, operations })
+      // A nested step writes its record in the async context of the outer handler.
+      const result = await withoutRecording(() => this.#store.commit({ comparisons: all, operations }))
       if (result.committed) {
         const isDeleted = operations[0]?.kind === 'delete' && equalBytes(operations[0].key, own.key)
         if (this.#basis !== undefined && equalBytes(this.#basis.key, own.key))

@@ -1,7 +1,6 @@
 import { compareBytes, text } from '../../../foundation/bytes.ts'
 import type { Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
-import { sharedWrite } from '../../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
@@ -338,7 +337,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
    */
   #update(id: string, given: CallOptions, plan: Plan | Promise<Plan>): Promise<ScheduleRows> {
     const update = { subject: this.#subjectOf(id), kind: 'update', request: plan, options: given }
-    const updating = combineInCallOrder<Plan, ScheduleRows>(this.#context, update, async (calls, options) => {
+    return combineInCallOrder<Plan, ScheduleRows>(this.#context, update, async (calls, options) => {
       const rows = await this.#read(id, options)
       for (const call of calls) {
         const commit = { comparisons: rows.comparisons, operations: withoutRepeats(call.request(rows)) }
@@ -349,7 +348,6 @@ export class StoredSchedules<Data, SchemaInput = never> {
         }
       }
     })
-    return sharedWrite(this.#context.store, updating)
   }
 
   #subjectOf(id: string): string {

@@ -27,7 +27,13 @@ import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from 
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
-import { type KeptFailure, type KeptOutcomes, markDone, type Unrecorded } from './kept-outcomes.ts'
+import {
+  type KeptFailure,
+  type KeptOutcomes,
+  markDone,
+  type NewDeadLetter,
+  type Unrecorded,
+} from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
@@ -415,9 +421,20 @@ export class Delivery<Data> {
 
   /** Marks the event as done when the handler has not done so itself with `tx.confirm`. */
   async #finish(): Promise<undefined> {
-    this.unrecorded ??= { writes: this.#writes }
+    this.unrecorded ??= this.#unrecorded()
     if (!this.#isReplayed) return this.#done(false)
     return (await this.#write([this.#markDone])) ? this.#done(true) : undefined
+  }
+
+  #unrecorded(): Unrecorded {
+    const writes = this.#writes
+    if (!writes?.latest) return { writes }
+    const { counts, startedAtMs, beforeLatest: before } = this.#attempts
+    const isLast = this.#options.policy.isLast(counts, startedAtMs)
+    return {
+      writes,
+      ifLost: isLast ? { before, deadLetter: (error) => this.#deadLetterOf(error) } : { before },
+    }
   }
 
   /**
@@ -539,6 +556,13 @@ export class Delivery<Data> {
   }
 
   async #deadLetter(error: unknown): Promise<undefined> {
+    const { put, report } = this.#deadLetterOf(error)
+    if (!(await this.#write([put, this.#markDone]))) return
+    this.#done(true)
+    report()
+  }
+
+  #deadLetterOf(error: unknown): NewDeadLetter {
     const { rows, health } = this.#options
     const { event } = this.#entry
     const text = errorText(error)
@@ -553,11 +577,12 @@ export class Delivery<Data> {
       failedAt: this.#context.runtime.clock.wallMs(),
       ...(this.#entry.isUnloaded && { isTruncated: true }),
     })
-    const key = rows.deadLetter(event)
-    if (!(await this.#write([{ kind: 'put', key, value: deadLetter }, this.#markDone]))) return
-    this.#done(true)
     const summary = `event ${event.id} was dead-lettered after ${counted(attempts, 'attempt')}`
-    health.report({ kind: 'dead-letter', error, summary, fields: { id: event.id, key: event.key, attempts } })
+    const fields = { id: event.id, key: event.key, attempts }
+    return {
+      put: { kind: 'put', key: rows.deadLetter(event), value: deadLetter },
+      report: () => health.report({ kind: 'dead-letter', error, summary, fields }),
+    }
   }
 
   /**

@@ -56,16 +56,25 @@ export class EventAttempts {
 
   /** Keeps the counts for the slot's next owner, and returns them. */
   record(): FailedEvent {
-    const failure = {
-      tries: this.counts,
+    const failure = this.#with(this.counts)
+    this.isRecorded = true
+    this.#failures.record(this.#entry.event, failure)
+    return failure
+  }
+
+  /** What `record` would return after a `refund`. */
+  get beforeLatest(): FailedEvent {
+    return this.#with({ ...this.counts, counted: this.number - 1 })
+  }
+
+  #with(tries: AttemptCounts): FailedEvent {
+    return {
+      tries,
       runs: this.runs,
       crashes: this.#crashes || undefined,
       firstError: this.firstError,
       retryAtMs: this.retryAtMs,
       replay: this.#entry.replay?.version,
     }
-    this.isRecorded = true
-    this.#failures.record(this.#entry.event, failure)
-    return failure
   }
 }

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { EventPlace } from '../../../ports/event-log/event-log.ts'
-import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
+import { dependingOn, type HandlerWrites, lostWritesError } from '../../../ports/key-value/handler-writes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
@@ -21,6 +21,20 @@ interface Handled {
 /** The outcome of a finished event that has no done row. It stands only as long as the writes of its handler do. */
 export interface Unrecorded {
   readonly writes: HandlerWrites | undefined
+  /** What it takes to fail the attempt instead. Set if the handler has written. */
+  readonly ifLost?:
+    | {
+        readonly before: FailedEvent
+        /** Set for the last attempt. */
+        readonly deadLetter?: (error: unknown) => NewDeadLetter
+      }
+    | undefined
+}
+
+export interface NewDeadLetter {
+  readonly put: Operation
+  /** Called once it is stored. */
+  readonly report: () => void
 }
 
 interface Outcome extends Handled, Unrecorded {
@@ -28,7 +42,7 @@ interface Outcome extends Handled, Unrecorded {
   readonly operation: Operation
 }
 
-/** An attempt that failed after a blocked event loop had ended the lease. */
+/** An attempt that failed after a blocked event loop had ended the lease, or whose writes a failover has lost. */
 export interface KeptFailure {
   readonly error: unknown
   /** The event's attempts before that one. */
@@ -67,9 +81,9 @@ export class KeptOutcomes {
     this.#isRunning = isRunning
   }
 
-  keep(slot: number, handled: Handled, { writes }: Unrecorded): void {
+  keep(slot: number, handled: Handled, { writes, ifLost }: Unrecorded): void {
     const operation = markDone(this.#rows, slot, handled)
-    this.#outcomes.set(idOf(operation, handled), { ...handled, slot, operation, writes })
+    this.#outcomes.set(idOf(operation, handled), { ...handled, slot, operation, writes, ifLost })
   }
 
   /** Returns the outcome of this event, if its handler has returned after the member acquired its slot again. */
@@ -78,7 +92,14 @@ export class KeptOutcomes {
     const id = idOf(markDone(this.#rows, slot, handled), handled)
     const outcome = this.#outcomes.get(id)
     this.#outcomes.delete(id)
-    return outcome?.writes?.isLost ? undefined : outcome
+    if (!outcome?.writes?.isLost) return outcome
+    this.#keepLoss(outcome)
+    return undefined
+  }
+
+  #keepLoss(outcome: Outcome): void {
+    if (outcome.ifLost !== undefined)
+      this.keepFailure(outcome.slot, outcome, { error: lostWritesError(), before: outcome.ifLost.before })
   }
 
   /** A failure is not stored, because it needs the slot. It counts if this member acquires the slot again. */
@@ -110,9 +131,14 @@ export class KeptOutcomes {
     const settled = lost.filter((each) => !each.hasOwnerRow && !this.#isRunning(each.slot))
     if (pending.length === 0 && settled.length === 0) return false
     const lostEvents = await this.#lostEvents(pending.map(([, outcome]) => outcome))
+    const failed = pending.filter(([, { event, writes }]) => writes?.isLost && !lostEvents.has(event))
+    for (const [id, outcome] of failed) {
+      if (!(await this.#fail(outcome, lost))) return true
+      this.#outcomes.delete(id)
+    }
     do {
       const batch = pending.splice(0, OUTCOMES_PER_COMMIT)
-      const intact = batch.filter(([, { event, writes }]) => !lostEvents.has(event) && !writes?.isLost)
+      const intact = batch.filter(([id, { event }]) => !lostEvents.has(event) && this.#outcomes.has(id))
       // This commit may be the one that detects a loss.
       const dependencies = intact.flatMap(([, { writes }]) =>
         writes?.latest ? [dependingOn(lost[0]!.used, writes)] : [],
@@ -133,6 +159,21 @@ export class KeptOutcomes {
       for (const [id] of batch) this.#outcomes.delete(id)
     } while (pending.length > 0)
     return true
+  }
+
+  /** Fails an attempt whose writes were lost. The last is dead-lettered here, because another member may acquire the slot. */
+  async #fail(outcome: Outcome, lost: readonly LostSlot[]): Promise<boolean> {
+    const letter = outcome.ifLost?.deadLetter?.(lostWritesError())
+    if (letter === undefined) {
+      this.#keepLoss(outcome)
+      return true
+    }
+    const { committed } = await this.#context.store.commit({
+      comparisons: lost.map(({ used }) => used),
+      operations: [letter.put, outcome.operation],
+    })
+    if (committed) letter.report()
+    return committed
   }
 
   /** The outage may have been a failover that lost some events, whose offsets then belong to others. */

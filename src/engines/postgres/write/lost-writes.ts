@@ -35,5 +35,5 @@ export const isAnyLostSql = (schema: string, versions: string): string =>
 export const lostWriteError = (): DureError =>
   new DureError(
     'lease-lost',
-    'nothing was written: a failover of PostgreSQL has lost an earlier write of this handler, so its work runs again. Roll the transaction back',
+    'nothing was written: a failover of PostgreSQL has lost an earlier write of this handler, so its attempt fails. Roll the transaction back',
   )
