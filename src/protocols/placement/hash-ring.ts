@@ -1,7 +1,7 @@
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
-import type { RingNode } from './nodes.ts'
+import { type RingNode, readNodes } from './nodes.ts'
 import { Ring } from './ring.ts'
 import { VirtualNodes } from './virtual-nodes.ts'
 
@@ -36,5 +36,7 @@ export function hashRing(nodes: readonly (string | RingNode)[], options: HashRin
       `virtualNodes must be a whole number, 1 or more; got ${described(virtualNodes)}`,
     )
   }
-  return new Ring(nodes, (placed) => new VirtualNodes(placed, virtualNodes))
+  const placed = (given: readonly (string | RingNode)[]): VirtualNodes =>
+    new VirtualNodes(readNodes(given), virtualNodes)
+  return new Ring(placed(nodes), placed)
 }

@@ -1,7 +1,8 @@
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
-import { type PlacedNode, type RingNode, readNodes } from './nodes.ts'
+import { type RingNode, readNodes } from './nodes.ts'
 import { type PlacedId, Placement } from './placement.ts'
+import type { VirtualNodes } from './virtual-nodes.ts'
 
 /** A replica of an ID that must move to another node because the ring's nodes changed. */
 export interface Move<Id extends PlacedId = PlacedId> {
@@ -25,33 +26,34 @@ export interface Move<Id extends PlacedId = PlacedId> {
  * @throws {DureError} `invalid` when a node is named twice, or a weight or zone is invalid.
  */
 export function ring(nodes: readonly (string | RingNode)[]): Ring {
-  return new Ring(nodes, placed)
+  return new Ring(placed(nodes), placed)
 }
 
 /**
  * Creates the placement for these nodes. It computes the first replica's slot-to-node table now, so that no lookup has
  * to.
  */
-function placed(nodes: readonly PlacedNode[]): Placement {
-  const placement = new Placement(nodes)
+function placed(nodes: readonly (string | RingNode)[]): Placement {
+  const placement = new Placement(readNodes(nodes))
   placement.tables(1)
   return placement
 }
 
 /** Where the IDs are for one set of nodes. */
-type Assignment = Pick<Placement, 'nodes' | 'nodeFor' | 'nodesFor'>
+type Assignment = Placement | VirtualNodes
+type Assign = (nodes: readonly (string | RingNode)[]) => Assignment
 
 /** A consistent hash ring. Create one with `ring` or `hashRing`. */
 export class Ring {
-  readonly #assign: (nodes: readonly PlacedNode[]) => Assignment
+  readonly #assign: Assign
   #now: Assignment
   #before: Assignment
 
   /** @internal */
-  constructor(nodes: readonly (string | RingNode)[], assign: (nodes: readonly PlacedNode[]) => Assignment) {
+  constructor(first: Assignment, assign: Assign) {
     this.#assign = assign
-    this.#now = assign(readNodes(nodes))
-    this.#before = this.#now
+    this.#now = first
+    this.#before = first
   }
 
   /** The nodes sorted by name, in the form that `ring` accepts. */
@@ -96,7 +98,7 @@ export class Ring {
 
   /** Replaces the set of nodes. Use it to change weights, or to make several changes at once. */
   update(nodes: readonly (string | RingNode)[]): void {
-    const next = this.#assign(readNodes(nodes))
+    const next = this.#assign(nodes)
     this.#before = this.#now
     this.#now = next
   }
