@@ -27,6 +27,7 @@ services:
     # It reads the services' databases only for the audit and the dashboards.
     command: >-
       node shop/main.ts --storefront-only --host storefront --port 8100 --kafka kafka:9092
+      --public-url http://127.0.0.1:8100
       --postgres postgres://shop:shop@registry-db/shop
       --database user=postgres://shop:shop@user-db/shop
       --database catalogue=postgres://shop:shop@catalogue-db/shop

@@ -29,6 +29,10 @@ const options = {
   'storefront-only': { type: 'boolean', default: false },
   /** The name or address at which the page is served. By default, loopback. */
   host: { type: 'string' },
+  /** The page's address to print, if browsers reach it through a published port of a container. */
+  'public-url': { type: 'string' },
+  /** The dashboard to which the page links. By default, that of `dure up`, or one that the shop serves. */
+  'dashboard-url': { type: 'string' },
   /** Keeps the shop open after the tour, until Ctrl-C. */
   stay: { type: 'boolean', default: false },
   /** Like `--stay`, without the tour. */
@@ -99,7 +103,7 @@ async function run(): Promise<void> {
   }
   if (values.kafka) console.error(`The shop's topics are in Kafka at ${kafka}.`)
 
-  const dashboardUrl = cluster && DURE_DASHBOARD
+  const { 'public-url': publicUrl, 'dashboard-url': dashboardUrl = cluster && DURE_DASHBOARD } = values
   const allowsChaos = staysOpen && !readOnly && !storefrontOnly
   const shop = await startShop(
     {
@@ -108,6 +112,7 @@ async function run(): Promise<void> {
       storefrontOnly,
       host,
       port,
+      publicUrl,
       cluster,
       dashboardUrl,
       readOnly,

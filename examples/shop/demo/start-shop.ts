@@ -28,6 +28,8 @@ export interface ShopOptions {
   readonly host?: string | undefined
   /** The page's port. The services take the next four. With 0, all take free ports. */
   readonly port: number
+  /** Where browsers find the page, if not at `host` and `port`. */
+  readonly publicUrl?: string | undefined
   readonly cluster: LocalCluster | undefined
   /** Without one, the shop serves the dashboard itself. */
   readonly dashboardUrl: string | undefined
@@ -120,10 +122,11 @@ export async function startShop(options: ShopOptions, cleanup: AsyncDisposableSt
   await Promise.all(services.map((service) => service.start()))
   await retryDuringOutage(() => addSampleProducts(catalogue), log.write)
 
+  const { publicUrl = url } = options
   return {
-    url,
-    dashboardUrl: new URL(dashboardUrl, url).href,
-    ownDashboardUrls: new Map(Array.from(own.keys(), (name) => [name, url + dashboardPath(name)])),
+    url: publicUrl,
+    dashboardUrl: new URL(dashboardUrl, publicUrl).href,
+    ownDashboardUrls: new Map(Array.from(own.keys(), (name) => [name, publicUrl + dashboardPath(name)])),
     dure,
     api: jsonClient(api.request),
     audit,
