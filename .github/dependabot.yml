@@ -48,7 +48,7 @@ updates:
         patterns: ["*"]
 
   - package-ecosystem: docker
-    directory: /deploy
+    directories: [/deploy, /deploy/compose]
     schedule:
       interval: monthly
     cooldown:

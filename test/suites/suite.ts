@@ -4,6 +4,7 @@ import { kindOf, type TestKind } from './kinds.ts'
 export type Server =
   | 'cassandra'
   | 'chromium'
+  | 'compose'
   | 'etcd'
   | 'etcd-newest'
   | 'frameworks'

@@ -106,6 +106,12 @@ const onlyLong: readonly Suite[] = [
     servers: ['namespaces'],
   },
   {
+    name: 'compose',
+    description: 'The build steps and services of compose.yaml, in Linux namespaces. Needs root',
+    paths: ['test/deploy/compose/up'],
+    servers: ['namespaces', 'compose', 'kafka'],
+  },
+  {
     name: 'million-rows',
     description: 'Import and export of a million rows with a small heap',
     paths: ['test/processes/million-rows'],

@@ -1,0 +1,113 @@
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { parseNodeArguments } from '../../../src/server/process/node-arguments.ts'
+import { isInContext, ROOT, readContainerfile, trackedFiles } from './build-context.ts'
+
+interface Service {
+  readonly extends?: { readonly file: string; readonly service: string }
+  readonly build?: { readonly dockerfile: string }
+  readonly entrypoint?: string
+  readonly command?: string
+  readonly ports?: readonly string[]
+  readonly volumes?: readonly string[]
+}
+
+interface Compose {
+  readonly name: string
+  readonly services: Readonly<Record<string, Service>>
+  readonly volumes: Readonly<Record<string, null>>
+}
+
+const { load } = createRequire(import.meta.url)('js-yaml') as { load(text: string): Compose }
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+const compose = load(read('compose.yaml'))
+const files = trackedFiles()
+const containerfile = readContainerfile(join(ROOT, compose.services.storefront!.build!.dockerfile))
+
+const baseOf = ({ extends: base }: Service): Service =>
+  base === undefined ? {} : load(read(base.file)).services[base.service]!
+const services = Object.values(compose.services).flatMap((service) => [service, baseOf(service)])
+const wordsOf = ({ entrypoint = '', command = '' }: Service): string[] =>
+  `${entrypoint} ${command}`.trim().split(/\s+/)
+const filesBelow = (path: string): string[] => files.filter((file) => `${file}/`.startsWith(`${path}/`))
+
+test('the five nodes have the options of deploy/compose.yaml, in a project with its own volumes', () => {
+  const optionsOf = (service: Service) => {
+    const words = wordsOf(service).filter((word) => !word.includes('DURE_FIRST_START'))
+    return parseNodeArguments(words.slice(words.indexOf('--cluster-id')))
+  }
+  for (const nodeId of [1, 2, 3, 4, 5]) {
+    const node = compose.services[`node${nodeId}`]!
+    const base = baseOf(node)
+    expect(optionsOf({ ...base, ...node })).toEqual({ ...optionsOf(base), nodeId, logLevel: 'warn' })
+  }
+  expect(compose.name).not.toBe(load(read('deploy/compose.yaml')).name)
+})
+
+test("the shop's programs declare each option that they are given", () => {
+  const commands = services.map(wordsOf).filter(([, program]) => program?.startsWith('shop/'))
+  expect(commands).toHaveLength(5)
+  for (const [, program, ...args] of commands) {
+    const declared = Array.from(
+      read(`examples/${program}`).matchAll(/([\w-]+)'?: \{ type: '/g),
+      ([, name]) => `--${name}`,
+    )
+    expect(declared).toEqual(expect.arrayContaining(args.filter((word) => word.startsWith('--'))))
+  }
+})
+
+test('each port is published once, and on loopback', () => {
+  const ports = services.flatMap(({ ports = [] }) => ports)
+  expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([])
+  expect(new Set(ports.map((port) => port.split(':')[1])).size).toBe(ports.length)
+})
+
+test('each mount names a declared volume or a file of the clone', () => {
+  const known = [...Object.keys(compose.volumes), ...files.map((path) => `./${path}`)]
+  const sources = services.flatMap(({ volumes = [] }) => volumes.map((volume) => volume.split(':')[0]!))
+  expect(sources.filter((source) => !known.includes(source))).toEqual([])
+})
+
+test('the build context has the sources, the files of the package, and what each Containerfile copies', () => {
+  const copied = containerfile
+    .filter(({ name, text }) => name === 'COPY' && !text.includes('--from'))
+    .flatMap(({ text }) => text.split(' ').slice(0, -1))
+    .filter((word) => !word.startsWith('--') && word !== '.')
+  const packed = (JSON.parse(read('package.json')).files as string[]).filter((path) => !/^!?dist/.test(path))
+  for (const path of ['src', 'bin', ...copied, ...packed]) {
+    expect(filesBelow(path), path).not.toEqual([])
+    expect(filesBelow(path).filter((file) => !isInContext(file))).toEqual([])
+  }
+  expect(isInContext('dure-1.2.3.tgz')).toBe(true)
+})
+
+test('the build context has no installed packages, data or certificates', () => {
+  const unwanted = [
+    '.git/config',
+    'node_modules/zod/package.json',
+    'examples/starter/node_modules/pg/package.json',
+    'data/local/node-1/identity',
+    'my-cluster/node-1/identity',
+    'examples/shop/data/local/node-1/identity',
+    'certificates/authority.key',
+    'examples/shop/certificates/authority.key',
+  ]
+  expect(unwanted.filter(isInContext)).toEqual([])
+})
+
+test('the image installs each package that the shop imports', () => {
+  const { dependencies, devDependencies } = JSON.parse(read('package.json'))
+  const listed = /for name in (.*?);/.exec(containerfile.map(({ text }) => text).join('\n'))![1]!.split(' ')
+  expect(Object.keys(devDependencies)).toEqual(expect.arrayContaining(listed))
+  const imported = filesBelow('examples/shop')
+    // Only `--sdk` loads this file.
+    .filter((path) => /\.tsx?$/.test(path) && !path.endsWith('sdk-traces.ts'))
+    .flatMap((path) =>
+      Array.from(read(path).matchAll(/from '(?!node:)((?:@[\w-]+\/)?\w[\w-]*)/g), ([, name]) => name),
+    )
+  expect(['dure', ...Object.keys(dependencies), ...listed]).toEqual(
+    expect.arrayContaining([...new Set(imported)]),
+  )
+})
