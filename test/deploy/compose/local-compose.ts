@@ -4,6 +4,7 @@ import { chownSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { ROOT } from './build-context.ts'
@@ -65,7 +66,8 @@ export class LocalCompose {
       mappings.push(...ports.map((port) => `${port.host_ip}:${port.published}=${address}:${port.target}`))
     }
     writeFileSync(join(directory, 'hosts'), `${hosts.join('\n')}\n`)
-    const publisher = [process.execPath, join(import.meta.dirname, 'publish-ports.ts'), ...mappings]
+    const program = fileURLToPath(new URL('./publish-ports.ts', import.meta.url))
+    const publisher = [process.execPath, program, ...mappings]
     this.#publisher = spawn('ip', ['netns', 'exec', this.#host, ...publisher], { stdio: 'inherit' })
   }
 

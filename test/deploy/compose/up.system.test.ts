@@ -91,7 +91,6 @@ describe.runIf(canRun)('compose.yaml, in namespaces', { timeout: 1_800_000 }, ()
     expect(await curl(printed('dashboard'))).toMatch(/<title>.*Dure/)
     await order('alice')
     await shipped('alice')
-    console.log(compose.logs())
   })
 
   test('an order ships without two nodes, once the killed payment service is back', async () => {
@@ -124,8 +123,7 @@ describe.runIf(canRun)('compose.yaml, in namespaces', { timeout: 1_800_000 }, ()
   test('the SQL example runs on the MySQL servers, at their first start and at a later one', async () => {
     for (const _start of ['first', 'later']) {
       await compose.up(...MYSQL)
-      const output = await compose.onHost(...documented(/^npm run example:sql -- mysql.*/m))
-      console.log(output)
+      const output = await compose.onHost(...documented(/^npm run example:sql -- mysql.*/m), '--language=en')
       expect(output).toMatch(/3307.*replica/)
       const write = [
         'mysql',
@@ -141,7 +139,7 @@ describe.runIf(canRun)('compose.yaml, in namespaces', { timeout: 1_800_000 }, ()
 
   test('a shop on the host keeps its events in the broker', async () => {
     await compose.up('kafka')
-    const output = await compose.onHost(...documented(/^npm run example:shop -- --kafka.*/m))
-    expect(output).toContain('the books balance')
+    const output = await compose.onHost(...documented(/^npm run example:shop -- --kafka.*/m), '--language=en')
+    expect(output).toContain('The books balance')
   })
 })
