@@ -160,9 +160,16 @@ describe.runIf(kafka && requirePostgres())('services with their own databases', 
   test.runIf(isLong)('the tour passes when only the payment service has its own database', async () => {
     const { stdout } = await run(
       'main.ts',
-      ...['--postgres', await createDatabase(others.url), '--kafka', broker, '--signal=SIGTERM'],
+      ...[
+        '--postgres',
+        await createDatabase(others.url),
+        '--kafka',
+        broker,
+        '--signal=SIGTERM',
+        '--language=en',
+      ],
       `--database=payment=${await createDatabase(payment.url)}`,
     )
-    expect(stdout).toContain('the books balance: 2 orders shipped, 42 coins paid, 2 items sold')
+    expect(stdout).toContain('The books balance. 2 orders are shipped, and 2 are cancelled.')
   })
 })
