@@ -1,6 +1,4 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Random } from '../../../runtime/random.ts'
@@ -12,6 +10,7 @@ import type {
 } from '../../chaos/nemesis/cluster-under-test.ts'
 import { freePorts } from '../free-ports.ts'
 import { OwnedProcess } from '../processes/owned-process.ts'
+import { createTemporaryDirectory, removeTemporaryDirectory } from '../temporary-directory.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 import { Links } from './links.ts'
 import { type MemberStatus, memberStatus } from './member-status.ts'
@@ -89,7 +88,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
         'install it (apt-get install etcd-server), set ETCD to its path, or pass --endpoints to dure test'
       throw new DureError('invalid', `no etcd was found in PATH: ${advice}`)
     }
-    const cluster = new LocalEtcd(options.random, await mkdtemp(join(tmpdir(), 'dure-test-etcd-')))
+    const cluster = new LocalEtcd(options.random, createTemporaryDirectory('dure-test-etcd-'))
     try {
       await cluster.#start(program, options)
     } catch (cause) {
@@ -175,7 +174,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
 
   async #close(): Promise<void> {
     await Promise.all([...this.#members.values()].map(({ process }) => process.kill()))
-    await rm(this.#data, { recursive: true, force: true })
+    await removeTemporaryDirectory(this.#data)
     await Promise.all(this.#proxies.map((proxy) => proxy[Symbol.asyncDispose]()))
   }
 

@@ -1,7 +1,5 @@
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { DureError } from '../../../foundation/errors.ts'
@@ -9,6 +7,7 @@ import { asNobody, chownToNobody } from '../../../runtime/node/programs/as-nobod
 import { openPool } from '../../../sql/dialects/mariadb/open-pool.ts'
 import { freePorts } from '../free-ports.ts'
 import { OwnedProcess } from '../processes/owned-process.ts'
+import { createTemporaryDirectory, removeTemporaryDirectory } from '../temporary-directory.ts'
 import { waitFor } from '../wait-for.ts'
 
 const START_MS = 60_000
@@ -50,7 +49,7 @@ interface Server {
  * ```
  *
  * It uses an installed MariaDB (`apt-get install mariadb-server-core mariadb-client-core`), or the programs
- * in the directory `MARIADB`. The data is in a temporary directory that is removed on close.
+ * in the directory `MARIADB`. The data is in a temporary directory that is removed on close, or when the process ends.
  */
 export async function testMariadb({
   replicas = 0,
@@ -59,12 +58,12 @@ export async function testMariadb({
   if (!(Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX)) {
     throw new DureError('invalid', `asked for ${replicas} replicas: use a number from 0 to ${REPLICAS_MAX}`)
   }
-  const directory = mkdtempSync(join(tmpdir(), 'dure-mariadb-'))
+  const directory = createTemporaryDirectory('dure-mariadb-')
   chownToNobody(directory)
   try {
     return await TestMariadb.begin(directory, await freePorts(1 + replicas), logDirectory)
   } catch (error) {
-    await rm(directory, { recursive: true, force: true })
+    await removeTemporaryDirectory(directory)
     throw error
   }
 }
@@ -224,7 +223,7 @@ export class TestMariadb implements AsyncDisposable {
 
   async close(): Promise<void> {
     await Promise.all(this.nodes.map((node) => this.kill(node)))
-    await rm(this.#directory, { recursive: true, force: true })
+    await removeTemporaryDirectory(this.#directory)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,8 +11,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import { roundRobinZone } from '../../../protocols/placement/zones.ts'
 import { clientCertificatesIn } from '../../../runtime/node/network/tls.ts'
 import { exitWithParent } from '../../../runtime/node/platform/exit-with-parent.ts'
-import { removeSync } from '../../../runtime/node/platform/files.ts'
 import { freePorts } from '../free-ports.ts'
+import { createTemporaryDirectory, removeTemporaryDirectory } from '../temporary-directory.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 import { nodeFlags } from './node-flags.ts'
 
@@ -115,7 +115,7 @@ export class ProcessCluster implements AsyncDisposable {
 
   private constructor(options: ProcessClusterOptions, ports: readonly number[]) {
     this.#options = options
-    this.#directory = options.directory ?? mkdtempSync(join(tmpdir(), 'dure-processes-'))
+    this.#directory = options.directory ?? createTemporaryDirectory('dure-processes-')
     this.#founders = ports.length / 2
     for (let i = 0; i < this.#founders; i++) this.#prepareNode(ports[i]!, ports[i + this.#founders]!)
   }
@@ -390,7 +390,7 @@ export class ProcessCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.killAll()
-    if (this.#options.directory === undefined) removeSync(this.#directory)
+    if (this.#options.directory === undefined) await removeTemporaryDirectory(this.#directory)
   }
 
   async #applyToAll(): Promise<void> {
