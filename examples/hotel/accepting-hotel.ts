@@ -21,15 +21,15 @@ export class AcceptingHotel {
     this.#bookings = bookings
   }
 
-  /** Opens a desk that publishes through `log`, and reads from `read` replicas through `dure`. */
-  static async open(dure: Dure, { log, read }: { log: Dure; read: number }): Promise<AcceptingHotel> {
+  /** Opens a desk that reads from `read` replicas. */
+  static async open(dure: Dure, { read }: { read: number }): Promise<AcceptingHotel> {
     const name = `bookings-accepted-${read}`
     await dure.createKeyspace(name, { copies: REPLICAS, write: REPLICAS, read })
-    const requests = log.topic<BookingRequest>(`accepted-requests-${read}`, { key: ({ room }) => room })
+    const requests = dure.topic<BookingRequest>(`accepted-requests-${read}`, { key: ({ room }) => room })
     return new AcceptingHotel(requests, dure.keyspace<string>(name))
   }
 
-  /** Starts a consumer, which runs until `log` is closed. */
+  /** Starts a consumer, which runs until `dure` is closed. */
   async startConsumer(): Promise<void> {
     // The requests for one room arrive in order, one at a time, so no other booking comes between the read and the write.
     await this.#requests.subscribe('reception', ({ data }) => this.#decide(data), {

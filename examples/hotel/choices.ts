@@ -28,19 +28,15 @@ export interface Reception {
   guestIn(room: string): Promise<string | undefined>
 }
 
-/** The connections of the desk at one node. */
+/** The connection of the desk at one node. */
 export interface Site {
   readonly node: number
-  /** Reaches only this node, whose replica is therefore the nearest. */
+  /** Reaches only this node, so calls to another replica, a leader or a primary cross the same delayed links. */
   readonly local: Dure
-  /** An ordinary client, which sends its calls straight to the leader or primary. */
-  readonly direct: Dure
 }
 
 export const openSites = (cluster: TestCluster): Promise<Site[]> =>
-  Promise.all(
-    NODES.map(async (node) => ({ node, local: await cluster.open({ node }), direct: await cluster.open() })),
-  )
+  Promise.all(NODES.map(async (node) => ({ node, local: await cluster.open({ node }) })))
 
 /** Opens one desk at each site. The first also runs the consumer, if there is a log. */
 export async function openDesks(sites: readonly Site[], choice: Choice): Promise<Reception[]> {
@@ -49,7 +45,7 @@ export async function openDesks(sites: readonly Site[], choice: Choice): Promise
   return desks
 }
 
-async function openAt({ node, local, direct }: Site, choice: Choice, consumes: boolean): Promise<Reception> {
+async function openAt({ node, local }: Site, choice: Choice, consumes: boolean): Promise<Reception> {
   switch (choice.write) {
     case 'inTurn':
       return InTurnHotel.open(local, { node, read: readQuorums[choice.read] })
@@ -57,13 +53,13 @@ async function openAt({ node, local, direct }: Site, choice: Choice, consumes: b
       // With a write quorum of 1, the node answers when it has the booking, and the others receive it later.
       return Hotel.open(local, { write: 1, read: readQuorums[choice.read] })
     case 'logAtOnce': {
-      const desk = await AcceptingHotel.open(local, { log: direct, read: readQuorums[choice.read] })
+      const desk = await AcceptingHotel.open(local, { read: readQuorums[choice.read] })
       if (consumes) await desk.startConsumer()
       return desk
     }
     case 'primary':
-      return Hotel.open(direct, 'primary')
+      return Hotel.open(local, 'primary')
     case 'logAndWait':
-      return consumes ? LogHotel.open(direct) : new LogHotel(direct)
+      return consumes ? LogHotel.open(local) : new LogHotel(local)
   }
 }

@@ -102,7 +102,7 @@ export const en = {
     }),
     atOnce: (atOnce: QuietDay, waiting: QuietDay) => ({
       seen: `The log answered in ${ms(atOnce.bookingMs)}, against ${ms(waiting.bookingMs)} when the desk waited for the decision. After the early answer, ${atOnce.staleReads} of ${atOnce.reads} reads of all replicas were stale.`,
-      why: '"At once" waits only until a majority has stored the request in the log. No replica has the booking until the consumer writes it.',
+      why: '"At once" waits only until a majority has stored the request in the log. W + R > N does not help here: it covers only completed writes, and the consumer had not written the booking yet.',
     }),
     accepted: ({ accepted, refusedLater, soldTwice }: Rush) => ({
       seen: `In the rush, the log accepted ${accepted} requests, refused ${refusedLater} of them later, and sold ${soldTwice} rooms twice.`,

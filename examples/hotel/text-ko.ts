@@ -81,7 +81,7 @@ export const ko: Text = {
     }),
     atOnce: (atOnce, waiting) => ({
       seen: `로그는 즉시 응답할 때 ${ms(atOnce.bookingMs)}, 결정을 기다릴 때 ${ms(waiting.bookingMs)}가 걸렸습니다. 즉시 응답한 직후에 전체를 읽은 조회 ${atOnce.reads}건 중 ${atOnce.staleReads}건이 오래된 읽기였습니다.`,
-      why: '즉시 응답은 과반수가 요청을 로그에 저장할 때까지만 기다립니다. 컨슈머가 쓰기 전에는 어느 복제본에도 예약이 없습니다.',
+      why: '즉시 응답은 과반수가 요청을 로그에 저장할 때까지만 기다립니다. W + R > N은 완료된 쓰기에만 적용되므로 여기서는 도움이 되지 않습니다. 컨슈머가 아직 예약을 쓰지 않았기 때문입니다.',
     }),
     accepted: ({ accepted, refusedLater, soldTwice }) => ({
       seen: `붐비는 날에 로그는 요청 ${accepted}건을 접수하고 그중 ${refusedLater}건을 나중에 거절했으며, 중복 판매된 객실은 ${soldTwice}개였습니다.`,

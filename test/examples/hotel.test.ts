@@ -97,9 +97,9 @@ test('a log accepts every request before a consumer runs, and later refuses all 
 }) => {
   await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
   const dure = await cluster.open()
-  const desk = await AcceptingHotel.open(dure, { log: dure, read: 3 })
+  const desk = await AcceptingHotel.open(dure, { read: 3 })
   expect([await desk.book('7', 'ann'), await desk.book('7', 'ben')]).toEqual(['accepted', 'accepted'])
-  expect(await quietDay([desk, await AcceptingHotel.open(dure, { log: dure, read: 3 })], 2)).toMatchObject({
+  expect(await quietDay([desk, await AcceptingHotel.open(dure, { read: 3 })], 2)).toMatchObject({
     reads: 2,
     staleReads: 2,
   })
