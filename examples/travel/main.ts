@@ -23,6 +23,9 @@ function optionsOrExit(): Options {
   }
 }
 
+// By default, Ctrl-C would end the process without its `exit` listeners, which remove temporary files.
+process.on('SIGINT', () => process.exit(130)).on('SIGTERM', () => process.exit(143))
+
 const options = optionsOrExit()
 say(options.text.introduction, '')
 {

@@ -20,6 +20,8 @@ const { values, positionals } = parseArgs({
   },
 })
 const [name = ''] = positionals
+// The store of the tour ends with the parent process, so there is nothing to hand over.
+process.once('disconnect', () => process.exit())
 if (values.traces !== undefined) sendTraces({ service: name, url: values.traces })
 const dure = await openAt(values.connect)
 
@@ -46,8 +48,8 @@ const server = serve(
   },
 )
 
-// Exits with the parent process, or on request. On request, it hands over its sagas immediately.
-await Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT'), once(process, 'disconnect')])
+// On request, it hands over its sagas immediately.
+await Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')])
 server.close()
 await Promise.all(working.map((each) => each[Symbol.asyncDispose]()))
 await dure.close()

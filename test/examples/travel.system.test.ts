@@ -1,8 +1,10 @@
-import { execFile } from 'node:child_process'
-import { join } from 'node:path'
+import { execFile, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { comparingAgency, methods } from '../../examples/travel/comparison/agency.ts'
 import { startHttpProviders } from '../../examples/travel/comparison/http-providers.ts'
 import { providers } from '../../examples/travel/comparison/inventory.ts'
@@ -100,6 +102,19 @@ test('without a crash, 2PC, TCC and the saga each sell the last items once', asy
   }
 })
 
+test('a service whose parent has ended exits without waiting for its store', async () => {
+  await using cluster = await testCluster({ nodes: 1 })
+  const args = ['hotel', '--connect', cluster.addresses[0]!]
+  const service = fork(join(dirname(main), 'service.ts'), args, { silent: true })
+  onTestFinished(() => void service.kill('SIGKILL'))
+  const [stderr, exit] = [text(service.stderr!), once(service, 'exit')]
+  await once(service, 'message')
+  await cluster.pause(1)
+  service.disconnect()
+  expect(await exit).toEqual([0, null])
+  expect(await stderr).not.toContain('cannot release')
+})
+
 test('trips stay whole while every process is killed under load', { timeout: 600_000 }, async () => {
   await using cluster = await testCluster({ nodes: 1 })
   await using stack = new AsyncDisposableStack()
@@ -123,7 +138,7 @@ test('trips stay whole while every process is killed under load', { timeout: 600
     await victim.start()
   }
   const outcomes = await Promise.all(runs.map((run) => run.result().catch((error) => error.message)))
-  expect(outcomes.filter((text) => !text.includes('the card has no money'))).toEqual(
+  expect(outcomes.filter((outcome) => !outcome.includes('the card has no money'))).toEqual(
     paying.map((guest) => `a room for ${guest}, a seat for ${guest}`),
   )
   for (const service of services.slice(1)) expect(await service.guests()).toEqual(paying.toSorted())

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtempSync, rmSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,8 +22,11 @@ export interface HttpProviders extends AsyncDisposable {
  */
 export async function startHttpProviders(agencyStore: Dure): Promise<HttpProviders> {
   await using stack = new AsyncDisposableStack()
-  const directory = await mkdtemp(join(tmpdir(), 'dure-example-'))
-  stack.defer(() => rm(directory, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'dure-example-'))
+  const remove = (): void => rmSync(directory, { recursive: true, force: true })
+  process.once('exit', remove)
+  stack.defer(() => void process.off('exit', remove))
+  stack.defer(remove)
   const bankReleased = Promise.withResolvers<void>()
   const stores = new Map<Provider, Dure>()
   const inventoryOf = (provider: Provider, method: 'tcc' | 'saga'): StoredInventory =>

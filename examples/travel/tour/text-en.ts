@@ -29,7 +29,7 @@ export const en = {
   resumption: {
     title: 'Another process resumes a saga',
     plan: (signal: string): string =>
-      `Dave books a trip while the airline is down. When he has a room but no seat, the agency is stopped with ${signal}. The airline and a new agency then start. A killed process keeps its sagas until it has been silent for the liveness timeout, which is 10 seconds by default.`,
+      `Dave books a trip while the airline is down. When he has a room but no seat, the agency is stopped with ${signal}. The airline and a new agency then start. A killed process keeps its sagas until the liveness timeout has passed, which is 10 seconds by default. The timeout counts from the last heartbeat before the kill, so the wait can be shorter.`,
     seen: (ms: number): string =>
       `The new agency completed the trip ${duration(ms)} after the old one had stopped.`,
     why: 'The progress of a saga is in the store, so the new agency continued with the seat, and did not book the room again.',
@@ -84,7 +84,7 @@ export const en = {
     outageLegend:
       '"Locked" means that an unfinished transaction holds the row. "Reserved" is committed, but marked as provisional. "Booked" is committed like any other sale.',
     recovery: (timeoutMs: number): string =>
-      `Now Judy asks the hotel for the same room, and then another agency starts. It takes over after the liveness timeout, and cancels a TCC reservation that is undecided after ${timeoutMs / 1000} seconds.`,
+      `Now Judy asks the hotel for the same room, and then another agency starts. It takes over after the liveness timeout, which counts from the old agency's last heartbeat, and cancels a TCC reservation that is undecided after ${timeoutMs / 1000} seconds.`,
     why: {
       'two-phase':
         "2PC isolates, but blocks. Judy never saw Ivan's unfinished booking, but had to wait for its lock: a database that has voted yes may not decide alone. The new agency found no stored decision and rolled back, and only then did Judy get the room.",
