@@ -1,5 +1,5 @@
 /** Replicas and shards on SQL servers: `npm run example:sql`. */
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { open } from 'dure'
@@ -14,9 +14,12 @@ import { showShards } from './shards.ts'
 const { language, mariadb, urls } = readOptions()
 const narrator = new Narrator(language)
 
+// By default, Ctrl-C would end the process without its `exit` listeners, which remove temporary files.
+process.on('SIGINT', () => process.exit(130)).on('SIGTERM', () => process.exit(143))
+
 await using cleanup = new AsyncDisposableStack()
-const directory = await mkdtemp(join(tmpdir(), 'dure-example-'))
-cleanup.defer(() => rm(directory, { recursive: true, force: true }))
+const directory = mkdtempSync(join(tmpdir(), 'dure-example-'))
+process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 const dure = cleanup.use(await open({ directory }))
 
 const kind = urls.length > 0 ? 'mysql' : mariadb ? 'mariadb' : 'postgres'

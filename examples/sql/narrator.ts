@@ -84,7 +84,8 @@ export class Narrator {
     const text = this.#text.parts.failover
     const { missing, retries, lost, duplicates } = seen
     this.#labelled('result', text.retries(retries), this.#found(missing), text.stored(lost, duplicates))
-    this.#explainIf(missing === 0 && lost === 0 && duplicates === 0, text.why)
+    const why = [text.why, text.whyRetries(retries), text.crash].join(' ')
+    this.#explainIf(missing === 0 && lost === 0 && duplicates === 0, why)
   }
 
   status(output: string): void {

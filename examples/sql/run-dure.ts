@@ -6,6 +6,10 @@ const command = fileURLToPath(new URL('bin/dure.js', import.meta.resolve('dure/p
 
 /** Runs the `dure` command and returns its output. */
 export async function runDure(args: readonly string[]): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [command, ...args])
+  const running = promisify(execFile)(process.execPath, [command, ...args])
+  // After Ctrl-C, the command would keep trying to reach servers that have ended.
+  const kill = (): void => void running.child.kill('SIGKILL')
+  process.once('exit', kill)
+  const { stdout, stderr } = await running.finally(() => process.off('exit', kill))
   return stdout + stderr
 }

@@ -67,7 +67,12 @@ export const en = {
         lost === 0 && duplicates === 0
           ? 'The new primary has every confirmed order exactly once.'
           : `The new primary lacks ${lost} of the confirmed orders, and has ${counted(duplicates, 'duplicate')}.`,
-      why: 'The replica had received all writes before it was promoted, and the pools found the new primary by themselves. Each order has an id, so a repeated request cannot store it twice. A crash of the primary is different: it can lose orders that no replica has received yet.',
+      why: 'The replica had received all writes before it was promoted, and the pools found the new primary by themselves.',
+      whyRetries: (count: number): string =>
+        count === 0
+          ? 'While there is no primary, a pool lets requests wait for one, so no customer had to repeat a request.'
+          : 'Each order has an id, so a repeated request could not store it twice.',
+      crash: 'A crash of the primary is different: it can lose orders that no replica has received yet.',
     },
     shards: {
       title: 'Sharding: orders are divided by customer',

@@ -137,6 +137,16 @@ describe.for([
     expect(output).not.toMatch(/undefined|NaN|\[object/)
   })
 
+  test.for([0, 3])('explains a failover with %i repeated requests by what happened to them', (retries) => {
+    const lines: string[] = []
+    const narrator = new Narrator(language, (line) => lines.push(line))
+    narrator.failover({ missing: 0, retries, lost: 0, duplicates: 0 })
+    const output = lines.join(' ').replaceAll(/\s+/g, ' ')
+    expect([0, 3].filter((count) => output.includes(text.parts.failover.whyRetries(count)))).toEqual([
+      retries,
+    ])
+  })
+
   test('claims no effect that was not measured', () => {
     expect(explainedParts(narrate(language, { showsEffects: false }))).toEqual([])
   })
