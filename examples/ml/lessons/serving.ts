@@ -1,5 +1,5 @@
 /** Two servers share a cache. Then one of them is isolated: it still predicts, but cannot change the registry. */
-import { DureError } from 'dure'
+import { Dure, DureError, type Logger } from 'dure'
 import type { TestCluster } from 'dure/testing'
 import { currentCustomers } from '../dataset.ts'
 import { Predictor } from '../predictor.ts'
@@ -31,10 +31,21 @@ interface Server {
   readonly predictor: Predictor
 }
 
+/** The lesson causes the cache's outage, and reports it itself. An application should log these two events. */
+const withoutCacheOutage: Logger = {
+  warn({ event }, message) {
+    if (event !== 'cache-bypassed' && event !== 'recovered') console.warn(message)
+  },
+  error: (_fields, message) => console.error(message),
+}
+
 /** Promotes `version`, and asks two servers about the same customers. */
 export async function shareCache(cluster: TestCluster, version: number): Promise<readonly [Batch, Batch]> {
   await new Registry(await cluster.open()).promote(MODEL, version)
-  const [first, second] = [await startServer(cluster, 2), await startServer(cluster, 3)]
+  const [first, second] = [
+    await startServer(await cluster.open({ node: 2 }), 2),
+    await startServer(await cluster.open({ node: 3 }), 3),
+  ]
   await first.predictor.putFeatures(currentCustomers, { acknowledge: 3 })
   return [await predict(first, 20), await predict(second, 20)]
 }
@@ -42,7 +53,9 @@ export async function shareCache(cluster: TestCluster, version: number): Promise
 /** Runs after `shareCache`, which promotes a model and fills the feature store. */
 export async function isolateServer(cluster: TestCluster): Promise<Isolation> {
   const nextVersion = await trainNextVersion(cluster)
-  const server = await startServer(cluster, 1)
+  const { store } = await cluster.open({ node: 1 })
+  await using dure = new Dure(store, undefined, { logger: withoutCacheOutage })
+  const server = await startServer(dure, 1)
   const registry = new Registry(await cluster.open({ node: 1 }))
 
   await cluster.partition([[1], [2, 3]])
@@ -57,8 +70,8 @@ export async function isolateServer(cluster: TestCluster): Promise<Isolation> {
   return { nextVersion, isPromotionRefused, isolatedBatches, liveVersion, healedBatch }
 }
 
-async function startServer(cluster: TestCluster, node: number): Promise<Server> {
-  const predictor = await Predictor.open(await cluster.open({ node }))
+async function startServer(dure: Dure, node: number): Promise<Server> {
+  const predictor = await Predictor.open(dure)
   return { node, version: await predictor.reload(), predictor }
 }
 

@@ -78,7 +78,7 @@ export const en = {
   },
   partition: {
     title: '6. A server in a network partition',
-    plan: 'Another run registers a new version. Then a partition isolates node 1. Its server tries to promote that version, and is asked twice for predictions. After the partition heals, it promotes the version again, and is asked once more. The cache logs the outage on stderr.',
+    plan: 'Another run registers a new version. Then a partition isolates node 1. Its server tries to promote that version, and is asked twice for predictions. After the partition heals, it promotes the version again, and is asked once more.',
     network: 'Network',
     isolated: 'partitioned',
     healed: 'healed',
