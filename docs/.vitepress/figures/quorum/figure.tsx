@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { CountField } from '../common/count-field.tsx'
 import type { FigureProps } from '../common/language.ts'
 import { type Outcome, type Replica, ReplicaSet, START } from './replica-set.ts'
 import { texts } from './text.ts'
@@ -12,42 +13,53 @@ const tones: Partial<Record<Outcome['type'], string>> = {
   repaired: 'good',
   unknown: 'warn',
   unavailable: 'warn',
+  unacknowledged: 'warn',
   stale: 'bad',
+  backwards: 'bad',
 }
 
 /** Reads and writes of one key, with quorums and faults that the reader chooses. */
 export function Figure({ language }: FigureProps): JSX.Element {
   const text = texts[language]
-  const [set, replaceSet] = useState(() => new ReplicaSet({ copies: 3, write: 2 }))
-  const [read, setRead] = useState(1)
+  const [set, replaceSet] = useState(() => new ReplicaSet({ copies: 3, write: 2, read: 1 }))
   const [outcome, show] = useState(START)
-  const [copies, write] = [set.replicas.length, set.writeQuorum]
+  const [copies, write, read] = [set.replicas.length, set.writeQuorum, set.readQuorum]
   const overlaps = read + write > copies
-  const [headline, explanation] = text.verdicts(outcome.version, set.acknowledgedVersion)[outcome.type]
+  const [headline, explanation] = text.verdicts(outcome.version, set)[outcome.type]
 
   /** R + W > N says nothing about a write that used another N or W, so changing either discards the data. */
   function restart(next: { copies: number; write: number }): void {
-    replaceSet(new ReplicaSet({ copies: next.copies, write: Math.min(next.write, next.copies) }))
-    setRead(Math.min(read, next.copies))
+    replaceSet(
+      new ReplicaSet({
+        copies: next.copies,
+        write: Math.min(next.write, next.copies),
+        read: Math.min(read, next.copies),
+      }),
+    )
     show(START)
   }
 
   return (
     <div class="quorum-figure">
       <div class="figure-row quorum-settings">
-        <Count
+        <CountField
           label={`${text.copies} (N)`}
           value={copies}
           max={COPIES_MAX}
           onChange={(copies) => restart({ copies, write })}
         />
-        <Count
+        <CountField
           label={`${text.writeQuorum} (W)`}
           value={write}
           max={copies}
           onChange={(write) => restart({ copies, write })}
         />
-        <Count label={`${text.readQuorum} (R)`} value={read} max={copies} onChange={setRead} />
+        <CountField
+          label={`${text.readQuorum} (R)`}
+          value={read}
+          max={copies}
+          onChange={(read) => show(set.changeReadQuorum(read))}
+        />
         <div class="quorum-rule" data-overlaps={overlaps} aria-live="polite">
           <b>R + W {overlaps ? '>' : '≤'} N</b>
           <span class="figure-note">{overlaps ? text.overlap : text.noOverlap}</span>
@@ -59,11 +71,7 @@ export function Figure({ language }: FigureProps): JSX.Element {
           <button type="button" class="figure-button primary" onClick={() => show(set.write())}>
             {text.write(set.nextVersion)}
           </button>
-          <button
-            type="button"
-            class="figure-button primary quorum-read"
-            onClick={() => show(set.read(read))}
-          >
+          <button type="button" class="figure-button primary quorum-read" onClick={() => show(set.read())}>
             {text.read}
           </button>
           <button type="button" class="figure-button" onClick={() => restart({ copies, write })}>
@@ -87,32 +95,6 @@ export function Figure({ language }: FigureProps): JSX.Element {
         <div>{explanation}</div>
       </div>
     </div>
-  )
-}
-
-interface CountProps {
-  readonly label: string
-  readonly value: number
-  readonly max: number
-  readonly onChange: (value: number) => void
-}
-
-function Count({ label, value, max, onChange }: CountProps): JSX.Element {
-  return (
-    <label>
-      <span class="figure-note">{label}</span>
-      <select
-        class="figure-field"
-        value={value}
-        onChange={(event) => onChange(Number(event.currentTarget.value))}
-      >
-        {Array.from({ length: max }, (_, i) => i + 1).map((count) => (
-          <option key={count} value={count}>
-            {count}
-          </option>
-        ))}
-      </select>
-    </label>
   )
 }
 

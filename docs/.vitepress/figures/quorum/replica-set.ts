@@ -22,11 +22,14 @@ export interface Outcome {
     | 'start'
     | 'cut'
     | 'reconnected'
+    | 'readQuorumChanged'
     | 'written'
     | 'unknown'
     | 'read'
     | 'repaired'
+    | 'unacknowledged'
     | 'stale'
+    | 'backwards'
     | 'unavailable'
   /** The version that the call wrote or returned, or that the cut-off or reconnected replica holds. */
   readonly version: number
@@ -44,10 +47,13 @@ export const START: Outcome = { type: 'start', version: 1 }
 export class ReplicaSet {
   readonly replicas: readonly Replica[]
   readonly writeQuorum: number
+  #readQuorum: number
   #sentVersion = START.version
   #acknowledgedVersion = START.version
+  #returnedVersion = START.version
 
-  constructor({ copies, write }: { readonly copies: number; readonly write: number }) {
+  constructor({ copies, write, read }: Readonly<Record<'copies' | 'write' | 'read', number>>) {
+    this.#readQuorum = read
     this.writeQuorum = write
     this.replicas = Array.from({ length: copies }, (_, i) => ({
       id: nodeId(i + 1),
@@ -65,6 +71,22 @@ export class ReplicaSet {
     return this.#acknowledgedVersion
   }
 
+  /** The newest version that any read has returned. */
+  get returnedVersion(): number {
+    return this.#returnedVersion
+  }
+
+  get readQuorum(): number {
+    return this.#readQuorum
+  }
+
+  /** Keeps the values, and clears the requests of the last call, which used another quorum. */
+  changeReadQuorum(quorum: number): Outcome {
+    this.#clearExchanges()
+    this.#readQuorum = quorum
+    return { type: 'readQuorumChanged', version: this.#acknowledgedVersion }
+  }
+
   toggle(replica: Replica): Outcome {
     this.#clearExchanges()
     replica.isCutOff = !replica.isCutOff
@@ -80,13 +102,20 @@ export class ReplicaSet {
     return { type: 'written', version }
   }
 
-  read(quorum: number): Outcome {
-    const round = new ReadRound({ ...this.#plan(quorum), repairsFirst: true, allowsPartialQuorum: false })
+  read(): Outcome {
+    const round = new ReadRound({
+      ...this.#plan(this.#readQuorum),
+      repairsFirst: true,
+      allowsPartialQuorum: false,
+    })
     const version = this.#run(round, 'repaired')?.stamp
     if (version === undefined) return { type: 'unavailable', version: this.#acknowledgedVersion }
+    this.#returnedVersion = Math.max(this.#returnedVersion, version)
     if (version < this.#acknowledgedVersion) return { type: 'stale', version }
+    if (version < this.#returnedVersion) return { type: 'backwards', version }
     const hasRepaired = this.replicas.some(({ exchanges }) => exchanges.at(-1)?.type === 'repaired')
-    return { type: hasRepaired ? 'repaired' : 'read', version }
+    if (hasRepaired) return { type: 'repaired', version }
+    return { type: version > this.#acknowledgedVersion ? 'unacknowledged' : 'read', version }
   }
 
   #plan(needed: number): RoundPlan {

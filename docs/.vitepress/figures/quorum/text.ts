@@ -1,4 +1,4 @@
-import type { Outcome } from './replica-set.ts'
+import type { Outcome, ReplicaSet } from './replica-set.ts'
 
 /** A headline and its explanation for each outcome. */
 type Verdicts = Record<Outcome['type'], readonly [string, string]>
@@ -17,7 +17,10 @@ const en = {
   cutOff: 'Cut off',
   stale: 'stale',
   exchanges: { found: 'read', stored: 'write', repaired: 'repair', lost: 'no response' },
-  verdicts: (version: number, acknowledged: number): Verdicts => ({
+  verdicts: (
+    version: number,
+    { acknowledgedVersion, returnedVersion, readQuorum }: ReplicaSet,
+  ): Verdicts => ({
     start: [
       `All replicas hold v${version}`,
       'Cut off replica 1, and then write. Changing N or W starts again from here.',
@@ -26,6 +29,10 @@ const en = {
     reconnected: [
       'The replica is reconnected',
       `It still holds v${version}. Read to see what the client gets.`,
+    ],
+    readQuorumChanged: [
+      `R is now ${readQuorum}`,
+      'The replicas keep their values. Read to see what the client gets.',
     ],
     written: [`v${version} is acknowledged`, 'At least W replicas have stored it.'],
     unknown: [
@@ -37,9 +44,17 @@ const en = {
       `Read repair: v${version}`,
       'The responses differed. The read returns the newest, and writes it to the replicas that sent an older one.',
     ],
+    unacknowledged: [
+      `Unacknowledged value: v${version}`,
+      'The outcome of its write was unknown, but the read finds it and returns it.',
+    ],
     stale: [
       `Stale read: v${version}`,
-      `v${acknowledged} was acknowledged, but no replica that responded has it. Raise R, and read again.`,
+      `v${acknowledgedVersion} was acknowledged, but no replica that responded has it. Raise R, and read again.`,
+    ],
+    backwards: [
+      `Back in time: v${version} after v${returnedVersion}`,
+      `An earlier read returned v${returnedVersion}, but that write was never acknowledged, and no replica that responded now has it.`,
     ],
     unavailable: ['The read fails', 'Fewer than R replicas responded. Reconnect a replica, or lower R.'],
   }),
@@ -59,7 +74,7 @@ const ko: typeof en = {
   cutOff: '연결 끊기',
   stale: '뒤처짐',
   exchanges: { found: '읽기', stored: '쓰기', repaired: '복구', lost: '응답 없음' },
-  verdicts: (version, acknowledged) => ({
+  verdicts: (version, { acknowledgedVersion, returnedVersion, readQuorum }) => ({
     start: [
       `모든 복제본의 값이 v${version}입니다`,
       '복제본 1의 연결을 끊고 값을 써 보세요. N이나 W를 바꾸면 여기서 다시 시작합니다.',
@@ -68,6 +83,10 @@ const ko: typeof en = {
     reconnected: [
       '복제본이 다시 연결되었습니다',
       `값은 여전히 v${version}입니다. 어떤 값이 읽히는지 확인해 보세요.`,
+    ],
+    readQuorumChanged: [
+      `이제 R = ${readQuorum}입니다`,
+      '복제본의 값은 그대로입니다. 어떤 값이 읽히는지 확인해 보세요.',
     ],
     written: [`v${version} 쓰기에 성공했습니다`, 'W개 이상의 복제본이 저장했습니다.'],
     unknown: [
@@ -79,9 +98,17 @@ const ko: typeof en = {
       `읽기 복구: v${version}`,
       '응답이 서로 달랐습니다. 가장 새로운 값을 반환하고, 오래된 값을 보낸 복제본에도 써 줍니다.',
     ],
+    unacknowledged: [
+      `성공 응답이 없었던 값 읽기: v${version}`,
+      '결과를 알 수 없는 쓰기였지만, 응답한 복제본은 모두 이 버전을 갖고 있습니다.',
+    ],
     stale: [
       `오래된 값 읽기: v${version}`,
-      `v${acknowledged} 쓰기는 성공했지만 응답한 복제본에는 그 값이 없습니다. R을 늘리고 다시 읽어 보세요.`,
+      `v${acknowledgedVersion} 쓰기는 성공했지만 응답한 복제본에는 그 값이 없습니다. R을 늘리고 다시 읽어 보세요.`,
+    ],
+    backwards: [
+      `과거로 돌아간 읽기: v${returnedVersion} 다음에 v${version}`,
+      `앞선 읽기는 v${returnedVersion} 값을 반환했습니다. 하지만 그 쓰기는 성공 응답을 받지 못했고, 이번에 응답한 복제본에는 그 값이 없습니다.`,
     ],
     unavailable: [
       '읽기에 실패했습니다',
