@@ -35,7 +35,15 @@ export const figureModules = (): Plugin => ({
   enforce: 'pre',
   config: () => ({
     resolve: { alias: { 'preact/jsx-dev-runtime': join(preact, 'jsx-runtime'), preact } },
-    optimizeDeps: { include: ['preact', 'preact/hooks', 'preact/jsx-dev-runtime'] },
+    optimizeDeps: {
+      include: [
+        'preact',
+        'preact/hooks',
+        'preact/jsx-dev-runtime',
+        '@noble/hashes/legacy.js',
+        '@noble/hashes/utils.js',
+      ],
+    },
   }),
   resolveId(id, importer) {
     if (!id.startsWith('node:') || !importer?.startsWith(sources)) return undefined

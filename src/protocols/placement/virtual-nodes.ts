@@ -14,7 +14,8 @@ export interface Point {
   readonly node: PlacedNode
 }
 
-const positionOf = (id: PlacedId): string => hash('md5', idText(id))
+/** The position of an ID, or of the label of a point, on the circle. */
+export const positionOf = (id: PlacedId): string => hash('md5', idText(id))
 
 /** The immutable points of one set of nodes on the circle of MD5 digests. */
 export class VirtualNodes {

@@ -1,22 +1,34 @@
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
+import { CountField } from '../common/count-field.tsx'
 import type { FigureProps } from '../common/language.ts'
-import { keyMoves, type Method, type Resize } from './key-moves.ts'
+import { Circle, colourOf } from './circle.tsx'
+import { lookUp, nameOf, type Resize, viewRing } from './ring-view.ts'
 import { texts } from './text.ts'
 import './hash-ring.css'
 
 const NODES_MIN = 2
 /** The theme has six colours. */
 const NODES_MAX = 6
-const INNER_RADIUS = 114
-const OUTER_RADIUS = 142
+const COPIES_MAX = 3
+/** The slider's stops. The last is the default of `hashRing`. */
+const VIRTUAL_NODES = [1, 2, 3, 5, 10, 20, 50, 100, 150]
 
-const colourOf = (node: number): { color: string } => ({ color: `var(--figure-${node})` })
+const percent = (fraction: number): string => `${Math.round(100 * fraction)}%`
 
-/** The keys that move when a node joins or leaves, with consistent hashing and with `hash % n`. */
+/** A key's lookup on `hashRing`, the balance of its nodes, and the keys that move when one joins or leaves. */
 export function Figure({ language }: FigureProps): JSX.Element {
   const text = texts[language]
-  const [resize, setResize] = useState<Resize>({ before: 3, after: 4 })
+  const [resize, setResize] = useState<Resize>({ before: 2, after: 3 })
+  const [virtualNodes, setVirtualNodes] = useState(1)
+  const [key, setKey] = useState('user-7')
+  const [wantedCopies, setCopies] = useState(2)
+  const copiesMax = Math.min(COPIES_MAX, resize.after)
+  const copies = Math.min(wantedCopies, copiesMax)
+  const view = useMemo(() => viewRing(resize, virtualNodes), [resize, virtualNodes])
+  const lookup = lookUp(view, key, copies)
+  const [owner, ...others] = lookup.replicas.map(({ node }) => nameOf(node))
+
   function resizeTo(after: number): { 'aria-disabled': boolean; onClick: () => void } {
     const isAllowed = after >= NODES_MIN && after <= NODES_MAX
     // A button with `disabled` would lose the keyboard's focus.
@@ -25,74 +37,99 @@ export function Figure({ language }: FigureProps): JSX.Element {
       onClick: () => isAllowed && setResize({ before: resize.after, after }),
     }
   }
+
   return (
     <div class="ring-figure">
-      <div class="figure-row">
-        <button type="button" class="figure-button primary" {...resizeTo(resize.after + 1)}>
-          {text.add}
-        </button>
-        <button type="button" class="figure-button" {...resizeTo(resize.after - 1)}>
-          {text.remove}
-        </button>
-        <div class="ring-nodes">
-          {Array.from({ length: resize.after }, (_, i) => i + 1).map((node) => (
-            <b key={node} style={{ background: colourOf(node).color }} aria-hidden="true">
-              {node}
-            </b>
-          ))}
-          <span role="status">{text.change(resize)}</span>
+      <div class="ring-lookup">
+        <div class="ring-key">
+          <label>
+            <span class="figure-note">{text.key}</span>
+            <input
+              class="figure-field"
+              value={key}
+              autocapitalize="off"
+              spellcheck={false}
+              onInput={(event) => setKey(event.currentTarget.value)}
+            />
+          </label>
+          <button type="button" class="figure-button" onClick={() => setKey(nextKey(key))}>
+            {text.nextKey}
+          </button>
+          <CountField label={text.copies} value={copies} max={copiesMax} onChange={setCopies} />
+        </div>
+        <div class="ring-circle">
+          <Circle points={view.points} lookup={lookup} />
+          <div class="ring-centre" aria-hidden="true">
+            <span>◆ {key}</span>
+            <strong style={colourOf(lookup.replicas[0]!.node)}>{owner}</strong>
+            <span class="figure-note">{others.length > 0 && `+ ${others.join(', ')}`}</span>
+          </div>
         </div>
       </div>
-      <div class="ring-pair">
-        <KeyRing method="consistent" resize={resize} language={language} />
-        <KeyRing method="modulo" resize={resize} language={language} />
+      <div class="figure-verdict ring-walked" role="status">
+        {text.walk(owner!, others, lookup.skipped)}
       </div>
-      <div class="figure-note">{text.legend}</div>
+      <div class="ring-balance">
+        <label>
+          <span>
+            {text.virtualNodes} <b>{virtualNodes}</b>
+          </span>
+          <input
+            type="range"
+            max={VIRTUAL_NODES.length - 1}
+            value={VIRTUAL_NODES.indexOf(virtualNodes)}
+            aria-label={text.virtualNodes}
+            aria-valuetext={String(virtualNodes)}
+            onInput={(event) => setVirtualNodes(VIRTUAL_NODES[event.currentTarget.valueAsNumber]!)}
+          />
+        </label>
+        <Shares shares={view.shares} />
+        <div class="figure-note">{text.shares}</div>
+      </div>
+      <div class="ring-resize">
+        <div class="figure-row">
+          <button type="button" class="figure-button primary" {...resizeTo(resize.after + 1)}>
+            {text.add}
+          </button>
+          <button type="button" class="figure-button" {...resizeTo(resize.after - 1)}>
+            {text.remove}
+          </button>
+        </div>
+        <div class="ring-moves" role="status">
+          <span class="figure-note">{text.moved(resize)}</span>
+          <Moved method="hashRing" fraction={view.moved.ring} />
+          <Moved method="hash % n" fraction={view.moved.modulo} />
+        </div>
+      </div>
     </div>
   )
 }
 
-function KeyRing({
-  method,
-  resize,
-  language,
-}: FigureProps & { readonly method: Method; readonly resize: Resize }): JSX.Element {
-  const text = texts[language]
-  const { percent, drawn } = keyMoves(method, resize)
+/** Counts up the number at the end of a key, or appends one. */
+const nextKey = (key: string): string => key.replace(/\d*$/, (digits) => String(BigInt(digits) + 1n))
+
+/** A column for each node, and a line at the height of an even share. */
+function Shares({ shares }: { readonly shares: readonly number[] }): JSX.Element {
+  // The scale changes only for a node with over twice its share, so the columns visibly level out.
+  const top = Math.max(2 / shares.length, ...shares)
   return (
-    <div class="ring-panel">
-      <svg viewBox="-154 -154 308 308" aria-hidden="true">
-        {drawn.map(({ key, from, to }, index) => {
-          const inner = pointAt(index / drawn.length, INNER_RADIUS)
-          const outer = pointAt(index / drawn.length, OUTER_RADIUS)
-          return (
-            <g key={key}>
-              <title>{from === to ? `${key}: db-${from}` : `${key}: db-${from} → db-${to}`}</title>
-              {from !== to && (
-                <g class="ring-move" style={colourOf(to)}>
-                  <line x1={inner.x} y1={inner.y} x2={outer.x} y2={outer.y} />
-                  <circle cx={outer.x} cy={outer.y} r="9.5" />
-                  <text {...outer}>{to}</text>
-                </g>
-              )}
-              <g style={colourOf(from)}>
-                <circle cx={inner.x} cy={inner.y} r="8.2" />
-                <text {...inner}>{from}</text>
-              </g>
-            </g>
-          )
-        })}
-      </svg>
-      <div class="ring-result" role="status">
-        <b>{text[method]}</b>
-        <strong>{percent}%</strong>
-        <span class="figure-note">{text.moved}</span>
-      </div>
+    <div class="ring-shares" style={{ '--even': 1 / shares.length / top }}>
+      {shares.map((share, index) => (
+        <div key={nameOf(index + 1)} style={{ ...colourOf(index + 1), '--share': share / top }}>
+          <span>{nameOf(index + 1)}</span>
+          <b>{percent(share)}</b>
+        </div>
+      ))}
     </div>
   )
 }
 
-/** `turns` is the fraction of the circle, clockwise from the top. */
-function pointAt(turns: number, radius: number): { x: number; y: number } {
-  return { x: radius * Math.sin(2 * Math.PI * turns), y: -radius * Math.cos(2 * Math.PI * turns) }
+function Moved({ method, fraction }: { readonly method: string; readonly fraction: number }): JSX.Element {
+  return (
+    <div class="ring-moved" style={{ '--share': fraction }}>
+      <span>{method}</span>
+      <i />
+      <b>{percent(fraction)}</b>
+    </div>
+  )
 }

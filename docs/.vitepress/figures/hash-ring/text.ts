@@ -1,26 +1,40 @@
-import type { Resize } from './key-moves.ts'
+import { nameOf, type Resize } from './ring-view.ts'
 
 const en = {
+  key: 'Key',
+  nextKey: 'Next key',
+  copies: 'Replicas',
+  virtualNodes: 'Virtual nodes per node',
+  shares: 'Share of 10,000 keys. Dashed: the mean.',
   add: 'Add a node',
   remove: 'Remove a node',
-  consistent: 'Consistent hashing',
-  modulo: 'hash % n',
-  moved: 'of 10,000 keys move',
-  change: ({ before, after }: Resize): string =>
-    after > before ? `Node ${after} has joined` : `Node ${before} has left`,
-  legend:
-    'Each ring shows the same 40 keys. An inner dot is a key, with the number of its previous node. If the key moves, an outer dot shows its new node.',
+  moved: ({ before, after }: Resize): string =>
+    `Keys that moved when ${after > before ? `${nameOf(after)} joined` : `${nameOf(before)} left`}`,
+  walk(owner: string, others: readonly string[], skipped: number): string {
+    const first = `${owner} has the first point clockwise, and owns the key.`
+    if (others.length === 0) return first
+    const next = `The next ${others.length === 1 ? 'replica is' : 'replicas are'} on ${others.join(' and ')}`
+    if (skipped === 0) return `${first} ${next}.`
+    return `${first} ${next}, skipping ${skipped} ${skipped === 1 ? 'point' : 'points'} of chosen nodes.`
+  },
 }
 
 const ko: typeof en = {
+  key: '키',
+  nextKey: '다음 키',
+  copies: '복제본',
+  virtualNodes: '노드당 가상 노드 수',
+  shares: '키 10,000개 중 맡은 비율(점선은 평균)',
   add: '노드 추가',
   remove: '노드 제거',
-  consistent: '일관된 해싱',
-  modulo: 'hash % n',
-  moved: '키 10,000개 중 이동 비율',
-  change: ({ before, after }) => (after > before ? `노드 ${after} 추가됨` : `노드 ${before} 제거됨`),
-  legend:
-    '두 링에는 같은 키 40개를 그렸습니다. 안쪽 점의 숫자는 키가 원래 있던 노드이고, 바깥쪽 점의 숫자는 이동한 키의 새 노드입니다.',
+  moved: ({ before, after }) =>
+    `${after > before ? `${nameOf(after)} 추가` : `${nameOf(before)} 제거`}로 이동한 키`,
+  walk(owner, others, skipped) {
+    const first = `시계 방향으로 처음 만나는 ${owner} 노드가 키를 맡습니다.`
+    if (others.length === 0) return first
+    const skip = skipped === 0 ? '' : `이미 고른 노드의 점 ${skipped}개는 건너뛰고, `
+    return `${first} ${skip}다음 복제본은 ${others.join(', ')} 노드에 둡니다.`
+  },
 }
 
 export const texts = { en, ko }
