@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import type { KeyspaceStatus, LaggingReplica, PartitionsStatus } from '../../src/cluster/wire/node-status.ts'
 import type { ClusterAction } from '../../src/dashboard/action.ts'
 import type { ObservedNode } from '../../src/server/observer/cluster-observer.ts'
-import type { ProcessState } from '../../src/server/observer/dashboard-state.ts'
+import type { ProcessStateChange } from '../../src/server/observer/dashboard-state.ts'
 import type { BlockStatistics, ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
 import type {
   ServiceGraphJson,
@@ -26,7 +26,9 @@ export class FakeNodes {
   partitions: PartitionsStatus | undefined
   keyspaces: readonly KeyspaceStatus[] | undefined
   catchingUp: readonly LaggingReplica[] = []
-  readonly #lives = new Map<number, ProcessState>([1, 2, 3].map((node) => [node, 'running']))
+  readonly #lives = new Map<number, ProcessStateChange[]>(
+    [1, 2, 3].map((node) => [node, [{ at_ms: Date.now() - 60_000, life: 'running' }]]),
+  )
   readonly #servers = [1, 2, 3].map((node) => serverOf(node, this))
 
   async start(): Promise<void> {
@@ -34,15 +36,15 @@ export class FakeNodes {
   }
 
   get nodes(): ObservedNode[] {
-    return [...this.#lives].map(([node, life]) => {
+    return [...this.#lives].map(([node, lives]) => {
       const { port } = this.#servers[node - 1]!.address() as AddressInfo
-      return { node, http: `127.0.0.1:${port}`, process: { life, ending: undefined } }
+      return { node, http: `127.0.0.1:${port}`, lives: () => lives }
     })
   }
 
   readonly act = async (action: ClusterAction): Promise<undefined> => {
     this.acted.push(action)
-    if (action.command === 'kill') this.#lives.set(action.node, 'dead')
+    if (action.command === 'kill') this.#lives.get(action.node)!.push({ at_ms: Date.now(), life: 'dead' })
   }
 
   /** Of keyspaces without a leader. */

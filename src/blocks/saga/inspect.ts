@@ -211,6 +211,33 @@ export async function countFailures(
   return countRange(context.store, { ...prefixRange(entryKey(saga, undefined, 'failed')), from }, call)
 }
 
+/**
+ * How many failures `unexpectedFailures` reads. A few are enough, because a saga with `undoOn` is compensated for
+ * another error only if its `onError` asks for that.
+ */
+const CLASSIFIED_FAILURES_MAX = 20
+
+/**
+ * Reads the latest of the runs that `recentFailures` lists, and returns those whose error is not a business error of
+ * `undoOn`. `expected` counts the others that it has read.
+ */
+export async function unexpectedFailures(
+  context: BlockContext,
+  saga: string,
+  { sinceMs, ...call }: ReadOptions & { readonly sinceMs: number },
+): Promise<{ readonly runs: SagaSummary[]; readonly expected: number }> {
+  const limit = CLASSIFIED_FAILURES_MAX
+  const runs: SagaSummary[] = []
+  let expected = 0
+  for await (const found of newestRuns(context, { saga, lists: ['failed'], limit, call })) {
+    if (found.run.endedAt! < sinceMs) break
+    if (found.run.listedAs === undefined) runs.push(summaryOf(context, found))
+    else expected++
+    if (runs.length + expected === limit) break
+  }
+  return { runs, expected }
+}
+
 /** Whether a saga's ended runs are removed before `spanMs` has passed. Only its runs record its `keepMs`. */
 export async function forgetsWithin(
   context: BlockContext,

@@ -1,12 +1,12 @@
 import type { NodeAddress } from '../../cluster/local/layout.ts'
-import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
+import type { ProcessChange } from '../../cluster/supervisor/node-process.ts'
 import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { ClusterAction } from '../../dashboard/action.ts'
 import type { RunningDashboard } from '../../dashboard/api/serve-on-loopback.ts'
 import type { KafkaOptions } from '../../engines/kafka/options.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyspaceRequester } from '../../server/api/console/cluster-routes.ts'
-import type { ObservedNode } from '../../server/observer/cluster-observer.ts'
+import type { ProcessStateChange } from '../../server/observer/dashboard-state.ts'
 import { NodeHttp } from '../node-http.ts'
 import { blockedBySplit, parseSplit } from '../parse/split.ts'
 import { playOnThread } from '../simulate/play-on-thread.ts'
@@ -50,7 +50,8 @@ export async function serveDashboard({
     readOnly,
     events: kafka && (await import('../../engines/kafka/kafka.ts')).kafka(kafka),
     commands: { program: 'npx dure', where },
-    nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),
+    nodes: () =>
+      nodes().map(({ node, http }) => ({ node, http, lives: () => supervisor.changesOf(node).map(lifeOf) })),
     connect: async () => {
       const { connectRemote } = await import('../../cluster/client/remote/connect-remote.ts')
       return connectRemote({ addresses: nodes().map(({ peer }) => peer) })
@@ -59,16 +60,12 @@ export async function serveDashboard({
   })
 }
 
-function observed(node: number, http: string, processes: readonly ProcessInfo[]): ObservedNode {
-  const found = processes.find((process) => process.node === node)
-  if (found === undefined) return { node, http }
-  const { state, ending, reason } = found
-  return {
-    node,
-    http,
-    process: { life: state === 'stopping' ? 'dead' : state, ending: reason ?? ending ?? undefined },
-  }
-}
+/** A node that is stopping counts as dead, because it hands over its leadership before it exits. */
+const lifeOf = ({ atMs, state, ending }: ProcessChange): ProcessStateChange => ({
+  at_ms: atMs,
+  life: state === 'stopping' ? 'dead' : state,
+  ...(ending !== undefined && { ending }),
+})
 
 async function act(
   action: ClusterAction,

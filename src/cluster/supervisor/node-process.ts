@@ -24,6 +24,16 @@ export interface NodeProcessOptions {
   readonly onDeath: (ending: string, reason: string | null) => void
 }
 
+export interface ProcessChange {
+  /** Unix milliseconds. Each change of a node has a later time than the one before. */
+  readonly atMs: number
+  readonly state: ProcessState
+  /** For a dead node: the fatal error that it reported, or else how its process ended. */
+  readonly ending?: string
+}
+
+const CHANGES_KEPT = 100
+
 /**
  * How long a node may take to become ready before it is considered hung. Replaying a long log on a busy machine takes a
  * while.
@@ -38,6 +48,7 @@ export class NodeProcess {
   readonly node: number
   readonly #options: NodeProcessOptions
   #state: ProcessState = 'dead'
+  #changes: readonly ProcessChange[] = []
   #child: ChildProcess | undefined
   #ending: string | null = null
   #reason: string | null = null
@@ -59,6 +70,11 @@ export class NodeProcess {
     }
   }
 
+  /** The latest changes of the state, oldest first. */
+  get changes(): readonly ProcessChange[] {
+    return this.#changes
+  }
+
   /** Resolves once the node is serving. Errors: `unavailable`, with the node's own message. */
   async start(): Promise<void> {
     this.#require('start', 'dead')
@@ -74,7 +90,7 @@ export class NodeProcess {
     })
     closeSync(log)
     this.#child = child
-    this.#state = 'starting'
+    this.#enter('starting')
     this.#ending = null
     this.#reason = null
     // Ignore errors from writing to a dead child's stdin. The `close` handler below reports that it died.
@@ -107,7 +123,7 @@ export class NodeProcess {
   /** Kills the process immediately, with SIGKILL. */
   async kill(): Promise<void> {
     this.#require('kill', 'starting', 'running', 'paused', 'stopping')
-    this.#state = 'stopping'
+    this.#enter('stopping')
     this.#child!.kill('SIGKILL')
     await this.#exited
   }
@@ -116,26 +132,35 @@ export class NodeProcess {
   pause(): void {
     this.#require('pause', 'running')
     this.#signal('SIGSTOP')
-    this.#state = 'paused'
+    this.#enter('paused')
   }
 
   resume(): void {
     this.#require('resume', 'paused')
     this.#signal('SIGCONT')
-    this.#state = 'running'
+    this.#enter('running')
   }
 
   /** Lets the node transfer leadership and close its files, and kills it after `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.#state === 'dead') return
     if (this.#state === 'paused') this.resume()
-    this.#state = 'stopping'
+    this.#enter('stopping')
     // On Windows, SIGTERM would kill the node. It also stops gracefully when its stdin closes.
     if (hasSignals) this.#child!.kill('SIGTERM')
     else this.#child!.stdin!.end()
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), timeoutMs)
     await this.#exited
     clearTimeout(timer)
+  }
+
+  #enter(state: ProcessState): void {
+    this.#state = state
+    const nowMs = Math.round(performance.timeOrigin + performance.now())
+    const atMs = Math.max(nowMs, (this.#changes.at(-1)?.atMs ?? 0) + 1)
+    const ending = state === 'dead' ? (this.#reason ?? this.#ending) : null
+    const change = { atMs, state, ...(ending !== null && { ending }) }
+    this.#changes = [...this.#changes, change].slice(-CHANGES_KEPT)
   }
 
   #require(what: string, ...states: readonly ProcessState[]): void {
@@ -167,10 +192,10 @@ export class NodeProcess {
         const { event, message } = parseEvent(line)
         if (event === 'failed') this.#reason = message ?? null
         // A removed node exits on its own, which is not a failure.
-        if (event === 'removed' && this.#state === 'running') this.#state = 'stopping'
+        if (event === 'removed' && this.#state === 'running') this.#enter('stopping')
         if (event !== 'ready' || this.#state !== 'starting') return
         clearTimeout(timer)
-        this.#state = 'running'
+        this.#enter('running')
         resolve()
       })
       child.once('close', () => {
@@ -188,7 +213,7 @@ export class NodeProcess {
   #ended(code: number | null, signal: string | null, done: () => void): void {
     const before = this.#state
     this.#ending = signal === null ? `exit code ${code}` : `killed by ${signal}`
-    this.#state = 'dead'
+    this.#enter('dead')
     this.#child = undefined
     done()
     if (before === 'running' || before === 'paused') this.#options.onDeath(this.#ending, this.#reason)
@@ -196,7 +221,7 @@ export class NodeProcess {
 
   #failed(error: Error, done: () => void): void {
     this.#ending = `it could not be run: ${error.message}`
-    this.#state = 'dead'
+    this.#enter('dead')
     this.#child = undefined
     done()
   }

@@ -73,6 +73,27 @@ test('kill, start, pause and resume work over the control socket', async () => {
   ])
 })
 
+test('each change of a process is recorded with the time at which it happened', async () => {
+  skipWithout('posix')
+  const nowMs = () => Math.round(performance.timeOrigin + performance.now())
+  await supervisor.start()
+  for (const command of ['pause', 'resume', 'restart'] as const)
+    await supervisor.control({ command, node: 2 })
+  const beforeMs = nowMs()
+  process.kill(supervisor.nodes[1]!.pid!, 'SIGKILL')
+  await expect.poll(states).toEqual(['running', 'dead', 'running'])
+  const afterMs = nowMs()
+  const changes = supervisor.changesOf(2)
+  expect(changes.map(({ state }) => state).join(' ')).toBe(
+    'starting running paused running stopping dead starting running dead',
+  )
+  expect(new Set(changes.map(({ atMs }) => atMs)).size).toBe(changes.length)
+  expect(changes.at(-1)!.ending).toBe('killed by SIGKILL')
+  expect(changes.at(-1)!.atMs).toBeGreaterThanOrEqual(beforeMs)
+  // Changes within one millisecond are moved apart.
+  expect(changes.at(-1)!.atMs).toBeLessThanOrEqual(afterMs + changes.length)
+})
+
 test('invalid commands are refused with advice', async () => {
   await supervisor.start()
   await expect(askSupervisor(directory, { command: 'start', node: 1 })).rejects.toThrow(

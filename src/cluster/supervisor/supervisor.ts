@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { chooseControlAddress, forgetControlAddress, recordControlAddress } from './control-address.ts'
 import type { ControlRequest, ControlResponse, ProcessInfo } from './control-protocol.ts'
 import { listenForControl } from './control-server.ts'
-import { type NodeCommand, NodeProcess } from './node-process.ts'
+import { type NodeCommand, NodeProcess, type ProcessChange } from './node-process.ts'
 
 export interface SupervisorOptions {
   /** The cluster's directory. It must exist, and the caller must have locked it. */
@@ -65,6 +65,11 @@ export class Supervisor {
 
   get nodes(): ProcessInfo[] {
     return [...this.#processes.values()].map(({ info }) => info)
+  }
+
+  /** The latest changes of a node's process, oldest first. Empty if this supervisor has not started that node. */
+  changesOf(node: number): readonly ProcessChange[] {
+    return this.#processes.get(node)?.changes ?? []
   }
 
   get isStopping(): boolean {

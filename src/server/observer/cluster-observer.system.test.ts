@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { packList } from '../timeline/list-history.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
+import type { ProcessStateChange } from './dashboard-state.ts'
 
 /** Responses by path. A missing path is 404, and `undefined` closes the connection. */
 let answers: Record<string, object | undefined>
@@ -64,7 +65,17 @@ test('a node is shown as silent if it does not respond, or if another node respo
 })
 
 test('the state that the supervisor reports overrides the last status of the node', async () => {
-  expect((await look({ process: { life: 'paused', ending: undefined } })).life).toBe('paused')
+  expect((await look({ lives: () => [{ at_ms: 1, life: 'paused' }] })).life).toBe('paused')
+})
+
+test('a node that is killed during a request is dead, and was not silent before', async () => {
+  const lives: ProcessStateChange[] = [{ at_ms: 1, life: 'running' }]
+  server.removeAllListeners('request').on('request', ({ socket }) => {
+    lives.push({ at_ms: 2, life: 'dead' })
+    socket.destroy()
+  })
+  const { observer } = await look({ lives: () => lives })
+  expect((await observer.readState(0)).nodes[0]!.lives).toEqual(lives)
 })
 
 test('a node whose HTTP port is unreachable is shown with the state that another node reports for it', async () => {

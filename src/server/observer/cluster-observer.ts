@@ -11,7 +11,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/network/tls.ts'
 import { ListHistory } from '../timeline/list-history.ts'
 import { RingBuffer } from '../timeline/ring-buffer.ts'
-import type { TimelineRange } from '../timeline/timeline.ts'
+import { SECONDS_KEPT, type TimelineRange } from '../timeline/timeline.ts'
 import type {
   BlockStatistics,
   KeptKind,
@@ -27,17 +27,17 @@ import type {
   DashboardState,
   KeyReplica,
   NodeUpdate,
-  ProcessState,
   ProcessStateChange,
 } from './dashboard-state.ts'
+import { contactLostMs, silencesIn } from './silences.ts'
 import { type FeedResponse, TimelineFeed, UNWATCHED_MS } from './timeline-feed.ts'
 
 export interface ObservedNode {
   readonly node: number
   /** The HTTP address, as `host:port`. */
   readonly http: string
-  /** The process state according to its supervisor, if there is one. */
-  readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
+  /** Returns the latest changes of the process, oldest first, if a supervisor records them. */
+  readonly lives?: (() => readonly ProcessStateChange[]) | undefined
   /**
    * The node's Raft state as seen by another member. This is the fallback when the node cannot be queried, for example
    * because it serves HTTP only on loopback.
@@ -54,6 +54,8 @@ export interface ObserverOptions {
   readonly tls?: TlsSource | undefined
   /** Minimum time between two polling rounds. */
   readonly roundMs?: number
+  /** Sends a request to a node. Tests in virtual time replace it. */
+  readonly request?: typeof requestNode
 }
 
 /** The polling interval while a dashboard is open. */
@@ -72,7 +74,7 @@ const SHARED_MS = 2_000
 const SILENT_AFTER_MS = 1_500
 /** Clock differences below this are ignored, because they may be network latency. */
 const CLOCKS_AGREE_MS = 100
-const KEPT = { seconds: 15 * 60, blocks: 180, states: 1_000, lives: 1_000 } as const
+const KEPT = { seconds: SECONDS_KEPT, blocks: 180, states: 1_000, lives: 1_000 } as const
 
 /** An item of a node's timeline, with the number of the polling round in which it was received. */
 interface Learned<Fact> {
@@ -93,6 +95,8 @@ interface Memory {
    */
   askedToMs: number
   answeredAtMs: number
+  /** The time of the last change that was copied from the supervisor. */
+  supervisedToMs: number
   feed: TimelineFeed | undefined
 }
 
@@ -233,9 +237,7 @@ export class ClusterObserver {
   #reachable(): ObservedNode[] {
     const nodes = this.#options.nodes()
     const own = nodes.find(({ self }) => self !== undefined)
-    return nodes.filter(
-      (node) => (node.process?.life ?? 'running') === 'running' && (node === own || node.http !== own?.http),
-    )
+    return nodes.filter((node) => mayAnswer(node) && (node === own || node.http !== own?.http))
   }
 
   #poll(): void {
@@ -255,18 +257,19 @@ export class ClusterObserver {
   async #pollNode(node: ObservedNode, isWatched: boolean): Promise<void> {
     let memory = this.#nodes.get(node.node)
     if (memory === undefined) this.#nodes.set(node.node, (memory = emptyMemory(node.http)))
-    const { process } = node
-    const mayAnswer = process === undefined || process.life === 'running'
     const fed = memory.feed?.take() ?? []
     // Process the updates that the node's stream has delivered, including any sent just before the node died.
-    for (const response of fed) learn(memory, response, ++this.#round)
+    for (const response of fed) this.#learn(node, memory, response, ++this.#round)
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
-    if (mayAnswer && isFed && isWatched) return
+    if (mayAnswer(node) && isFed && isWatched) return this.#copyLives(node, memory)
     memory.feed?.close()
-    const read = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
+    const isAsked = mayAnswer(node)
+    const read = isAsked ? await this.#read(node, memory.askedToMs) : undefined
+    // The process may have changed during the request, which then explains its failure.
+    this.#copyLives(node, memory)
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
-    if (response !== undefined) learn(memory, response, round)
+    if (response !== undefined) this.#learn(node, memory, response, round)
     // Drop the closed stream so that it is reopened. Keep a refused stream while the node stays up, to avoid asking
     // again. Once the node goes down, drop that too, because the node may restart with a version that supports
     // streaming.
@@ -281,31 +284,58 @@ export class ClusterObserver {
     const heard =
       response === undefined ? byOthers : response.timeline === undefined ? response.status : undefined
     if (heard !== undefined) hear(memory, heard, round)
-    const isHeard = response !== undefined || heard !== undefined
-    const isSilent = !isHeard && nowMs() - memory.answeredAtMs > SILENT_AFTER_MS
-    const life = mayAnswer ? (isSilent ? 'silent' : 'running') : process.life
+    if (!isAsked || !mayAnswer(node)) return
     const last = memory.lives.last?.fact
-    if (life === last?.life || (life === 'running' && !isHeard)) return
-    // When a running node is seen for the first time, take its start time from the first entry of its timeline.
-    const begun = life === 'running' && last === undefined ? memory.states.first?.fact.at_ms : undefined
-    const at_ms = (life === 'silent' ? this.#silentSinceMs(node.node, memory) : begun) ?? nowMs()
-    const { ending } = process ?? {}
-    memory.lives.push({
-      round,
-      fact: { at_ms, life, ...(life === 'dead' && ending !== undefined && { ending }) },
-    })
+    if (response !== undefined || heard !== undefined) {
+      if (last?.life !== 'running') addLife(memory, { at_ms: nowMs(), life: 'running' }, round)
+      return
+    }
+    const seenAtMs = Math.max(memory.answeredAtMs, last?.at_ms ?? 0)
+    if (last?.life === 'silent' || nowMs() - seenAtMs <= SILENT_AFTER_MS) return
+    const at_ms = this.#silentSinceMs(node, seenAtMs, Number.POSITIVE_INFINITY) || nowMs()
+    addLife(memory, { at_ms, life: 'silent' }, round)
+  }
+
+  /** Copies what the supervisor has recorded since the last poll, with the times at which it happened. */
+  #copyLives({ lives }: ObservedNode, memory: Memory): void {
+    for (const change of lives?.() ?? []) {
+      if (change.at_ms <= memory.supervisedToMs) continue
+      memory.supervisedToMs = change.at_ms
+      addLife(memory, change, ++this.#round)
+    }
+  }
+
+  #learn(node: ObservedNode, memory: Memory, response: FeedResponse, round: number): void {
+    if (memory.supervisedToMs === 0) this.#inferLives(node, memory, response, round)
+    learn(memory, response, round)
+  }
+
+  /** Without a supervisor, a node's own timeline shows when it started, and when it was away since the last poll. */
+  #inferLives(node: ObservedNode, memory: Memory, { timeline, atMs }: FeedResponse, round: number): void {
+    if (timeline === undefined) return
+    const aheadMs = clockAheadMs(timeline, atMs)
+    const [first] = timeline.states
+    if (memory.askedToMs === 0 && first !== undefined && memory.lives.last?.fact.life !== 'running')
+      addLife(memory, { at_ms: first.at_ms - aheadMs, life: 'running' }, round)
+    for (const silence of silencesIn(timeline, memory.askedToMs)) {
+      const [fromMs, toMs] = [silence.fromMs - aheadMs, silence.toMs - aheadMs]
+      // A node that kept its timeline stopped where the timeline does. A restarted one has lost its last entries.
+      const hasRestarted = silence.toMs === first?.at_ms
+      const at_ms = hasRestarted ? this.#silentSinceMs(node, fromMs, toMs) : fromMs
+      if (memory.lives.last?.fact.life !== 'silent') addLife(memory, { at_ms, life: 'silent' }, round)
+      addLife(memory, { at_ms: toMs, life: 'running' }, round)
+    }
   }
 
   /**
-   * Estimates when a node stopped responding. The last poll may be hours old, so this also considers when the local
-   * node lost its connection to that node.
+   * Estimates when a node stopped between two times. The last poll may be hours old, so this considers when the local
+   * node lost contact with that node.
    */
-  #silentSinceMs(node: number, { answeredAtMs, lives }: Memory): number | undefined {
+  #silentSinceMs({ node }: ObservedNode, seenAtMs: number, beforeMs: number): number {
     const own = this.#options.nodes().find(({ self }) => self !== undefined)
-    const states = own && this.#nodes.get(own.node)?.states
-    const [lost] = states?.newest(({ fact }) => fact.unreachable.includes(node)) ?? []
-    const sinceMs = Math.max(answeredAtMs, lost?.fact.at_ms ?? 0)
-    return sinceMs === 0 ? undefined : Math.max(sinceMs, lives.last?.fact.at_ms ?? 0)
+    const states = (own && this.#nodes.get(own.node)?.states) ?? []
+    const facts = Array.from(states, ({ fact }) => fact)
+    return Math.max(seenAtMs, contactLostMs(facts, node, beforeMs))
   }
 
   async #read(node: ObservedNode, fromMs: number): Promise<FeedResponse | 'stalled' | undefined> {
@@ -335,7 +365,8 @@ export class ClusterObserver {
   }
 
   #request({ node, http }: ObservedNode, method: 'GET' | 'HEAD', path: string): Promise<NodeResponse> {
-    return requestNode({ node, http, method, path, timeoutMs: RESPONSE_TIMEOUT_MS, tls: this.#options.tls })
+    const { request = requestNode, tls } = this.#options
+    return request({ node, http, method, path, timeoutMs: RESPONSE_TIMEOUT_MS, tls })
   }
 }
 
@@ -349,16 +380,29 @@ const emptyMemory = (http: string): Memory => ({
   status: undefined,
   askedToMs: 0,
   answeredAtMs: 0,
+  supervisedToMs: 0,
   feed: undefined,
 })
+
+const mayAnswer = ({ lives }: ObservedNode): boolean => (lives?.().at(-1)?.life ?? 'running') === 'running'
+
+/** Keeps the changes in the order of their times, because dashboards append them and search them by time. */
+function addLife({ lives }: Memory, change: ProcessStateChange, round: number): void {
+  const at_ms = Math.max(Math.round(change.at_ms), lives.last?.fact.at_ms ?? 0)
+  lives.push({ round, fact: { ...change, at_ms } })
+}
+
+function clockAheadMs({ now_ms }: TimelineJson, receivedAtMs: number): number {
+  const differenceMs = now_ms - receivedAtMs
+  return Math.abs(differenceMs) < CLOCKS_AGREE_MS ? 0 : differenceMs
+}
 
 function learn(memory: Memory, { status, timeline, atMs }: FeedResponse, round: number): void {
   memory.answeredAtMs = atMs
   memory.status = status
   if (timeline === undefined) return
   // Convert timestamps to our clock, because clocks differ and all nodes are drawn on one time axis.
-  const difference = timeline.now_ms - atMs
-  const ahead = Math.abs(difference) < CLOCKS_AGREE_MS ? 0 : difference
+  const ahead = clockAheadMs(timeline, atMs)
   const byOurClock = <Fact extends { readonly at_ms: number }>(fact: Fact): Learned<Fact> => ({
     round,
     fact: { ...fact, at_ms: Math.round(fact.at_ms - ahead) },

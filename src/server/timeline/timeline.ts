@@ -15,7 +15,7 @@ import type {
   TimelineJson,
 } from './timeline-json.ts'
 
-const SECONDS_KEPT = 15 * 60
+export const SECONDS_KEPT = 15 * 60
 const STATES_KEPT = 1_000
 /** How often the node's status is sampled. A lost connection is therefore recorded within this time. */
 const SAMPLE_INTERVAL_MS = 250

@@ -30,6 +30,7 @@ function history(
     node,
     http: '',
     status: null,
+    elections: [],
     seconds: [],
     blocks: [],
     lives: [{ at_ms: 0, life: 'running' }, ...lives],

@@ -1,5 +1,5 @@
 import type { ClusterHealth } from '../../../server/observer/dashboard-state.ts'
-import { momentsOf, type NodeHistory, type NodeMoment } from './histories.ts'
+import { momentsOf, type NodeHistory, type NodeMoment, roleOf } from './histories.ts'
 import { en, type Messages } from './messages/en.ts'
 import type { Troubled } from './messages/troubled.ts'
 import { NO_OUTAGE, type Outage } from './partitions.ts'
@@ -45,7 +45,7 @@ export function conditionOf(
   const groups = groupsOf(moments)
   const main = groups.find((group) => votes(group, members) >= needed) ?? []
   const leaders = moments
-    .filter(({ node, state }) => main.includes(node) && state?.state === 'leader')
+    .filter((moment) => main.includes(moment.node) && roleOf(moment) === 'leader')
     .toSorted((a, b) => b.state!.term - a.state!.term)
   const [leader] = leaders
   const common = { leader: leader?.node, term: leader?.state?.term, groups, voters: members, needed }

@@ -3,6 +3,7 @@ import { findingsOf } from './findings.ts'
 
 const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
 const queue = { ...idle, delayed: 0, failed: 0, paused: false }
+const saga = { ...idle, due: 0, stuck: 0, has_more_failed: false, has_more_unexpected: false }
 const group = { members: 1, processes: [], lag: 5, dead_letters: 0, is_lower_bound: false }
 
 test('failures come before backlogs, and work that is moving is no finding', () => {
@@ -17,8 +18,8 @@ test('failures come before backlogs, and work that is moving is no finding', () 
       { ...queue, name: 'mails', failed: 2, waiting: 3, oldest_wait_ms: 61_000 },
     ],
     sagas: [
-      { ...idle, name: 'dure-reserve', due: 0, stuck: 0, failed: 9, has_more_failed: false },
-      { ...idle, name: 'trip', due: 0, stuck: 4, failed: 3, has_more_failed: false },
+      { ...saga, name: 'dure-reserve', failed: 9, unexpected: 9 },
+      { ...saga, name: 'trip', stuck: 4, failed: 3, unexpected: 3 },
     ],
     topics: [{ name: 'orders', events: 5, is_external: false, groups }],
     schedules: [{ name: 'new', when: 'every 1000 ms', runs: [] }],
@@ -36,5 +37,16 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',
     'paused #/queues/held?state=waiting',
+  ])
+})
+
+test('runs that were compensated for a business error need no attention, unlike stuck runs and other failures', () => {
+  const sagas = [
+    { ...saga, name: 'order', stuck: 1, failed: 70, unexpected: 0 },
+    { ...saga, name: 'refund', failed: 70, unexpected: 2, has_more_unexpected: true },
+  ]
+  expect(findingsOf({ queues: [], sagas, topics: [], schedules: [], services: [] }, 0)).toMatchObject([
+    { what: 'failedRuns', name: 'refund', count: 2, isLowerBound: true },
+    { what: 'stuckRuns', name: 'order', count: 1 },
   ])
 })

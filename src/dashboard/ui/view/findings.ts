@@ -26,7 +26,7 @@ export interface Finding {
   readonly name: string
   readonly href: string
   readonly count: number
-  /** Whether retention may have shortened `count`. */
+  /** Whether the true count may be higher. */
   readonly isLowerBound?: boolean
   /** How long the oldest item has waited. Undefined for a failure. */
   readonly waitMs?: number
@@ -79,7 +79,7 @@ function ofQueue({ name, failed, waiting, paused, oldest_wait_ms }: QueueSummary
 }
 
 function ofSaga(saga: SagaCounts): Finding[] {
-  const { name, stuck, failed, due, oldest_wait_ms } = saga
+  const { name, stuck, unexpected, due, oldest_wait_ms } = saga
   const inState = (state: string): string => href(['sagas', name], { state })
   const common = { section: 'sagas', name } as const
   return [
@@ -87,8 +87,9 @@ function ofSaga(saga: SagaCounts): Finding[] {
     {
       ...common,
       what: 'failedRuns',
-      count: failed,
-      isLowerBound: saga.has_more_failed,
+      // A run that was compensated for a business error has ended as the application intends.
+      count: unexpected,
+      isLowerBound: saga.has_more_failed || saga.has_more_unexpected,
       href: inState('failed'),
     },
     { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },

@@ -24,6 +24,14 @@ export interface NodeHistory {
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
   readonly status: NodeUpdate['status']
+  /** The elections of the whole cluster, in order. */
+  readonly elections: readonly Election[]
+}
+
+/** The first time at which any node knew a leader of this term. */
+interface Election {
+  readonly at_ms: number
+  readonly term: number
 }
 
 /** One node at one moment. */
@@ -35,6 +43,8 @@ export interface NodeMoment {
   readonly ending: string | undefined
   /** The node's last known Raft state. */
   readonly state: StateChange | undefined
+  /** Whether a later term than that of `state` has a leader. */
+  readonly isSuperseded: boolean
   readonly statistics: SecondStatistics | undefined
 }
 
@@ -48,7 +58,7 @@ export function applyState(
   shown?: TimeRange,
 ): NodeHistory[] {
   const from = dashboardState.now_ms - KEPT_MS
-  return dashboardState.nodes
+  const merged = dashboardState.nodes
     .map((update) => {
       const known = histories.find(({ node }) => node === update.node)
       return {
@@ -60,6 +70,16 @@ export function applyState(
       }
     })
     .toSorted((a, b) => a.node - b.node)
+  const elections = electionsOf(merged.flatMap(({ states }) => states))
+  return merged.map((history) => ({ ...history, elections }))
+}
+
+function electionsOf(states: readonly StateChange[]): Election[] {
+  const elections: Election[] = []
+  for (const { at_ms, term, leader_id } of states.toSorted((a, b) => a.at_ms - b.at_ms)) {
+    if (leader_id !== null && term > (elections.at(-1)?.term ?? 0)) elections.push({ at_ms, term })
+  }
+  return elections
 }
 
 /**
@@ -103,32 +123,55 @@ export function entriesBehind(
   return Math.max(0, Math.max(...committed) - applied_index)
 }
 
+/**
+ * Returns the applied index of each running node, for one instant. Nodes sample at different instants, so a follower's
+ * sample may be ahead of the leader's. Each index is therefore capped at what the leader had applied by the time of
+ * the oldest sample.
+ */
+export function logPositions(histories: readonly NodeHistory[], atMs: number): Map<number, number> {
+  const running = momentsOf(histories, atMs).filter(({ life }) => life === 'running')
+  const samples = running.flatMap(({ node, statistics }) => (statistics ? [{ node, ...statistics }] : []))
+  const leader = running.find((moment) => roleOf(moment) === 'leader')
+  const seconds = histories.find(({ node }) => node === leader?.node)?.seconds ?? []
+  const oldestMs = Math.min(...samples.map(({ at_ms }) => at_ms))
+  const cap = leader?.statistics && seconds[Math.max(0, lastIndexAt(seconds, oldestMs))]!.applied_index
+  return new Map(
+    samples.map(({ node, applied_index }) => [node, Math.min(applied_index, cap ?? applied_index)]),
+  )
+}
+
 /** The state of each node that was known at `atMs`. */
 export const momentsOf = (histories: readonly NodeHistory[], atMs: number): NodeMoment[] =>
   histories
     .filter(({ lives: [first] }) => first !== undefined && first.at_ms <= atMs)
     .map((history) => momentOf(history, atMs))
 
-export function momentOf({ node, lives, states, seconds }: NodeHistory, atMs: number): NodeMoment {
+export function momentOf({ node, lives, states, seconds, elections }: NodeHistory, atMs: number): NodeMoment {
   const life = lives[lastIndexAt(lives, atMs)]
+  const state = states[lastIndexAt(states, atMs)]
   const statistics = seconds[lastIndexAt(seconds, atMs)]
   return {
     node,
     life: life?.life ?? 'starting',
     sinceMs: life?.at_ms ?? atMs,
     ending: life?.ending,
-    state: states[lastIndexAt(states, atMs)],
+    state,
+    isSuperseded: state !== undefined && state.term < (elections[lastIndexAt(elections, atMs)]?.term ?? 0),
     statistics:
       statistics !== undefined && atMs - statistics.at_ms < STATISTICS_HOLD_MS ? statistics : undefined,
   }
 }
 
-/** A node's role for labels and colors. `alone` is a running node that knows no leader. */
-export type Role = Exclude<ProcessState, 'running'> | StateChange['state'] | 'alone'
+/**
+ * A node's role for labels and colors. `alone` is a running node that knows no leader. `superseded` is a leader whose
+ * successor has been elected: it has not learned of that yet, or has stopped without reporting it.
+ */
+export type Role = Exclude<ProcessState, 'running'> | StateChange['state'] | 'alone' | 'superseded'
 
-export function roleOf({ life, state }: NodeMoment): Role {
+export function roleOf({ life, state, isSuperseded }: NodeMoment): Role {
   if (life !== 'running') return life
   if (state === undefined) return 'starting'
+  if (state.state === 'leader' && isSuperseded) return 'superseded'
   if (state.state !== 'follower') return state.state
   return state.leader_id === null ? 'alone' : 'follower'
 }
@@ -142,7 +185,7 @@ export interface Segment {
 }
 
 export function segmentsOf(history: NodeHistory, fromMs: number, toMs: number): Segment[] {
-  const changes = [...history.lives, ...history.states].map(({ at_ms }) => at_ms)
+  const changes = [...history.lives, ...history.states, ...history.elections].map(({ at_ms }) => at_ms)
   const first = history.lives[0]?.at_ms ?? toMs
   const begins = [...new Set([Math.max(fromMs, first), ...changes.filter((ms) => ms > fromMs && ms > first)])]
   const segments: Segment[] = []

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { entriesBehind, type NodeHistory, segmentsOf } from './histories.ts'
+import { entriesBehind, logPositions, type NodeHistory, segmentsOf } from './histories.ts'
 import { blockSeries, clockMarks, secondSeries, troubledTimes, valueAt, windowFor } from './series.ts'
 
 const SECOND = { failed: 0, p50_ms: 1, p99_ms: 2 }
@@ -12,6 +12,7 @@ function history(node: number, offset: number, lag = 0): NodeHistory {
     node,
     http: '',
     status: null,
+    elections: [],
     lives: [{ at_ms: 0, life: 'running' }],
     states: [
       {
@@ -71,6 +72,20 @@ test('the lag of a node is measured against what others had committed when it re
   const all = [history(1, 0), history(2, 400, 700)]
   expect(entriesBehind(all, all[1]!.seconds[5]!)).toBe(700)
   expect(entriesBehind(all, all[0]!.seconds[5]!)).toBe(0)
+})
+
+test('the log positions are of one instant, so a follower is never ahead of its leader', () => {
+  const all = [history(1, 300), history(2, 700), history(3, 100), history(4, 900, 3_000)]
+  for (let ms = 4_000; ms < 9_000; ms += 100) {
+    const [leader, ...followers] = logPositions(all, ms).values()
+    expect(ms - leader!).toBeLessThan(2_000)
+    // The last node really lags, and shows its own sample.
+    expect(followers).toEqual([
+      leader,
+      leader,
+      all[3]!.seconds.findLast(({ at_ms }) => at_ms <= ms)!.applied_index,
+    ])
+  }
 })
 
 test('a value stands for a while, and not for ever', () => {

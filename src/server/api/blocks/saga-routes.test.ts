@@ -279,6 +279,41 @@ test('a run whose step is being retried is marked, and counted once as stuck', a
   ])
 })
 
+test('a failure is unexpected unless `undoOn` lists its error', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  class SoldOut extends Error {}
+  const policies = {
+    listed: { undoOn: [SoldOut] },
+    mixed: { undoOn: [SoldOut], onError: () => 'undo' as const },
+    plain: {},
+  }
+  for (const [name, options] of Object.entries(policies)) {
+    const saga = dure.saga(
+      name,
+      (steps, isBug: boolean) =>
+        steps.step('reserve', () => Promise.reject(isBug ? new TypeError('bug') : new SoldOut()), {
+          attempts: 1,
+        }),
+      options,
+    )
+    await saga.work({ onTrouble() {} })
+    for (let i = 0; i < 22; i++) {
+      await saga.start(i === 20, { id: `r-${i}` })
+      await dure.advance(1_000)
+    }
+  }
+  expect((await call('GET /v1/sagas')).body.items).toMatchObject([
+    { name: 'listed', stuck: 1, failed: 21, unexpected: 0, has_more_unexpected: true },
+    { name: 'mixed', stuck: 0, failed: 22, unexpected: 1, has_more_unexpected: true },
+    { name: 'plain', stuck: 0, failed: 22, unexpected: 22, has_more_unexpected: false },
+  ])
+  expect((await call('GET /v1/sagas/mixed/failures?unexpected=true')).body.items).toMatchObject([
+    { id: 'r-20' },
+  ])
+  expect((await call('GET /v1/sagas/mixed/failures')).body.items).toHaveLength(22)
+})
+
 test('the count of recent failures says when retention may have shortened it', async () => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   for (const [name, keepMs] of [

@@ -10,6 +10,7 @@ import {
   recentFailures,
   type SagaSummary,
   sagaNames,
+  unexpectedFailures,
 } from '../../../blocks/saga/inspect.ts'
 import type { Saga } from '../../../blocks/saga/saga.ts'
 import { assert } from '../../../foundation/assert.ts'
@@ -76,6 +77,15 @@ const sagaCounts = z.object({
   has_more_failed: z
     .boolean()
     .meta({ description: 'True if runs are kept for less than 24 hours, so that `failed` may omit some.' }),
+  unexpected: z.int().meta({
+    description:
+      'The runs in `failed` whose error is not listed in `undoOn`. If none of the latest 20 has a listed error, all count.',
+  }),
+  has_more_unexpected: z
+    .boolean()
+    .meta({
+      description: 'True if `unexpected` may omit some, because only the latest 20 failures are read.',
+    }),
   oldest_wait_ms: z.number(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
@@ -182,13 +192,21 @@ const NO_RUNS = { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
 
 const summaryBodyOf = ({ errorDetails: _, cursor: __, ...run }: SagaSummary): RunSummary => snakeCased(run)
 
-function readFailures(dure: Dure, saga: string, limit: number, call: CallOptions): Promise<SagaSummary[]> {
-  const context = contextOf(dure)
-  return recentFailures(context, saga, {
-    sinceMs: context.runtime.clock.wallMs() - RECENT_MS,
-    limit,
-    ...call,
-  })
+const recently = (dure: Dure, call: CallOptions): CallOptions & { readonly sinceMs: number } => ({
+  ...call,
+  sinceMs: contextOf(dure).runtime.clock.wallMs() - RECENT_MS,
+})
+
+async function countUnexpected(
+  dure: Dure,
+  saga: string,
+  failed: number,
+  call: CallOptions,
+): Promise<Pick<SagaCounts, 'unexpected' | 'has_more_unexpected'>> {
+  if (failed === 0) return { unexpected: 0, has_more_unexpected: false }
+  const { runs, expected } = await unexpectedFailures(contextOf(dure), saga, recently(dure, call))
+  if (expected === 0) return { unexpected: failed, has_more_unexpected: false }
+  return { unexpected: runs.length, has_more_unexpected: failed > runs.length + expected }
 }
 
 export const sagaRoutes: readonly Route[] = [
@@ -210,14 +228,15 @@ export const sagaRoutes: readonly Route[] = [
       if (only.length === 0) return { items: [], next }
       const context = contextOf(dure)
       const open = await countOpenSagas(context, call, only)
-      const sinceMs = context.runtime.clock.wallMs() - RECENT_MS
       const items: SagaCounts[] = []
       for (const name of only) {
+        const failed = await countFailures(context, name, recently(dure, call))
         items.push({
           name,
           ...snakeCased(open.get(name) ?? NO_RUNS),
-          failed: await countFailures(context, name, { ...call, sinceMs }),
+          failed,
           has_more_failed: await forgetsWithin(context, name, RECENT_MS, call),
+          ...(await countUnexpected(dure, name, failed, call)),
           is_lower_bound: false,
         })
       }
@@ -267,11 +286,20 @@ export const sagaRoutes: readonly Route[] = [
     summary: 'Lists the runs that were compensated after an error in the last 24 hours, latest first.',
     access: 'read',
     params: sagaParams,
-    query: pageQuery.pick({ limit: true }),
-    response: runPage.pick({ items: true }),
-    handle: async ({ dure, params, query, call }) => ({
-      items: (await readFailures(dure, params.saga, query.limit, call)).map(summaryBodyOf),
+    query: pageQuery.pick({ limit: true }).extend({
+      unexpected: queryChoice
+        .optional()
+        .meta({ description: 'Only those of the latest 20 whose error is not listed in `undoOn`.' }),
     }),
+    response: runPage.pick({ items: true }),
+    async handle({ dure, params: { saga }, query: { limit, unexpected }, call }) {
+      const [context, options] = [contextOf(dure), recently(dure, call)]
+      const runs =
+        unexpected === 'true'
+          ? (await unexpectedFailures(context, saga, options)).runs.slice(0, limit)
+          : await recentFailures(context, saga, { ...options, limit })
+      return { items: runs.map(summaryBodyOf) }
+    },
   }),
   route({
     operationId: 'getSagaRun',

@@ -71,6 +71,7 @@ const styles: Readonly<
   follower: { color: 'good', strength: 0.25 },
   candidate: { color: 'unknown', strength: 1 },
   alone: { color: 'unknown', strength: 0.55 },
+  superseded: { color: 'unknown', strength: 0.55 },
   starting: { color: 'fault', strength: 0.4 },
   paused: { color: 'fault', strength: 0.4 },
   dead: { color: 'fault', strength: 0.4 },

@@ -1,14 +1,15 @@
 import { formatCount } from '../../common/scale.ts'
-import { entriesBehind, type NodeMoment, roleOf } from '../../view/histories.ts'
+import { entriesBehind, logPositions, type NodeMoment, roleOf } from '../../view/histories.ts'
 import { messages } from '../language.tsx'
 import { ActionButton } from '../shell/commands.tsx'
-import { dashboardState, histories, moments } from '../state.ts'
+import { dashboardState, histories, moments, shownAt } from '../state.ts'
 import { labelOf } from './ring.tsx'
 
 /** One row per node, with its actions. */
 export function NodesTable() {
   const all = moments.value
   const hasButtons = dashboardState.value?.commands != null
+  const positions = logPositions(histories.value, shownAt.value)
   const names = messages.value.nodes
   return (
     <table class="nodes">
@@ -40,7 +41,12 @@ export function NodesTable() {
       </thead>
       <tbody>
         {all.map((moment) => (
-          <Row key={moment.node} moment={moment} hasButtons={hasButtons} />
+          <Row
+            key={moment.node}
+            moment={moment}
+            position={positions.get(moment.node)}
+            hasButtons={hasButtons}
+          />
         ))}
       </tbody>
     </table>
@@ -49,10 +55,11 @@ export function NodesTable() {
 
 interface RowProps {
   readonly moment: NodeMoment
+  readonly position: number | undefined
   readonly hasButtons: boolean
 }
 
-function Row({ moment, hasButtons }: RowProps) {
+function Row({ moment, position, hasButtons }: RowProps) {
   const { node, life, state, statistics, ending } = moment
   const isUp = life === 'running'
   const known = isUp ? statistics : undefined
@@ -66,7 +73,7 @@ function Row({ moment, hasButtons }: RowProps) {
         <span class={`role ${roleOf(moment)}`}>{labelOf(moment)}</span>
       </td>
       <td class="number">{isUp && state !== undefined ? state.term : '–'}</td>
-      <td class="number">{known === undefined ? '–' : formatCount(known.applied_index)}</td>
+      <td class="number">{position === undefined ? '–' : formatCount(position)}</td>
       <td class="number">{known === undefined ? '–' : formatCount(entriesBehind(histories.value, known))}</td>
       <td class="number">{known === undefined ? '–' : formatCount(known.requests)}</td>
       <td class="unreached">

@@ -63,7 +63,7 @@ export function OverviewSection() {
               <Text of={topicText.value.someExternal} />
             </p>
           )}
-          {blocks.sagas.some((saga) => saga.has_more_failed) && (
+          {blocks.sagas.some((saga) => saga.has_more_failed && saga.unexpected > 0) && (
             <p class="footnote">{sagaText.value.retainedFailures}</p>
           )}
           {isPartial && <p class="quiet">{text.value.isPartial}</p>}
@@ -200,7 +200,8 @@ interface LatestRunsProps {
 /** The first runs of a finding, with their errors. A viewer may not read them, and sees only the count. */
 function LatestRuns({ saga, state, count }: LatestRunsProps) {
   const [path, query] = runsRequest(saga, { state })
-  const { found } = useApi<Page<RunSummary>>(path, { ...query, limit: '3' }, INTERVAL_MS)
+  const only: Record<string, string> = state === 'failed' ? { unexpected: 'true' } : {}
+  const { found } = useApi<Page<RunSummary>>(path, { ...query, ...only, limit: '3' }, INTERVAL_MS)
   return found?.items.slice(0, count).map((run) => (
     <a key={run.id} class="run" href={runHref(run)}>
       <b>{run.id}</b>{' '}

@@ -62,11 +62,11 @@ function SagaList() {
           {
             title: text.recentlyFailed,
             kind: 'number',
-            cell: ({ name, failed, has_more_failed }) => (
+            cell: ({ name, failed, has_more_failed, unexpected }) => (
               <Count
                 of={failed}
                 isLowerBound={has_more_failed}
-                isBad
+                isBad={unexpected > 0}
                 href={href(['sagas', name], { state: 'failed' })}
               />
             ),

@@ -30,6 +30,7 @@ const roles: Readonly<Record<Role | 'learner', string>> = {
   candidate: 'candidate',
   learner: 'learner',
   alone: 'no leader',
+  superseded: 'old leader',
   dead: 'stopped',
   paused: 'paused',
   silent: 'no answer',

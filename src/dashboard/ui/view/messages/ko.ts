@@ -26,6 +26,7 @@ const roles: Readonly<Record<Role | 'learner', string>> = {
   candidate: '후보',
   learner: '러너',
   alone: '리더 없음',
+  superseded: '이전 리더',
   dead: '멈춤',
   paused: '일시 정지',
   silent: '응답 없음',

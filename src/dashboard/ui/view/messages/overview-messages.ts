@@ -7,7 +7,7 @@ export const overviewMessages = sectionMessages(
   {
     runningJobs: 'Running jobs',
     attention: 'Needs attention',
-    allWell: 'Nothing has failed or is stuck, and nothing has waited for more than a minute.',
+    allWell: 'Nothing is stuck or has failed unexpectedly, and nothing has waited for more than a minute.',
     nothingYet: 'There are no queues, topics or sagas yet. `dure.queue(name).add(data)` adds a first job.',
     isPartial:
       'This store has more than one page of queues, topics, sagas or services. The overview covers the first page of each.',
@@ -30,7 +30,7 @@ export const overviewMessages = sectionMessages(
   {
     runningJobs: '실행 중인 작업',
     attention: '확인이 필요한 것',
-    allWell: '실패하거나 막힌 것이 없고, 1분 넘게 기다린 것도 없습니다.',
+    allWell: '예기치 않게 실패하거나 막힌 것이 없고, 1분 넘게 기다린 것도 없습니다.',
     nothingYet: '아직 큐, 토픽, 사가가 없습니다. `dure.queue(name).add(data)`로 첫 작업을 넣습니다.',
     isPartial: '큐, 토픽, 사가 또는 서비스가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
     more: (count) => `${count}개 더 보기`,
