@@ -3,7 +3,6 @@ import type { Names } from '../../foundation/check-names.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { isInternalSaga } from '../../foundation/internal-sagas.ts'
 import { described } from '../../foundation/text/described.ts'
-import { countRange } from '../../ports/key-value/count-rows.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -23,8 +22,9 @@ import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { type StepState, stepStateOf } from './step-state.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
-import { type FoundRun, newestRuns, runsById, usesIndex } from './storage/find-runs.ts'
-import { entryKey, isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
+import { countFailures, type FailureQuery, findFailures, forgetsWithin } from './storage/find-failures.ts'
+import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
+import { isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './storage/run-index.ts'
 import { parseQueueName } from './storage/saga-queues.ts'
 import {
   awaitsRepair,
@@ -184,31 +184,15 @@ async function* candidates(
     }
 }
 
+export { countFailures, forgetsWithin }
+
 /** Returns the runs that failed and were compensated, latest end first. Cancelled runs are left out. */
 export async function recentFailures(
   context: BlockContext,
   saga: string,
-  { sinceMs, limit, ...call }: ReadOptions & { readonly sinceMs: number; readonly limit: number },
+  query: FailureQuery & { readonly limit: number },
 ): Promise<SagaSummary[]> {
-  const failures: SagaSummary[] = []
-  for await (const found of newestRuns(context, { saga, lists: ['failed'], limit, call })) {
-    if (found.run.endedAt! < sinceMs) break
-    if (failures.push(summaryOf(context, found)) === limit) break
-  }
-  return failures
-}
-
-/** Counts the runs that `recentFailures` lists. */
-export async function countFailures(
-  context: BlockContext,
-  saga: string,
-  { sinceMs, ...call }: ReadOptions & { readonly sinceMs: number },
-): Promise<number> {
-  const limit = Number.POSITIVE_INFINITY
-  if (!(await usesIndex(context, { saga, lists: ['failed'], limit, call })))
-    return (await recentFailures(context, saga, { ...call, sinceMs, limit })).length
-  const from = entryKey(saga, undefined, 'failed', positionOf(Math.max(0, sinceMs), ''))
-  return countRange(context.store, { ...prefixRange(entryKey(saga, undefined, 'failed')), from }, call)
+  return (await findFailures(context, saga, query)).map((found) => summaryOf(context, found))
 }
 
 /**
@@ -224,33 +208,13 @@ const CLASSIFIED_FAILURES_MAX = 20
 export async function unexpectedFailures(
   context: BlockContext,
   saga: string,
-  { sinceMs, ...call }: ReadOptions & { readonly sinceMs: number },
+  query: FailureQuery,
 ): Promise<{ readonly runs: SagaSummary[]; readonly expected: number }> {
-  const limit = CLASSIFIED_FAILURES_MAX
-  const runs: SagaSummary[] = []
-  let expected = 0
-  for await (const found of newestRuns(context, { saga, lists: ['failed'], limit, call })) {
-    if (found.run.endedAt! < sinceMs) break
-    if (found.run.listedAs === undefined) runs.push(summaryOf(context, found))
-    else expected++
-    if (runs.length + expected === limit) break
-  }
-  return { runs, expected }
-}
-
-/** Whether a saga's ended runs are removed before `spanMs` has passed. Only its runs record its `keepMs`. */
-export async function forgetsWithin(
-  context: BlockContext,
-  saga: string,
-  spanMs: number,
-  call: ReadOptions,
-): Promise<boolean> {
-  for (const list of ['failed', 'done'] as const)
-    for await (const { run } of newestRuns(context, { saga, lists: [list], limit: 1, call })) {
-      // A child is kept for as long as its parent.
-      return run.parent === undefined && run.dueAt! - run.endedAt! < spanMs
-    }
-  return false
+  const latest = await findFailures(context, saga, { ...query, limit: CLASSIFIED_FAILURES_MAX })
+  const runs = latest
+    .filter(({ run }) => run.listedAs === undefined)
+    .map((found) => summaryOf(context, found))
+  return { runs, expected: latest.length - runs.length }
 }
 
 const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
