@@ -90,7 +90,7 @@ export function playgroundCases(open: OpenFigure): void {
     await press(figure, 'Rewind to the start')
     await press(figure, 'Next step')
     await figure.locator('[aria-current=step]').press('ArrowDown')
-    expect(await sentenceOf(figure)).toContain('granted the pre-vote')
+    expect(await sentenceOf(figure)).toContain('asks for pre-votes')
 
     await press(figure, 'PBFT')
     await press(nodeOf(figure, 1), 'Lie')

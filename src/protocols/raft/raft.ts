@@ -219,6 +219,11 @@ export class Raft {
     return logIndex(this.#core.role === 'leader' ? (this.#tracker.get(member)?.match ?? 0) : 0)
   }
 
+  /** @internal When the election timer runs out. The `deadline` effect does not report that it was postponed. */
+  protected get electionDeadlineMs(): number {
+    return this.#election.deadlineMs
+  }
+
   /** @internal Undefined unless this node leads that follower. */
   protected pathTo(follower: NodeId): PathState | undefined {
     const progress = this.#core.role === 'leader' ? this.#tracker.get(follower) : undefined

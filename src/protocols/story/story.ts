@@ -28,7 +28,10 @@ export interface StoryNode {
 export interface StoryStep {
   readonly atMs: number
   readonly said: Words
+  /** The messages that are sent in this step, unless they are already known to be lost. */
   readonly messages: readonly (readonly [from: NodeId, to: NodeId])[]
+  /** The messages whose loss becomes certain in this step. */
+  readonly lost: readonly (readonly [from: NodeId, to: NodeId])[]
   /** The nodes at which something happens locally in this step, other than sending or receiving a message. */
   readonly at: readonly NodeId[]
   readonly leader: NodeId | null

@@ -1,12 +1,11 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ProtocolName } from '../../../../src/protocols/story/protocol-names.ts'
-import { faultsOf, type StoryFault } from '../../../../src/protocols/story/story.ts'
 import type { FigureProps } from '../common/language.ts'
 import { InvalidLink, readLink, writeLink } from './link.ts'
 import { Network } from './network.tsx'
 import { NodePanel } from './node-panel.tsx'
-import { isPreset, presetOf, type Scenario } from './scenario.ts'
+import { isPreset, isStory, type Preset, presetOf, presetsOf, type Scenario } from './scenario.ts'
 import { type Labels, labelsIn, presetLabel, protocolLabels } from './text.ts'
 import { Events, Timeline } from './timeline.tsx'
 import { usePlayer } from './use-player.ts'
@@ -60,7 +59,7 @@ export function Figure({ language }: FigureProps): VNode {
               key={name}
               class="figure-button"
               aria-pressed={name === protocol}
-              onClick={() => load(presetOf(name, faultsOf(name).includes(preset) ? preset : 'leader-dies'))}
+              onClick={() => load(presetOf(name, presetsOf(name).includes(preset) ? preset : 'leader-dies'))}
             >
               {protocolLabels[name]}
             </button>
@@ -71,9 +70,9 @@ export function Figure({ language }: FigureProps): VNode {
           <select
             class="figure-field"
             value={isPreset(scenario) ? preset : 'own'}
-            onChange={({ currentTarget }) => load(presetOf(protocol, currentTarget.value as StoryFault))}
+            onChange={({ currentTarget }) => load(presetOf(protocol, currentTarget.value as Preset))}
           >
-            {faultsOf(protocol).map((name) => (
+            {presetsOf(protocol).map((name) => (
               <option key={name} value={name}>
                 {presetLabel(protocol, name)[language]}
               </option>
@@ -105,7 +104,7 @@ export function Figure({ language }: FigureProps): VNode {
         <span class="figure-note" aria-live="polite">
           {copied?.link === link && copied.notice}
         </span>
-        {isPreset(scenario) && (
+        {isPreset(scenario) && isStory(preset) && (
           <span class="figure-note pg-command pg-end">
             npx dure simulate <span class="cli-flag">--protocol {protocol}</span>{' '}
             <span class="cli-flag">--show {preset}</span>

@@ -3,7 +3,6 @@ import type { NodeId } from '../../../../src/foundation/ids.ts'
 import { startCluster } from '../../../../src/proof/simulation/agreement/stories/catalogue.ts'
 import type { StoryAction } from '../../../../src/proof/simulation/agreement/stories/story-cluster.ts'
 import { protocolNames } from '../../../../src/protocols/story/protocol-names.ts'
-import { faultsOf } from '../../../../src/protocols/story/story.ts'
 import {
   ACTIONS_MAX,
   allowsLiars,
@@ -12,6 +11,7 @@ import {
   isValue,
   LIARS_MAX,
   presetOf,
+  presetsOf,
   type Scenario,
   scriptOf,
   type TimedAction,
@@ -32,15 +32,29 @@ export function writeLink({ protocol, preset, liars, kept, actions }: Scenario, 
   return `?${query}`
 }
 
-const argumentOf = (action: StoryAction): string | number =>
-  action.type === 'propose' ? action.value : action.type === 'partition' ? action.apart.join('') : action.node
+function argumentOf(action: StoryAction): string | number {
+  switch (action.type) {
+    case 'propose':
+      return action.value
+    case 'send':
+      return `${action.node}${action.value}`
+    case 'partition':
+      return action.apart.join('')
+    case 'drop':
+      return action.message
+    case 'crash':
+    case 'restart':
+    case 'timeout':
+      return action.node
+  }
+}
 
 /** Throws `InvalidLink`. An empty query is the default run. */
 export function readLink(search: string): { scenario: Scenario; step: number } {
   const query = new URLSearchParams(search)
   const protocol = protocolNames.find((name) => name === (query.get('protocol') ?? 'raft'))
   check(protocol !== undefined, 'protocol')
-  const preset = faultsOf(protocol).find((name) => name === (query.get('preset') ?? 'leader-dies'))
+  const preset = presetsOf(protocol).find((name) => name === (query.get('preset') ?? 'leader-dies'))
   check(preset !== undefined, 'preset')
   const { nodes } = startCluster(protocol, {})
   const story = presetOf(protocol, preset)
@@ -67,6 +81,16 @@ function readAction(text: string, { protocol, liars }: Scenario, nodes: readonly
   if (type === 'propose') {
     check(hasLog(protocol) && isValue(argument), 'do')
     return { atUs, action: { type, value: argument } }
+  }
+  if (type === 'drop') return { atUs, action: { type, message: readNumber(argument, 'do') } }
+  if (type === 'send' || type === 'timeout') {
+    const [node] = readNodes(argument.slice(0, 1), nodes, 'do')
+    const value = argument.slice(1)
+    check(
+      protocol === 'raft' && node !== undefined && (type === 'send' ? isValue(value) : value === ''),
+      'do',
+    )
+    return { atUs, action: type === 'send' ? { type, node, value } : { type, node } }
   }
   const named = readNodes(argument, nodes, 'do')
   if (type === 'partition') return { atUs, action: { type, apart: named } }

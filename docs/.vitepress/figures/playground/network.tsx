@@ -1,9 +1,9 @@
 import type { VNode } from 'preact'
 import { arrowBetween } from '../../../../src/dashboard/ui/view/story-layout.ts'
 import type { NodeId } from '../../../../src/foundation/ids.ts'
+import type { Route } from '../../../../src/proof/simulation/agreement/stories/traffic.ts'
 import type { Frame } from './record-run.ts'
 import type { Labels } from './text.ts'
-import type { Route } from './traffic.ts'
 
 const RING_RADIUS = 104
 const NODE_RADIUS = 21
@@ -77,7 +77,7 @@ export function Network({ frame, step, labels }: { frame: Frame; step: number; l
         {frame.apart.length > 0 && <path class="pg-divider" d={`M${dividerX} -136V136`} />}
         {/* A new key restarts the animations. */}
         <g key={step}>
-          {frame.lost.map((route, i) => (
+          {frame.lost.map(({ route }, i) => (
             <g key={`lost ${i}`} class="pg-lost">
               <path d={line(route, lostAt(route))} stroke-dasharray="3 4" />
               <path

@@ -1,19 +1,25 @@
 // Simulates a whole scenario at once. Playing, stepping and rewinding then only choose among its frames.
 import type { NodeId } from '../../../../src/foundation/ids.ts'
 import { AgreedLog } from '../../../../src/proof/simulation/agreement/agreed-log.ts'
+import type { RaftSaved } from '../../../../src/proof/simulation/agreement/raft-nodes.ts'
 import { startCluster } from '../../../../src/proof/simulation/agreement/stories/catalogue.ts'
 import { nameNodes } from '../../../../src/proof/simulation/agreement/stories/node-names.ts'
 import type {
   StoryAction,
   StoryCluster,
+  StoryObserver,
 } from '../../../../src/proof/simulation/agreement/stories/story-cluster.ts'
-import { SAME_MOMENT_MS } from '../../../../src/proof/simulation/agreement/stories/story-recorder.ts'
-import type { StoryStep, Words } from '../../../../src/protocols/story/story.ts'
+import type { RecordedStep } from '../../../../src/proof/simulation/agreement/stories/story-recorder.ts'
+import {
+  type Envelope,
+  MESSAGE_MS,
+  type Route,
+} from '../../../../src/proof/simulation/agreement/stories/traffic.ts'
+import type { Words } from '../../../../src/protocols/story/story.ts'
 import { SimulationError } from '../../../../src/runtime/simulated/simulation-error.ts'
 import { type NodeState, type NodeView, viewOf } from './node-view.ts'
 import { hasLog, type Scenario, scriptOf } from './scenario.ts'
-import { nameNoOps, sentences } from './text.ts'
-import { type Flight, type Route, Traffic } from './traffic.ts'
+import { sentences } from './text.ts'
 
 /** After the reader's last action, the run continues long enough for an election, and longer while a node waits. */
 const ELECTION_MS = 1_000
@@ -22,6 +28,12 @@ const WAIT_MS_MAX = 4_000
 export interface Verdict {
   readonly tone: 'open' | 'good' | 'warn' | 'bad'
   readonly said: Words
+}
+
+export interface Flight extends Pick<Envelope, 'id' | 'route' | 'message'> {
+  readonly name: Words
+  /** From 0 when the message is sent to 1 when it is due. */
+  readonly progress: number
 }
 
 /** One sentence of the narration, and the cluster just after it. */
@@ -35,8 +47,10 @@ export interface Frame {
   readonly apart: readonly NodeId[]
   /** The nodes and the messages that the sentence describes. */
   readonly at: readonly NodeId[]
+  readonly sent: readonly Envelope[]
+  readonly lost: readonly Envelope[]
+  /** The messages whose arrival has caused what happened at the nodes `at`. */
   readonly delivered: readonly Route[]
-  readonly lost: readonly Route[]
   readonly inFlight: readonly Flight[]
   readonly verdict: Verdict
 }
@@ -49,12 +63,15 @@ interface Snapshot {
   readonly isAgreed: boolean
 }
 
-export const recordRun = (scenario: Scenario): readonly Frame[] => new RunRecorder(scenario).record()
+/** Lets a test compare the narration with the messages that the nodes really sent and received. */
+type Wiretap = Pick<StoryObserver, 'onSent' | 'onReceived'>
+
+export const recordRun = (scenario: Scenario, wiretap: Wiretap = {}): readonly Frame[] =>
+  new RunRecorder(scenario, wiretap).record()
 
 class RunRecorder {
   readonly #scenario: Scenario
   readonly #cluster: StoryCluster
-  readonly #traffic = new Traffic()
   readonly #decidable: Set<string>
   readonly #checker: AgreedLog
   readonly #performed: StoryAction[] = []
@@ -63,15 +80,15 @@ class RunRecorder {
   #snapshots: Snapshot[] = []
   #narrated = 0
 
-  constructor(scenario: Scenario) {
+  constructor(scenario: Scenario, wiretap: Wiretap) {
     this.#scenario = scenario
     this.#decidable = new Set(hasLog(scenario.protocol) ? [''] : ['committed', 'aborted'])
     this.#checker = new AgreedLog(this.#decidable)
     this.#cluster = startCluster(scenario.protocol, {
       liars: scenario.liars,
+      followersLie: true,
       observer: {
-        onSent: (from, to) => this.#traffic.sent([from, to], world.nowUs),
-        onReceived: (from, to) => this.#traffic.received([from, to], world.nowUs),
+        ...wiretap,
         onDecided: (node, place, value) => this.#checker.tell(place, { node, value, atMs: world.nowMs }),
       },
     })
@@ -91,15 +108,15 @@ class RunRecorder {
       verdict = { tone: 'bad', said: sentences.failed(String(error.cause)) }
     }
     this.#narrate()
-    return [...this.#frames, { ...this.#frame({ said: sentences.ended }), verdict }]
+    return [...this.#frames, { ...this.#frame(sentences.ended), verdict }]
   }
 
   #play(): void {
     const { protocol, kept, actions } = this.#scenario
-    const { world, recorder } = this.#cluster
+    const { world } = this.#cluster
     const script = scriptOf(this.#scenario)
     this.#runTo(0)
-    this.#frames.push(this.#frame({ said: hasLog(protocol) ? sentences.started : sentences.began }))
+    this.#frames.push(this.#frame(hasLog(protocol) ? sentences.started : sentences.began))
     for (const { atUs, action } of script.actions.slice(0, kept)) {
       this.#narrateUntil(atUs)
       this.#perform(action)
@@ -114,7 +131,6 @@ class RunRecorder {
     if (first === undefined) return
     for (const { atUs, action } of actions) {
       this.#narrateUntil(atUs)
-      recorder.allowRepeats()
       this.#perform(action)
     }
     world.run({ untilMs: world.nowMs + ELECTION_MS })
@@ -123,6 +139,7 @@ class RunRecorder {
 
   #narrateUntil(atUs: number): void {
     this.#runTo(atUs)
+    this.#cluster.recorder.settle()
     this.#narrate()
   }
 
@@ -134,39 +151,30 @@ class RunRecorder {
   }
 
   #perform(action: StoryAction): void {
-    if (action.type === 'propose') this.#decidable.add(action.value)
+    if ('value' in action) this.#decidable.add(action.value)
     if (action.type === 'restart') this.#checker.restarted(action.node)
     this.#cluster.perform(action)
     this.#performed.push(action)
-    const steps = action.type === 'propose' ? [{ said: sentences.proposed(action.value) }] : this.#newSteps()
     // A node restarts in the next event.
     if (action.type === 'restart') this.#runTo(this.#cluster.world.nowUs)
     this.#snapshots = [this.#snapshot()]
-    for (const step of steps) this.#frames.push(this.#frame(step))
+    if (action.type === 'propose') this.#frames.push(this.#frame(sentences.proposed(action.value)))
+    this.#narrate()
   }
 
-  #newSteps(): readonly StoryStep[] {
+  /** Adds a frame for each new step, with the state after the last event of its instant. */
+  #narrate(): void {
     const steps = this.#cluster.recorder.steps().slice(this.#narrated)
     this.#narrated += steps.length
-    return steps
+    for (const recorded of steps) this.#frames.push(this.#frameOf(recorded))
   }
 
-  /** Adds a frame for each new step, with the state after the last event that the step can include. */
-  #narrate(): void {
-    for (const step of this.#newSteps()) {
-      const snapshot = this.#snapshots.findLast(
-        ({ atUs }) => Math.round(atUs / 1_000) <= step.atMs + SAME_MOMENT_MS,
-      )
-      const frame = this.#frame(step, snapshot!)
-      const period = [frame.atUs - SAME_MOMENT_MS * 1_000, frame.atUs] as const
-      // A decision is shown with the messages that caused it.
-      const causes = this.#traffic.due('delivered', ...period).filter(([, to]) => step.at.includes(to))
-      this.#frames.push({
-        ...frame,
-        delivered: [...step.messages, ...causes],
-        lost: this.#traffic.due('lost', ...period),
-      })
-    }
+  #frameOf({ step: { said, at }, atUs, sent, lost }: RecordedStep): Frame {
+    const snapshot = this.#snapshots.findLast((each) => Math.round(each.atUs) <= atUs)!
+    const delivered = this.#cluster.recorder.traffic.all
+      .filter(({ dueUs, loss, route }) => dueUs === atUs && loss === undefined && at.includes(route[1]))
+      .map(({ route }) => route)
+    return { ...this.#frame(said, snapshot, atUs), at, sent, lost, delivered }
   }
 
   #snapshot(): Snapshot {
@@ -178,36 +186,71 @@ class RunRecorder {
         isRunning: world.member(node)!.isRunning,
         ...this.#cluster.stateOf(node),
       })),
-      sent: this.#traffic.count,
+      sent: this.#cluster.recorder.traffic.all.length,
       isAgreed: this.#checker.disagreement === undefined,
     }
   }
 
-  #frame(step: Partial<StoryStep> & Pick<StoryStep, 'said'>, snapshot: Snapshot = this.#snapshot()): Frame {
-    const { said, at = [] } = step
-    const { atUs, nodes, sent, isAgreed } = snapshot
+  #frame(
+    said: Words,
+    snapshot: Snapshot = this.#snapshot(),
+    atUs: number = Math.round(snapshot.atUs),
+  ): Frame {
     return {
       atUs,
-      said: nameNoOps(said),
+      said,
       performed: this.#performed.length,
-      proposed: this.#performed.flatMap((action) => (action.type === 'propose' ? action.value : [])),
-      nodes: nodes.map((state) => viewOf(this.#scenario, state)),
+      proposed: this.#performed.flatMap((action) => ('value' in action ? action.value : [])),
+      nodes: snapshot.nodes.map((state) => viewOf(this.#scenario, state, (atUs - snapshot.atUs) / 1_000)),
       apart: this.#performed.findLast((action) => action.type === 'partition')?.apart ?? [],
-      at,
-      delivered: [],
+      at: [],
+      sent: [],
       lost: [],
-      inFlight: this.#traffic.inFlight(sent, atUs),
-      verdict: isAgreed ? { tone: 'open', said: sentences.agreedSoFar } : this.#verdict(false),
+      delivered: [],
+      inFlight: this.#inFlight(snapshot.sent, atUs),
+      verdict: snapshot.isAgreed ? { tone: 'open', said: sentences.agreedSoFar } : this.#verdict(false),
     }
   }
 
-  /** The honest nodes that lack a proposed value, or a no-op that another node has decided. */
+  /** Those of the first `count` messages that are neither due nor lost yet. */
+  #inFlight(count: number, atUs: number): Flight[] {
+    const { recorder, narration } = this.#cluster
+    return recorder.traffic.all
+      .filter(({ id, dueUs, loss }) => id < count && dueUs > atUs && (loss === undefined || loss.atUs > atUs))
+      .map(({ id, route, message, dueUs }) => {
+        const progress = 1 - (dueUs - atUs) / (MESSAGE_MS * 1_000)
+        return { id, route, message, name: narration.name(message), progress }
+      })
+  }
+
+  /** The honest nodes that lack a proposed value, or an entry that another node has decided, or that hold an uncommitted one. */
   #behind(): readonly NodeId[] {
     const { nodes, liars } = this.#cluster
     const waiting = this.#cluster.waiting()
     if (!hasLog(this.#scenario.protocol)) return waiting
     return nodes.filter(
-      (node) => waiting.includes(node) || !(liars.includes(node) || this.#checker.isComplete(node)),
+      (node) =>
+        waiting.includes(node) ||
+        this.#hasUncommitted(node) ||
+        !(liars.includes(node) || this.#checker.isComplete(node)),
+    )
+  }
+
+  #hasUncommitted(node: NodeId): boolean {
+    const { saved, decided } = this.#cluster.stateOf(node)
+    return (
+      this.#scenario.protocol === 'raft' &&
+      ((saved as RaftSaved | undefined)?.entries.length ?? 0) > decided.length
+    )
+  }
+
+  /** The values that a client sent to one node, and that no node has. */
+  #lostValues(): string[] {
+    const kept = this.#frame(sentences.ended).nodes.flatMap(({ entries }) =>
+      entries.map(({ value }) => value),
+    )
+    return this.#performed.flatMap((action) =>
+      action.type === 'send' && !kept.includes(action.value) ? action.value : [],
     )
   }
 
@@ -215,8 +258,11 @@ class RunRecorder {
   #finalVerdict(): Verdict {
     if (this.#checker.disagreement !== undefined) return this.#verdict(false)
     const behind = this.#behind()
-    if (behind.length === 0) return this.#verdict(this.#cluster.isAgreed())
-    return { tone: 'warn', said: sentences.waiting(nameNodes(behind, this.#cluster, [])) }
+    if (behind.length > 0)
+      return { tone: 'warn', said: sentences.waiting(nameNodes(behind, this.#cluster, [])) }
+    const { tone, said } = this.#verdict(this.#cluster.isAgreed())
+    const lost = this.#lostValues()
+    return { tone, said: lost.length === 0 ? said : sentences.lostValues(said, lost) }
   }
 
   #verdict(isAgreed: boolean): Verdict {

@@ -3,11 +3,14 @@ import { liarsOf, startCluster } from '../../../../src/proof/simulation/agreemen
 import type { StoryAction } from '../../../../src/proof/simulation/agreement/stories/story-cluster.ts'
 import type { ProtocolName } from '../../../../src/protocols/story/protocol-names.ts'
 import { faultsOf, type StoryFault } from '../../../../src/protocols/story/story.ts'
+import { type RaftLesson, raftLessons } from './raft-lessons.ts'
 import { sentences } from './text.ts'
 
 /** Every action simulates the run again from its start, so the length of a run is bounded. */
 export const ACTIONS_MAX = 40
 export const LIARS_MAX = 2
+
+export type Preset = StoryFault | RaftLesson
 
 export interface TimedAction {
   readonly atUs: number
@@ -17,7 +20,7 @@ export interface TimedAction {
 /** Everything that determines a run. */
 export interface Scenario {
   readonly protocol: ProtocolName
-  readonly preset: StoryFault
+  readonly preset: Preset
   readonly liars: readonly NodeId[]
   /** How many of the preset's actions precede the reader's. Undefined until the reader acts. */
   readonly kept?: number
@@ -30,13 +33,21 @@ export const allowsLiars = (protocol: ProtocolName): boolean => faultsOf(protoco
 export const isValue = (value: string): boolean => /^[\p{L}\p{N}]{1,4}$/u.test(value)
 export const crash = (node: NodeId): StoryAction => ({ type: 'crash', node, sentence: sentences.crashed })
 
-export function presetOf(protocol: ProtocolName, preset: StoryFault): Scenario {
-  return { protocol, preset, liars: liarsOf(preset), actions: [] }
+export const isStory = (preset: Preset): preset is StoryFault => !(preset in raftLessons)
+const liarsIn = (preset: Preset): NodeId[] => (isStory(preset) ? liarsOf(preset) : [])
+
+export const presetsOf = (protocol: ProtocolName): readonly Preset[] => [
+  ...faultsOf(protocol),
+  ...(protocol === 'raft' ? (Object.keys(raftLessons) as RaftLesson[]) : []),
+]
+
+export function presetOf(protocol: ProtocolName, preset: Preset): Scenario {
+  return { protocol, preset, liars: liarsIn(preset), actions: [] }
 }
 
-/** Whether `dure simulate --show` plays the same run. */
+/** Whether the reader has changed nothing. */
 export const isPreset = ({ preset, liars, actions }: Scenario): boolean =>
-  actions.length === 0 && liars.join() === liarsOf(preset).join()
+  actions.length === 0 && liars.join() === liarsIn(preset).join()
 
 /** A node is Byzantine from its start, so this begins a new run. */
 export function withLiars(protocol: ProtocolName, liars: readonly NodeId[]): Scenario {
@@ -63,7 +74,8 @@ export function scriptOf({ protocol, preset, liars }: Scenario): {
 } {
   const actions: TimedAction[] = []
   const onAction = (action: StoryAction): void => void actions.push({ atUs: cluster.world.nowUs, action })
-  const cluster = startCluster(protocol, { liars, observer: { onAction } })
-  cluster.play(preset)
+  const cluster = startCluster(protocol, { liars, followersLie: true, observer: { onAction } })
+  if (isStory(preset)) cluster.play(preset)
+  else raftLessons[preset](cluster)
   return { actions, endUs: cluster.world.nowUs, events: cluster.world.eventCount }
 }

@@ -1,6 +1,7 @@
-import { words } from '../../../../src/proof/simulation/agreement/stories/narrations/words.ts'
+import { valueAt, words } from '../../../../src/proof/simulation/agreement/stories/narrations/words.ts'
 import type { ProtocolName } from '../../../../src/protocols/story/protocol-names.ts'
-import type { StoryFault, Words } from '../../../../src/protocols/story/story.ts'
+import type { Words } from '../../../../src/protocols/story/story.ts'
+import type { Preset } from './scenario.ts'
 
 /** In the order of the page. */
 export const protocolLabels: Readonly<Record<ProtocolName, string>> = {
@@ -21,7 +22,7 @@ export const sentences = {
   ),
   proposed: (value: string): Words =>
     words(`A client proposed “${value}”.`, `클라이언트가 ‘${value}’ 값을 제안했습니다.`),
-  crashed: words('WHO crashed.', 'WHO가 죽었습니다.'),
+  crashed: words('WHO crashed.', 'WHO가 다운되었습니다.'),
   ended: words(
     'The run ends here, until you act.',
     '실행은 여기까지입니다. 노드를 조작하면 이어서 실행됩니다.',
@@ -32,29 +33,34 @@ export const sentences = {
       `No conflicting decisions, but a decision is still missing on ${en}.`,
       `어긋난 결정은 없지만, ${ko}가 아직 결정을 기다리고 있습니다.`,
     ),
+  lostValues({ en, ko }: Words, values: readonly string[]): Words {
+    const named = values.map((value) => valueAt(value))
+    return words(
+      `${en} Never committed, and lost: ${named.map((value) => value.en).join(', ')}.`,
+      `${ko} 커밋되지 못하고 사라진 값: ${named.map((value) => value.ko).join(', ')}.`,
+    )
+  },
   failed: (error: string): Words =>
     words(`An error stopped the simulation. ${error}`, `오류로 시뮬레이션이 멈췄습니다. ${error}`),
 }
 
-/** A new leader fills a gap in the log with the empty value, which the narration would show as empty quotes. */
-export const nameNoOps = ({ en, ko }: Words): Words =>
-  words(en.replaceAll('“”', 'a no-op'), ko.replaceAll('‘’', '‘빈 항목’'))
-
-const presets: Readonly<Record<StoryFault, Words>> = {
+const presets: Readonly<Record<Preset, Words>> = {
   'no-fault': words('No fault', '장애 없음'),
   'leader-dies': words('The leader crashes', '리더 장애'),
   'network-splits': words('The network splits', '네트워크 분할'),
   'one-lies': words('One node lies', '노드 하나가 거짓말'),
   'two-lie': words('Two nodes lie', '노드 둘이 거짓말'),
+  'split-vote': words('A split vote', '표가 갈리는 선거'),
+  'lost-write': words('A write to the minority is lost', '소수 쪽에 쓴 값의 유실'),
 }
 
-const commitPresets: Readonly<Partial<Record<`${ProtocolName} ${StoryFault}`, Words>>> = {
+const commitPresets: Readonly<Partial<Record<`${ProtocolName} ${Preset}`, Words>>> = {
   'two-phase leader-dies': words('The coordinator crashes: nodes block', '코디네이터 장애: 진행이 막힘'),
   'three-phase leader-dies': words('The coordinator crashes', '코디네이터 장애'),
   'three-phase network-splits': words('The network splits: nodes disagree', '네트워크 분할: 결정이 엇갈림'),
 }
 
-export const presetLabel = (protocol: ProtocolName, preset: StoryFault): Words =>
+export const presetLabel = (protocol: ProtocolName, preset: Preset): Words =>
   commitPresets[`${protocol} ${preset}`] ?? presets[preset]
 
 const en = {
@@ -95,6 +101,9 @@ const en = {
   emptyLog: 'empty log',
   unchecked: 'not checked',
   roles: {
+    follower: 'Follower',
+    'pre-candidate': 'Pre-candidate',
+    candidate: 'Candidate',
     leader: 'Leader',
     coordinator: 'Coordinator',
     participant: 'Participant',
@@ -134,7 +143,7 @@ const ko: Labels = {
   events: '이벤트',
   checker: '검사 결과',
   node: (node) => `${node}번 노드`,
-  crash: '죽이기',
+  crash: '강제 종료',
   restart: '재시작',
   cutOff: '분리',
   rejoin: '재연결',
@@ -151,18 +160,21 @@ const ko: Labels = {
   lost: '유실',
   stored: '저장됨',
   decided: '결정됨',
-  noOp: '빈 항목',
-  missing: '받지 못한 항목',
+  noOp: '빈 엔트리',
+  missing: '받지 못한 엔트리',
   emptyLog: '빈 로그',
   unchecked: '로그 검사 제외',
   roles: {
+    follower: '팔로워',
+    'pre-candidate': '예비 후보',
+    candidate: '후보',
     leader: '리더',
     coordinator: '코디네이터',
     participant: '참여자',
     byzantine: '비잔틴',
     down: '다운',
   },
-  terms: { raft: '임기', paxos: '번호', zab: '에포크', pbft: '뷰' },
+  terms: { raft: '임기', paxos: '제안 번호', zab: '에포크', pbft: '뷰' },
   stages: {
     working: '작업 중',
     ready: '찬성, 잠금 유지',

@@ -29,7 +29,16 @@ test('each protocol has its stories, in words of both languages', () => {
 test('nodes that still wait for a decision do not contradict those that have it', () => {
   const step = (...stages: string[]) => {
     const nodes = stages.map((stage, i) => ({ node: nodeId(i + 1), isRunning: true, has: [stage] }))
-    return { atMs: 0, said: { en: '', ko: '' }, messages: [], at: [], leader: null, nodes, apart: [] }
+    return {
+      atMs: 0,
+      said: { en: '', ko: '' },
+      messages: [],
+      lost: [],
+      at: [],
+      leader: null,
+      nodes,
+      apart: [],
+    }
   }
   expect([...disputedLogPositions(step('committed', 'ready'))]).toEqual([])
   expect([...disputedLogPositions(step('ready', 'committed', 'aborted'))]).toEqual([0])

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
-import type { Core, CoreEffect } from '../../../protocols/core.ts'
+import type { Core, CoreEffect, CoreEvent } from '../../../protocols/core.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
@@ -15,9 +15,13 @@ export interface CoreHost<Message, Saved, Hosted extends Core<Message, Saved>> {
   onSaved?(saved: Saved, before: Saved | undefined): void
   /** While this is true the node sends nothing. */
   isSilent?(): boolean
-  onSent?(sizeBytes: number, to: NodeId): void
+  onSent?(sizeBytes: number, to: NodeId, message: Message): void
+  /** Called when a message arrives. If it returns false, the core does not receive the message. */
+  admits?(from: NodeId, message: Message): boolean
   /** Called before the core receives the message. */
   onReceived?(from: NodeId, message: Message): void
+  /** Called when the core has handled an event, before the effects are performed. */
+  onStepped?(event: CoreEvent<Message>, core: Hosted): void
   onDecided?(place: number, value: string): void
   /** Whether the node's saved state survives a crash. Set it to false to inject a bug. */
   readonly remembers?: boolean
@@ -60,7 +64,7 @@ export function hostCore<Message, Saved, Hosted extends Core<Message, Saved>>(
           case 'send': {
             if (host.isSilent?.()) break
             const bytes = utf8(JSON.stringify(effect.message))
-            host.onSent?.(bytes.length, effect.to)
+            host.onSent?.(bytes.length, effect.to, effect.message)
             runtime.network.send(endpoint(effect.to), bytes)
             break
           }
@@ -72,19 +76,25 @@ export function hostCore<Message, Saved, Hosted extends Core<Message, Saved>>(
             timers.get(timer)?.cancel()
             timers.set(
               timer,
-              runtime.timer(delayMs, () => carryOut(core.step({ type: 'timeout', timer }))),
+              runtime.timer(delayMs, () => step({ type: 'timeout', timer })),
             )
           }
         }
       }
     }
+    const step = (event: CoreEvent<Message>): void => {
+      const effects = core.step(event)
+      host.onStepped?.(event, core)
+      carryOut(effects)
+    }
     life = { core, carryOut }
     runtime.network.onMessage((from, bytes) => {
       const { sentAs = from, ...message } = JSON.parse(text(bytes)) as Message & SentAs
+      if (host.admits?.(nodeId(sentAs), message as Message) === false) return
       host.onReceived?.(nodeId(sentAs), message as Message)
-      carryOut(core.step({ type: 'received', from: nodeId(sentAs), message: message as Message }))
+      step({ type: 'received', from: nodeId(sentAs), message: message as Message })
     })
-    carryOut(core.step({ type: 'started' }))
+    step({ type: 'started' })
   })
   return {
     get core() {

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { logIndex, type NodeId, term } from '../../../foundation/ids.ts'
 import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../../../protocols/core.ts'
 import { raftDefaults } from '../../../protocols/raft/config.ts'
-import type { Effect, HardState } from '../../../protocols/raft/effect.ts'
+import type { Effect, HardState, Role } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { RaftEvent } from '../../../protocols/raft/event.ts'
 import type { AppendRequest, Message } from '../../../protocols/raft/message.ts'
@@ -13,12 +13,18 @@ import type { LogProtocol } from './run-log.ts'
 /** Raft's heartbeat interval. The other simulated protocols use the same timing, so that results are comparable. */
 const HEARTBEAT_MS = 100
 const ELECTION_MS = 200
+/** Raft draws each election timeout between one and two times `ELECTION_MS`. */
+export const ELECTION_MS_MAX: number = 2 * ELECTION_MS
 
 /** An entry with its data as a string, because messages are sent as JSON. */
 type Told = Omit<Entry, 'data'> & { readonly data: string }
 export type SentByRaft =
   | Exclude<Message, AppendRequest>
   | (Omit<AppendRequest, 'entries'> & { readonly entries: readonly Told[] })
+
+export interface RaftStanding extends LeadershipView {
+  readonly role: Role
+}
 
 export interface RaftSaved {
   readonly hardState: HardState
@@ -36,11 +42,19 @@ export const raftNodes: LogProtocol<SentByRaft, RaftSaved> = {
   byzantineNodesMax: () => 0,
 }
 
-class RaftLog implements LogCore<SentByRaft, RaftSaved> {
-  readonly #raft: Raft
+class RaftWithTimer extends Raft {
+  get timeoutAtMs(): number | undefined {
+    return this.role === 'leader' ? undefined : this.electionDeadlineMs
+  }
+}
+
+export class RaftLog implements LogCore<SentByRaft, RaftSaved> {
+  readonly #raft: RaftWithTimer
   readonly #runtime: Runtime
   #hardState: HardState
   #entries: readonly Entry[]
+  /** How far `timeOut` has advanced the clock that Raft sees. */
+  #skippedMs = 0
 
   constructor(self: NodeId, nodes: readonly NodeId[], runtime: Runtime, saved: RaftSaved | undefined) {
     const start = { index: logIndex(0), term: term(0) }
@@ -48,7 +62,7 @@ class RaftLog implements LogCore<SentByRaft, RaftSaved> {
     this.#hardState = saved?.hardState ?? { term: start.term, vote: undefined, commitIndex: start.index }
     this.#entries = saved?.entries ?? []
     const membership = { voters: nodes, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-    this.#raft = new Raft(
+    this.#raft = new RaftWithTimer(
       {
         ...raftDefaults,
         id: self,
@@ -64,8 +78,23 @@ class RaftLog implements LogCore<SentByRaft, RaftSaved> {
     )
   }
 
-  get standing(): LeadershipView {
-    return { term: this.#hardState.term, isLeader: this.#raft.role === 'leader' }
+  get standing(): RaftStanding {
+    const { role } = this.#raft
+    return { term: this.#hardState.term, isLeader: role === 'leader', role }
+  }
+
+  /** The time until the election timer runs out. A leader has none. */
+  get timeoutInMs(): number | undefined {
+    const { timeoutAtMs } = this.#raft
+    return timeoutAtMs === undefined ? undefined : timeoutAtMs - this.#nowMs
+  }
+
+  /** Lets the election timer run out now, by advancing this node's clock. */
+  timeOut(): readonly CoreEffect<SentByRaft, RaftSaved>[] {
+    // Without this tick, Raft could take the jump of its clock for a process pause, and wait.
+    const effects = this.#step({ type: 'tick', nowMs: this.#nowMs })
+    this.#skippedMs += Math.ceil(this.timeoutInMs ?? 0) + 1
+    return [...effects, ...this.#step({ type: 'tick', nowMs: this.#nowMs })]
   }
 
   propose(value: string): readonly CoreEffect<SentByRaft, RaftSaved>[] {
@@ -81,7 +110,7 @@ class RaftLog implements LogCore<SentByRaft, RaftSaved> {
   }
 
   get #nowMs(): number {
-    return this.#runtime.clock.monotonicMs()
+    return this.#runtime.clock.monotonicMs() + this.#skippedMs
   }
 
   #step(event: RaftEvent): CoreEffect<SentByRaft, RaftSaved>[] {

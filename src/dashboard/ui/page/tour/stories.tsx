@@ -175,7 +175,7 @@ function Steps({ story, language }: { readonly story: Story; readonly language: 
         </p>
         <ol ref={list} aria-label={messages.steps}>
           {steps.map(({ said }, i) => (
-            <li key={said.en}>
+            <li key={i}>
               <button
                 type="button"
                 aria-current={i === at ? 'step' : undefined}

@@ -8,6 +8,7 @@ import { raftNodes } from '../raft-nodes.ts'
 import { zabNodes } from '../zab-nodes.ts'
 import { CommitCluster } from './commit-cluster.ts'
 import { LogCluster } from './log-cluster.ts'
+import { announceOtherValue, voteForOtherValue } from './lying-follower.ts'
 import { narratePaxos } from './narrations/narrate-paxos.ts'
 import { narratePbft } from './narrations/narrate-pbft.ts'
 import { narrateRaft } from './narrations/narrate-raft.ts'
@@ -18,9 +19,9 @@ const clusters: Readonly<Record<ProtocolName, (options: StoryOptions) => StoryCl
   'two-phase': (options) => new CommitCluster(2, options),
   'three-phase': (options) => new CommitCluster(3, options),
   raft: (options) => new LogCluster(raftNodes, narrateRaft, options),
-  paxos: (options) => new LogCluster(paxosNodes, narratePaxos, options),
+  paxos: (options) => new LogCluster(paxosNodes, narratePaxos, options, announceOtherValue),
   zab: (options) => new LogCluster(zabNodes, narrateZab, options),
-  pbft: (options) => new LogCluster(pbftNodes(), narratePbft, options),
+  pbft: (options) => new LogCluster(pbftNodes(), narratePbft, options, voteForOtherValue),
 }
 
 export interface StoryRequest {
@@ -63,6 +64,6 @@ export const liarsOf = (fault: StoryFault): NodeId[] =>
 
 /** Starts the nodes of a story, without playing its script. */
 export function startCluster(protocol: ProtocolName, options: Partial<StoryOptions>): StoryCluster {
-  const { seed = SEED, nodes = protocol === 'pbft' ? 4 : 5, liars = [], observer } = options
-  return clusters[protocol]({ seed, nodes, liars, observer })
+  const { seed = SEED, nodes = protocol === 'pbft' ? 4 : 5, liars = [], ...rest } = options
+  return clusters[protocol]({ seed, nodes, liars, ...rest })
 }

@@ -34,17 +34,24 @@ export class CommitCluster extends StoryCluster {
     const [coordinator, ...participants] = this.nodes as [NodeId, ...NodeId[]]
     const options = { phases, roundTripMs: 30 }
     for (const self of this.nodes) {
+      let hasTimedOut = false
       hostCore<CommitMessage, CommitSaved, Core<CommitMessage, CommitSaved>>(this.world.member(self)!, {
         ...this.messageHooks(self),
         make: (saved) =>
           self === coordinator
             ? new Coordinator(participants, options, saved)
             : new Participant({ ...options, self, coordinator, participants, canCommit: true }, saved),
-        onSaved: ({ stage }) => {
+        onStepped: ({ type }) => {
+          hasTimedOut = type === 'timeout'
+        },
+        onSaved: ({ stage }, before) => {
           this.#stages.set(self, stage)
           if (isDecision(stage)) this.observer.onDecided?.(self, 0, stage)
-          const sentence = isDecision(stage) ? decided[stage] : undefined
-          this.recorder.has(this.world.nowMs, self, stage === 'working' ? [] : [stage], sentence)
+          this.recorder.has(self, stage === 'working' ? [] : [stage])
+          if (!isDecision(stage)) return
+          const timeouts = self === coordinator ? coordinatorTimeouts : participantTimeouts
+          const reasoned = hasTimedOut ? timeouts[before?.stage ?? 'working'] : undefined
+          this.recorder.tell(reasoned ?? decided[stage], self)
         },
       })
     }
@@ -56,7 +63,7 @@ export class CommitCluster extends StoryCluster {
       this.world.run({ untilMs: fault === 'leader-dies' ? DIES_AT_MS : SPLITS_AT_MS })
       const sentence = words(
         'WHO, the coordinator, crashed before it received the votes.',
-        '코디네이터인 WHO가 투표 결과를 받기 전에 죽었습니다.',
+        '코디네이터인 WHO가 투표를 받기 전에 다운되었습니다.',
       )
       const { repair } = this.injectFault(fault, this.nodes[0]!, sentence)
       this.world.run({ untilMs: FAULT_LASTS_MS })
@@ -91,6 +98,14 @@ export class CommitCluster extends StoryCluster {
     throw new AssertionError('values are proposed only to a replicated log')
   }
 
+  protected send(): void {
+    this.propose()
+  }
+
+  protected timeOut(): void {
+    throw new AssertionError('only the timer of a Raft node is forced to run out')
+  }
+
   #stageOf(node: NodeId): Stage {
     return this.#stages.get(node) ?? 'working'
   }
@@ -99,4 +114,23 @@ export class CommitCluster extends StoryCluster {
 const decided: Readonly<Record<Decision, Words>> = {
   committed: words('WHO committed.', 'WHO가 커밋했습니다.'),
   aborted: words('WHO aborted.', 'WHO가 중단했습니다.'),
+}
+
+/** The decisions that a timeout causes, by the stage in which the node was waiting. */
+const coordinatorTimeouts: Readonly<Partial<Record<Stage, Words>>> = {
+  working: words(
+    'WHO timed out with a vote missing, and aborted.',
+    'WHO가 투표를 다 받지 못한 채 타임아웃되어 중단했습니다.',
+  ),
+  'pre-committed': words(
+    'WHO timed out with an acknowledgement missing, and committed anyway.',
+    'WHO가 사전 커밋 응답을 다 받지 못한 채 타임아웃되었지만 커밋했습니다.',
+  ),
+}
+
+const participantTimeouts: Readonly<Partial<Record<Stage, Words>>> = {
+  working: words(
+    'WHO timed out waiting for the prepare request, and aborted.',
+    'WHO가 준비 요청을 받지 못한 채 타임아웃되어 중단했습니다.',
+  ),
 }

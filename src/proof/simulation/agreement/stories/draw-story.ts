@@ -6,11 +6,11 @@ const TIME_WIDTH = 6
 
 /**
  * Draws a narrated protocol run as a text diagram, with time running downwards, one column per node and one line per
- * step. Arrows go from sender to receiver.
+ * step. Arrows go from sender to receiver, and `×` marks a receiver that a message does not reach.
  *
  * ```
  *     ms  1   2   3
- *     20  ○──▶●──▶●    Node 1 asked all others to prepare and vote.
+ *      0  ○──▶●──▶●    Node 1 asked all others to prepare and vote.
  * ```
  */
 export function drawStory({ steps }: Story): string {
@@ -22,15 +22,19 @@ export function drawStory({ steps }: Story): string {
   return [head.trimEnd(), ...rows].join('\n')
 }
 
-function drawLanes({ messages, at, nodes: states, apart }: StoryStep, nodes: readonly NodeId[]): string {
+function drawLanes(
+  { messages, lost, at, nodes: states, apart }: StoryStep,
+  nodes: readonly NodeId[],
+): string {
   const lane = (node: NodeId, i: number) => (!states[i]!.isRunning ? '·' : apart.includes(node) ? '┆' : '│')
   const cells = nodes.flatMap((node, i) => [lane(node, i), ' ', ' ', ' '])
   const column = (node: NodeId) => nodes.indexOf(node) * COLUMN
-  for (const [from, to] of messages) {
+  for (const [from, to] of [...messages, ...lost]) {
     const [a, b] = [column(from), column(to)]
     for (let i = Math.min(a, b) + 1; i < Math.max(a, b); i++) if (i % COLUMN !== 0) cells[i] = '─'
   }
-  for (const [from] of messages) cells[column(from)] = '○'
+  for (const [, to] of lost) cells[column(to)] = '×'
+  for (const [from] of [...messages, ...lost]) cells[column(from)] = '○'
   for (const [from, to] of messages) {
     const [a, b] = [column(from), column(to)]
     cells[b] = '●'

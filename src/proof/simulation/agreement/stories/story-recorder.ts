@@ -1,199 +1,161 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { StoryStep, Words } from '../../../../protocols/story/story.ts'
-import { type Cast, nameNodes } from './node-names.ts'
+import { composeSentences, type Fact } from './compose-sentences.ts'
+import { LeadingNode } from './leading-node.ts'
+import { lostInFlight } from './narrations/narrate-loss.ts'
+import type { Narration, Sentence } from './narrations/narration.ts'
+import type { Cast } from './node-names.ts'
+import { type Envelope, type Route, Traffic } from './traffic.ts'
 
-/** A sentence template, in which `WHO`, `WHOM` and `WHAT` are placeholders for nodes and values. */
-export interface Sentence extends Words {
-  readonly what?: Words
-}
-
-/** How the messages of a protocol are narrated. */
-export interface Narration<Message> {
-  /** Returns the sentence that narrates a message, or undefined to leave the message out of the narration. */
-  readonly say: (message: Message) => Sentence | undefined
-  /**
-   * If the message shows that its sender is a leader, returns the sender's term, ballot or view number. The sender with
-   * the highest number is shown as the leader.
-   */
-  readonly leads: (message: Message) => number | undefined
-  /**
-   * Whether the message informs its receiver of a decision. If so, the narration needs no separate step to say that the
-   * receiver has decided.
-   */
-  readonly tellsDecision: (message: Message) => boolean
-}
-
-type Sent = readonly [from: NodeId, to: NodeId]
-
-interface Told {
-  readonly sentence: Sentence
-  readonly what: Words[]
-  readonly messages: Sent[]
-  readonly at: NodeId[]
-  readonly tellsDecision: boolean
+export interface RecordedStep {
+  readonly step: StoryStep
+  readonly atUs: number
+  /** The messages that the sentence describes, and that were not known to be lost at that time. */
+  readonly sent: readonly Envelope[]
+  readonly lost: readonly Envelope[]
 }
 
 /**
- * Events less than this far apart are narrated as simultaneous. It lies between a node's processing time (microseconds)
- * and the message delay (10 ms).
+ * Turns the events of a simulation into steps. A step describes one instant: a message is narrated when it is sent, and
+ * its loss as soon as that is certain.
  */
-export const SAME_MOMENT_MS = 2
-
-/** Turns the events of a simulation into steps. Messages of one kind that arrive together form one step. */
-export class StoryRecorder<Message> {
+export class StoryRecorder<Message extends object> {
+  readonly traffic: Traffic = new Traffic()
+  readonly leader: LeadingNode = new LeadingNode()
   readonly #cast: Cast
-  readonly #telling: Narration<Message>
-  readonly #steps: StoryStep[] = []
+  readonly #narration: Narration<Message, never>
+  readonly #nowUs: () => number
+  readonly #steps: RecordedStep[] = []
   readonly #has = new Map<NodeId, readonly string[]>()
-  readonly #down = new Set<NodeId>()
-  /** The sentences that were already narrated. Nodes retransmit messages, but each is mentioned only once. */
+  /** The sends that were narrated since the last action. Nodes retransmit messages, but each is mentioned only once. */
   readonly #said = new Set<string>()
-  #last: Told | undefined
-  #moment: Told[] = []
-  #momentMs = 0
-  #leader: NodeId | undefined
-  #leadersRank = 0
-  #apart: readonly NodeId[] = []
+  readonly #explained = new Set<string>()
+  readonly #narrated = new Set<Envelope>()
+  #facts: Fact[] = []
+  #instantUs = 0
 
-  constructor(cast: Cast, telling: Narration<Message>) {
+  constructor(cast: Cast, narration: Narration<Message, never>, nowUs: () => number) {
     this.#cast = cast
-    this.#telling = telling
+    this.#narration = narration
+    this.#nowUs = nowUs
+    for (const said of narration.introduction ?? []) this.#addStep(said, [])
   }
 
-  get leader(): NodeId | undefined {
-    return this.#leader
+  sent(route: Route, message: Message): void {
+    this.#advance()
+    this.leader.saw(route[0], this.#narration.leads(message))
+    const envelope = this.traffic.sent(route, message, this.#instantUs)
+    const sentence = this.#narration.say(message)
+    if (sentence !== undefined) this.#facts.push({ kind: 'send', sentence, node: route[0], envelope })
   }
 
-  heard(atMs: number, [from, to]: Sent, message: Message): void {
-    this.#go(atMs)
-    const rank = this.#telling.leads(message)
-    if (rank !== undefined && rank >= this.#leadersRank) {
-      this.#leader = from
-      this.#leadersRank = rank
-    }
-    const sentence = this.#telling.say(message)
-    if (sentence === undefined) return
-    this.#tell(sentence, this.#telling.tellsDecision(message)).messages.push([from, to])
+  /** Returns false if the message was dropped, and so must not reach its receiver. */
+  arrived(route: Route, message: Message): boolean {
+    this.#advance()
+    return this.traffic.arrived(route, message, this.#instantUs)
   }
 
-  /**
-   * Records the state to display for a node, and adds `sentence` to the narration. The sentence is omitted as redundant
-   * if the node has just received a message that announces a decision.
-   */
-  has(atMs: number, node: NodeId, has: readonly string[], sentence?: Sentence): void {
-    this.#go(atMs)
+  /** Returns false if the message is not in flight. */
+  drop(id: number): boolean {
+    this.#advance()
+    const envelope = this.traffic.drop(id, this.#instantUs)
+    if (envelope !== undefined) this.#tellLoss(envelope)
+    return envelope !== undefined
+  }
+
+  /** Records the state to display for a node. */
+  has(node: NodeId, has: readonly string[]): void {
+    this.#advance()
     this.#has.set(node, has)
-    const isTold = this.#moment.some(
-      ({ messages, tellsDecision }) => tellsDecision && messages.some(([, to]) => to === node),
-    )
-    if (sentence !== undefined && !isTold) this.#tell(sentence).at.push(node)
   }
 
-  crashed(atMs: number, node: NodeId, sentence: Sentence): void {
-    this.#end(atMs)
-    this.#tell(sentence).at.push(node)
-    this.#down.add(node)
-    if (this.#leader === node) this.#leader = undefined
-    this.#end(atMs)
+  /** Narrates something other than a message. */
+  tell(sentence: Sentence, node?: NodeId): void {
+    this.#advance()
+    this.#facts.push({ kind: 'local', sentence, ...(node !== undefined && { node }) })
   }
 
-  returned(atMs: number, node: NodeId, sentence: Sentence): void {
-    this.#end(atMs)
-    this.#tell(sentence).at.push(node)
-    this.#down.delete(node)
-    this.#end(atMs)
+  /** Ends the current step. All events that are due must have run, because a message that is overdue counts as lost. */
+  settle(): void {
+    this.#advance()
+    this.#tellLosses(Math.floor(this.#nowUs()))
+    this.#endInstant()
   }
 
-  /**
-   * Records the start or end of a network partition. `apart` lists the nodes on one side, and is empty when the
-   * partition ends.
-   */
-  split(atMs: number, apart: readonly NodeId[], sentence: Sentence): void {
-    this.#end(atMs)
-    this.#tell(sentence)
-    this.#apart = apart
-    this.#end(atMs)
-  }
-
-  /** Lets earlier sentences be narrated again, for a run in which the same fault may happen twice. */
+  /** Lets earlier sends be narrated again, because the situation has changed. */
   allowRepeats(): void {
     this.#said.clear()
   }
 
-  steps(): readonly StoryStep[] {
-    this.#end(this.#momentMs)
+  steps(): readonly RecordedStep[] {
+    this.#advance()
+    this.#endInstant()
     return this.#steps
   }
 
-  #go(atMs: number): void {
-    if (atMs - this.#momentMs >= SAME_MOMENT_MS) this.#end(atMs)
+  #advance(): void {
+    const nowUs = Math.round(this.#nowUs())
+    if (nowUs === this.#instantUs) return
+    this.#tellLosses(this.#instantUs)
+    this.#endInstant()
+    this.#tellLosses(nowUs - 1)
+    this.#moveTo(nowUs)
   }
 
-  #tell(sentence: Sentence, tellsDecision = false): Told {
-    const known = this.#moment.find(
-      (told) => told.sentence.en === sentence.en && told.what[0]?.en === sentence.what?.en,
-    )
-    if (known !== undefined) return known
-    const what = sentence.what === undefined ? [] : [sentence.what]
-    const told: Told = { sentence, what, messages: [], at: [], tellsDecision }
-    this.#moment.push(told)
-    return told
+  #moveTo(atUs: number): void {
+    if (atUs <= this.#instantUs) return
+    this.#endInstant()
+    this.#instantUs = atUs
   }
 
-  /** Converts the current group of simultaneous events to narration steps, and starts a new group at `nextMs`. */
-  #end(nextMs: number): void {
-    const nodes = this.#cast.nodes.map((node) => {
-      return { node, isRunning: !this.#down.has(node), has: this.#has.get(node) ?? [] }
-    })
-    for (const told of joined(this.#moment)) {
-      const said = this.#fill(told)
-      if (this.#said.has(said.en) || this.#isEcho(told)) continue
+  #tellLosses(untilUs: number): void {
+    for (const envelope of this.traffic.takeOverdue(untilUs)) {
+      if (!this.#narrated.has(envelope)) continue
+      this.#moveTo(envelope.dueUs)
+      this.#tellLoss(envelope)
+    }
+  }
+
+  #tellLoss(envelope: Envelope): void {
+    const sentence = lostInFlight(this.#narration.name(envelope.message as Message), envelope.loss!.cause)
+    this.#facts.push({ kind: 'loss', sentence, node: envelope.route[0], envelope })
+  }
+
+  #endInstant(): void {
+    for (const { said, facts } of composeSentences(this.#facts, this.#cast)) {
+      const { kind, sentence } = facts[0]!
+      if (kind === 'send' && this.#said.has(said.en)) continue
       this.#said.add(said.en)
-      this.#last = told
-      const { messages, at } = told
-      const now = { apart: this.#apart, leader: this.#leader ?? null, nodes }
-      this.#steps.push({ atMs: Math.round(this.#momentMs), said, messages, at, ...now })
+      this.#addStep(said, facts)
+      const { explanation } = sentence
+      if (explanation === undefined || this.#explained.has(explanation.en)) continue
+      this.#explained.add(explanation.en)
+      this.#addStep(explanation, [])
     }
-    this.#moment = []
-    this.#momentMs = nextMs
+    this.#facts = []
   }
 
-  /**
-   * Whether these messages would only repeat the previous narration step: they have the same sentence, and all their
-   * senders were senders in that step.
-   */
-  #isEcho({ sentence, messages }: Told): boolean {
-    const last = this.#last
-    if (messages.length === 0 || last?.sentence.en !== sentence.en || sentence.what !== undefined)
-      return false
-    return messages.every(([from]) => last.messages.some(([known]) => known === from))
-  }
-
-  #fill({ sentence, what, messages, at }: Told): Words {
-    const from = at.length > 0 ? at : messages.map(([sender]) => sender)
-    const to = messages.map(([, receiver]) => receiver)
-    const who = nameNodes(from, this.#cast, to)
-    const whom = nameNodes(to, this.#cast, from)
-    const fill = (language: keyof Words, and: string): string => {
-      const values = what.map((each) => each[language]).join(and)
-      const text = sentence[language]
-        .replaceAll('WHOM', whom[language])
-        .replaceAll('WHO', who[language])
-        .replaceAll('WHAT', values)
-      return text.slice(0, 1).toUpperCase() + text.slice(1)
+  #addStep(said: Words, facts: readonly Fact[]): void {
+    const envelopes = facts.flatMap(({ envelope }) => envelope ?? [])
+    const sent = envelopes.filter(({ loss }) => loss === undefined)
+    const lost = envelopes.filter(({ loss }) => loss !== undefined)
+    for (const envelope of sent) this.#narrated.add(envelope)
+    const step: StoryStep = {
+      atMs: Math.round(this.#instantUs / 1_000),
+      said,
+      messages: routesOf(sent),
+      lost: routesOf(lost),
+      at: [...new Set(facts.flatMap(({ kind, node }) => (kind === 'local' ? (node ?? []) : [])))],
+      apart: this.traffic.apart,
+      leader: this.leader.node ?? null,
+      nodes: this.#cast.nodes.map((node) => {
+        return { node, isRunning: this.traffic.isRunning(node), has: this.#has.get(node) ?? [] }
+      }),
     }
-    return { en: fill('en', ' and '), ko: fill('ko', ', ') }
+    this.#steps.push({ step, atUs: this.#instantUs, sent, lost })
   }
 }
 
-/** Merges narration events that have the same sentence and nodes into one event that lists all their values. */
-function joined(moment: readonly Told[]): readonly Told[] {
-  const all = new Map<string, Told>()
-  for (const told of moment) {
-    const key = JSON.stringify([told.sentence.en, told.messages, told.at])
-    const known = all.get(key)
-    if (known === undefined) all.set(key, { ...told, what: [...told.what] })
-    else known.what.push(...told.what)
-  }
-  return [...all.values()]
-}
+const routesOf = (envelopes: readonly Envelope[]): Route[] => [
+  ...new Map(envelopes.map(({ route }) => [route.join(), route])).values(),
+]

@@ -1,44 +1,59 @@
 import type { PbftMessage } from '../../../../../protocols/pbft/message.ts'
-import type { Narration } from '../story-recorder.ts'
+import type { Words } from '../../../../../protocols/story/story.ts'
+import type { MaybeLie } from '../lying-follower.ts'
+import type { Narration } from './narration.ts'
 import { valueAt, words } from './words.ts'
 
-export const narratePbft: Narration<PbftMessage> = {
+export const narratePbft: Narration<PbftMessage & MaybeLie> = {
   say(message) {
+    if (message.isLie && 'value' in message) {
+      const { en, ko } = names[message.type]
+      return {
+        ...words(
+          `WHO lied to WHOM, signing a ${en} that the leader never proposed: WHAT.`,
+          `WHO가 리더가 제안하지 않은 값으로 거짓 ${ko} 메시지를 WHOM에게 보냈습니다: WHAT.`,
+        ),
+        what: valueAt(message.value, message.place),
+      }
+    }
     switch (message.type) {
       case 'propose':
         return {
-          ...words('WHO proposed to WHOM: WHAT.', 'WHO가 WHOM에게 제안했습니다: WHAT.'),
+          ...words('WHO proposed to WHOM: WHAT.', 'WHO가 WHOM에게 사전 준비 메시지로 제안했습니다: WHAT.'),
           what: valueAt(message.value, message.place),
         }
       case 'prepare':
         return {
-          ...words('WHO signed a prepare message: WHAT.', 'WHO가 받은 값에 서명했습니다: WHAT.'),
+          ...words(
+            'WHO sent a signed prepare to WHOM: WHAT.',
+            'WHO가 서명한 준비 메시지를 WHOM에게 보냈습니다: WHAT.',
+          ),
           what: valueAt(message.value, message.place),
         }
       case 'commit':
         return {
           ...words(
-            'WHO saw a quorum of matching prepares, and signed a commit message: WHAT.',
-            'WHO가 3분의 2를 넘는 노드가 같은 값을 받았다고 서명했습니다: WHAT.',
+            'WHO saw a quorum of matching prepares, and sent a commit to WHOM: WHAT.',
+            'WHO가 일치하는 준비 메시지를 정족수만큼 모아 WHOM에게 커밋 메시지를 보냈습니다: WHAT.',
           ),
           what: valueAt(message.value, message.place),
         }
       case 'view-change':
         return words(
-          'WHO timed out, and requested a view change.',
-          'WHO가 더 기다리지 않고 다른 리더를 요구했습니다.',
+          `WHO asked WHOM to change to view ${message.change.view}, to replace the leader.`,
+          `WHO가 리더를 바꾸려고 WHOM에게 뷰 변경(뷰 ${message.change.view})을 요청했습니다.`,
         )
       case 'new-view':
         return words(
           'WHO announced a new view to WHOM, with proof that a quorum requested it.',
-          'WHO가 3분의 2를 넘는 노드가 자신을 리더로 원한다는 것을 WHOM에게 보였습니다.',
+          'WHO가 정족수가 뷰 변경을 요청했다는 증명과 함께 WHOM에게 새 뷰를 알렸습니다.',
         )
       case 'decided': {
         const { value, place } = message.certificate
         return {
           ...words(
             'WHO sent proof of the decision to WHOM: WHAT.',
-            'WHO가 WHOM에게 결정을 증명했습니다: WHAT.',
+            'WHO가 WHOM에게 커밋 인증서를 보냈습니다: WHAT.',
           ),
           what: valueAt(value, place),
         }
@@ -51,5 +66,15 @@ export const narratePbft: Narration<PbftMessage> = {
     if (message.type === 'propose' || message.type === 'new-view') return message.view
     return undefined
   },
-  tellsDecision: ({ type }) => type === 'decided',
+  name: ({ type }) => names[type],
+}
+
+const names: Readonly<Record<PbftMessage['type'], Words>> = {
+  propose: words('pre-prepare', '사전 준비'),
+  prepare: words('prepare', '준비'),
+  commit: words('commit', '커밋'),
+  'view-change': words('view change', '뷰 변경'),
+  'new-view': words('new view', '새 뷰'),
+  ask: words('catch-up request', '누락 값 요청'),
+  decided: words('commit certificate', '커밋 인증서'),
 }

@@ -2,8 +2,9 @@ import type { Words } from '../../../../../protocols/story/story.ts'
 
 export const words = (en: string, ko: string): Words => ({ en, ko })
 
-/** Formats a value for the narration, with its log slot if `place` is given. */
+/** Formats a value for the narration, with its log slot if `place` is given. The empty value is a no-op. */
 export function valueAt(value: string, place?: number): Words {
-  if (place === undefined) return words(`“${value}”`, `‘${value}’`)
-  return words(`“${value}” for slot ${place + 1}`, `${place + 1}번 자리의 ‘${value}’`)
+  const named = value === '' ? words('a no-op', '빈 엔트리') : words(`“${value}”`, `‘${value}’`)
+  if (place === undefined) return named
+  return words(`${named.en} for slot ${place + 1}`, `슬롯 ${place + 1}의 ${named.ko}`)
 }
