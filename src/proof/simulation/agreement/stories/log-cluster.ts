@@ -31,9 +31,9 @@ export class LogCluster<Message extends object, Saved> extends StoryCluster {
 
   constructor(
     protocol: LogProtocol<Message, Saved>,
-    narration: Narration<Message, Saved>,
+    narration: NoInfer<Narration<Message, Saved>>,
     options: StoryOptions,
-    lie?: FollowerLie<Message>,
+    lie?: NoInfer<FollowerLie<Message>>,
   ) {
     super(narration as Narration<object, never>, options)
     this.#narration = narration
