@@ -75,7 +75,7 @@ test('a killed service is restarted, and the report says how long that took', as
     /^\d\d:\d\d:\d\d {2}stock killed: recovered after \d+.*\n +CALLS +SUCCEEDED +FAILED +P99\n +before +\d+\/s .*\n +during +\d+\/s +[1-9]\d*% .*\n +after .*\n/,
   )
   expect(chaos.stderr).toMatch(
-    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\nNo data is checked.*P99 +the time.*1 fault: recovered from each/s,
+    /up to 1 fault in 1 ms, on 1 process of stock \(seed 7\)\nNo data is checked.*P99 +the time.*1 fault: recovered from each/s,
   )
   expect(chaos.code).toBe(0)
   expect(await pid()).not.toBe(before)

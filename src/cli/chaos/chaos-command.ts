@@ -99,7 +99,7 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
     const processes = `${counted(victims.length, 'process', 'processes')}`
     say(
       context,
-      `about ${counted(expected, 'fault')} in ${formatDuration(forMs)}, on ${processes} of ${services.join(', ')} (seed ${seed})`,
+      `up to ${counted(expected, 'fault')} in ${formatDuration(forMs)}, on ${processes} of ${services.join(', ')} (seed ${seed})`,
     )
     if (!options.json) for (const line of introduction(plan)) say(context, line)
     for await (const each of monkey.run(interrupted)) {

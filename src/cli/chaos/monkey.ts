@@ -46,11 +46,18 @@ export interface FaultReport {
 export const isPassed = ({ recoveredMs, checked }: FaultReport): boolean =>
   recoveredMs !== undefined && checked?.isValid !== false
 
+/** A service just before a fault. */
+interface Baseline {
+  readonly instanceCount: number
+  readonly victimIds: ReadonlySet<string>
+}
+
 /** Injects a fault into one process at a time, and waits for recovery before the next fault. */
 export class Monkey {
   readonly #dure: Dure
   readonly #plan: ChaosPlan
   #breakers: { readonly change: BreakerChange; readonly atMs: number }[] = []
+  #lastRecoveryMs = Number.NEGATIVE_INFINITY
 
   constructor(dure: Dure, plan: ChaosPlan) {
     this.#dure = dure
@@ -102,7 +109,8 @@ export class Monkey {
     meter: CallMeter,
     signal: AbortSignal,
   ): Promise<FaultReport | undefined> {
-    const victims = (await this.victims()).filter(({ isRunning }) => isRunning)
+    const registered = await this.victims()
+    const victims = registered.filter(({ isRunning }) => isRunning)
     if (victims.length === 0) return undefined
     const victim = victims[Math.floor(place * victims.length)]!
     if (victim.canPause === false && fault.kind !== 'kill') {
@@ -112,7 +120,10 @@ export class Monkey {
         `cannot inject ${fault.kind}, because ${problem}: omit --pause and --slow-ms`,
       )
     }
-    const count = (await this.#urlsOf(victim.service)).length
+    const baseline: Baseline = {
+      instanceCount: (await this.#urlsOf(victim.service)).length,
+      victimIds: new Set(registered.map(({ id }) => id)),
+    }
     this.#breakers = []
     const at = new Date()
     const beganMs = performance.now()
@@ -120,18 +131,20 @@ export class Monkey {
     const endsMs = beganMs + (fault.kind === 'kill' ? 0 : fault.forMs)
     let recoveredMs: number | undefined
     while (!signal.aborted && performance.now() - beganMs < RECOVERY_MS_MAX) {
-      if (performance.now() >= endsMs && (await this.#isHealthy(victim, fault, count, signal))) {
+      if (performance.now() >= endsMs && (await this.#isHealthy(victim, fault, baseline, signal))) {
         recoveredMs = performance.now() - beganMs
         break
       }
       await pause(POLL_MS, signal)
     }
     const wellMs = performance.now()
+    const calmSinceMs = Math.max(beganMs - BEFORE_MS_MAX, this.#lastRecoveryMs)
+    this.#lastRecoveryMs = wellMs
     await pause(CALM_MS, signal)
     await this.#untilBreakersClose(victim.service, signal)
     const seen = (fromMs: number, toMs: number) => meter.between(victim.service, fromMs, toMs)
     const [before, during, after] = [
-      await seen(beganMs - BEFORE_MS_MAX, beganMs),
+      await seen(calmSinceMs, beganMs),
       await seen(beganMs, wellMs),
       await seen(wellMs, wellMs + CALM_MS),
     ]
@@ -151,19 +164,24 @@ export class Monkey {
     }
   }
 
-  /** Whether the service has as many instances as before the fault, and all of them respond. */
+  /**
+   * Whether the victim or a replacement is running, the service has as many instances as before the fault, and all of
+   * them respond.
+   */
   async #isHealthy(
     { service, id, starts }: Victim,
     fault: ServiceFault,
-    count: number,
+    { instanceCount, victimIds }: Baseline,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const victim = (await this.victims()).find((each) => each.id === id)
-    const urls = await this.#urlsOf(service)
-    if (victim?.isRunning !== true || urls.length < count) return false
+    const running = (await this.victims()).filter((each) => each.service === service && each.isRunning)
     // After a `kill`, wait until the program has been restarted: the old process keeps responding until the signal
     // reaches it.
-    if (fault.kind === 'kill' && victim.starts === starts) return false
+    const isBack = running.some((each) => each.id === id && (fault.kind !== 'kill' || each.starts !== starts))
+    // If `dure service run` itself is restarted, it registers under a new id.
+    const isReplaced = running.some((each) => !victimIds.has(each.id))
+    const urls = await this.#urlsOf(service)
+    if (!(isBack || isReplaced) || urls.length < instanceCount) return false
     const responses = await Promise.all(urls.map((url) => isResponding(url, signal)))
     return responses.every((isHealthy) => isHealthy)
   }
