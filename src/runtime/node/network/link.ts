@@ -6,6 +6,7 @@ import type { SendOutcome } from '../../network.ts'
 import { type Address, parseAddress } from './address.ts'
 import { Connection, problemOf } from './connection.ts'
 import type { Framing, Greeting, Hello } from './framing.ts'
+import { sharedLookup } from './shared-lookup.ts'
 import { nodeOf, peerNodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
 
 const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
@@ -206,10 +207,10 @@ export class Link {
 
   #connect({ host, port }: Address, receive: (chunk: Buffer) => void): Socket {
     const { tls } = this.#options
-    if (tls === undefined)
-      return createConnection({ host, port, noDelay: true, onread: readingInto(receive) })
+    const target = { host, port, lookup: sharedLookup }
+    if (tls === undefined) return createConnection({ ...target, noDelay: true, onread: readingInto(receive) })
     const checkServerIdentity: typeof isNode = (_, certificate) => isNode(this.address, certificate)
-    return connectTls({ host, port, ...tlsOptions(tls.current()), checkServerIdentity })
+    return connectTls({ ...target, ...tlsOptions(tls.current()), checkServerIdentity })
   }
 
   #onGreeting(connection: Connection, payload: Uint8Array): void {
