@@ -29,13 +29,19 @@ x-service: &service
   entrypoint: >-
     node shop/service.ts --port 8000
     --connect node1:7001 --connect node2:7001 --connect node3:7001 --connect node4:7001 --connect node5:7001
-  depends_on:
-    node1: { condition: service_healthy }
-    node2: { condition: service_healthy }
-    node3: { condition: service_healthy }
-    node4: { condition: service_healthy }
-    node5: { condition: service_healthy }
+  # A service retries until the cluster serves it. After the first start, any majority of the nodes is enough.
+  depends_on: [node1, node2, node3, node4, node5]
+  healthcheck:
+    test:
+      - CMD
+      - node
+      - --eval
+      - "fetch('http://' + process.env.HOSTNAME + ':8000/health').then(({ ok }) => process.exit(ok ? 0 : 1))"
+    interval: 5s
+    start_period: 2m
 
+# The image runs the init scripts only on an empty volume, so a server whose first start was interrupted may never
+# become healthy. To repair it, delete all data with the `down --volumes` command above.
 x-mysql: &mysql
   profiles: [mysql]
   image: mysql:8.4
@@ -69,15 +75,19 @@ services:
 
   user:
     <<: *service
+    hostname: user
     command: user --host user
   catalogue:
     <<: *service
+    hostname: catalogue
     command: catalogue --host catalogue
   order:
     <<: *service
+    hostname: order
     command: order --host order
   payment:
     <<: *service
+    hostname: payment
     command: payment --host payment
   storefront:
     build: *build
@@ -88,7 +98,12 @@ services:
     environment:
       DURE_CONNECT: node1:7001,node2:7001,node3:7001,node4:7001,node5:7001
     ports: ["127.0.0.1:8100:8100"]
-    depends_on: [user, catalogue, order, payment]
+    # The storefront exits if the cluster does not answer within 15 seconds, so it starts last.
+    depends_on:
+      user: { condition: service_healthy }
+      catalogue: { condition: service_healthy }
+      order: { condition: service_healthy }
+      payment: { condition: service_healthy }
     healthcheck:
       test:
         - CMD

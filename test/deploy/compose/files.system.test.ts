@@ -10,6 +10,8 @@ interface Service {
   readonly build?: { readonly dockerfile: string }
   readonly entrypoint?: string
   readonly command?: string
+  readonly hostname?: string
+  readonly depends_on?: readonly string[] | Readonly<Record<string, { readonly condition: string }>>
   readonly ports?: readonly string[]
   readonly volumes?: readonly string[]
 }
@@ -55,6 +57,17 @@ test("the shop's programs declare each option that they are given", () => {
       ([, name]) => `--${name}`,
     )
     expect(declared).toEqual(expect.arrayContaining(args.filter((word) => word.startsWith('--'))))
+  }
+})
+
+test('the storefront waits for healthy services, but no service needs a particular node to be healthy', () => {
+  for (const name of ['user', 'catalogue', 'order', 'payment']) {
+    expect(compose.services.storefront!.depends_on).toHaveProperty(name, { condition: 'service_healthy' })
+    // A list waits only until its entries have started. The health check calls the host name.
+    expect(compose.services[name]).toMatchObject({
+      depends_on: ['node1', 'node2', 'node3', 'node4', 'node5'],
+      hostname: name,
+    })
   }
 })
 
