@@ -1,11 +1,24 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { type NodeId, nodeId } from '../../../../src/foundation/ids.ts'
+import type { StoryAction } from '../../../../src/proof/simulation/agreement/stories/story-cluster.ts'
 import type { ProtocolName } from '../../../../src/protocols/story/protocol-names.ts'
 import type { FigureProps } from '../common/language.ts'
+import { Controls } from './controls.tsx'
 import { InvalidLink, readLink, writeLink } from './link.ts'
+import { LogTable } from './log-table.tsx'
+import { MessageInspector } from './message-inspector.tsx'
 import { Network } from './network.tsx'
-import { NodePanel } from './node-panel.tsx'
-import { isPreset, isStory, type Preset, presetOf, presetsOf, type Scenario } from './scenario.ts'
+import {
+  ACTIONS_MAX,
+  isPreset,
+  isStory,
+  type Preset,
+  presetOf,
+  presetsOf,
+  type Scenario,
+  withAction,
+} from './scenario.ts'
 import { type Labels, labelsIn, presetLabel, protocolLabels } from './text.ts'
 import { Events, Timeline } from './timeline.tsx'
 import { usePlayer } from './use-player.ts'
@@ -25,10 +38,15 @@ export function Figure({ language }: FigureProps): VNode {
   const [initial] = useState(() => readAddress(labels))
   const [problem, setProblem] = useState(initial.problem)
   const [copied, setCopied] = useState<{ link: string; notice: string }>()
+  const [showsEvents, setShowsEvents] = useState(false)
   const player = usePlayer(initial)
   const { scenario, frames, step } = player
   const { protocol, preset } = scenario
   const frame = frames[step]!
+  const [chosenNode, setChosenNode] = useState(nodeId(1))
+  const selected: NodeId = frame.nodes.some(({ node }) => node === chosenNode) ? chosenNode : nodeId(1)
+  const [inspectedId, setInspectedId] = useState<number>()
+  const inspected = frame.inFlight.find(({ id }) => id === inspectedId)
   const link = writeLink(scenario, step)
   const setAddress = (query: string): void =>
     history.replaceState(history.state, '', `${query}#${labels.anchor}`)
@@ -36,8 +54,20 @@ export function Figure({ language }: FigureProps): VNode {
   function load(next: Scenario): void {
     const shownStep = player.load(next)
     setProblem(undefined)
+    setInspectedId(undefined)
     setAddress(writeLink(next, shownStep))
   }
+  function act(action: StoryAction): void {
+    const next = withAction(scenario, frame, action)
+    if (next.actions.length > ACTIONS_MAX) setProblem(labels.tooManyActions(ACTIONS_MAX))
+    else load(next)
+  }
+  function inspect(id: number | undefined): void {
+    player.seek(step)
+    setInspectedId(id)
+  }
+  const loadProtocol = (name: ProtocolName): void =>
+    load(presetOf(name, presetsOf(name).includes(preset) ? preset : 'leader-dies'))
   async function copyLink(): Promise<void> {
     player.seek(step)
     setAddress(link)
@@ -49,6 +79,8 @@ export function Figure({ language }: FigureProps): VNode {
     }
   }
 
+  const view = { frame, labels, selected, onSelect: setChosenNode }
+
   return (
     <div class="pg">
       <div class="figure-row pg-choices">
@@ -59,15 +91,28 @@ export function Figure({ language }: FigureProps): VNode {
               key={name}
               class="figure-button"
               aria-pressed={name === protocol}
-              onClick={() => load(presetOf(name, presetsOf(name).includes(preset) ? preset : 'leader-dies'))}
+              onClick={() => loadProtocol(name)}
             >
               {protocolLabels[name]}
             </button>
           ))}
         </fieldset>
+        <select
+          class="figure-field pg-protocol-list"
+          aria-label={labels.protocol}
+          value={protocol}
+          onChange={({ currentTarget }) => loadProtocol(currentTarget.value as ProtocolName)}
+        >
+          {Object.entries(protocolLabels).map(([name, label]) => (
+            <option key={name} value={name}>
+              {label}
+            </option>
+          ))}
+        </select>
         <label class="pg-preset">
           <span class="figure-note">{labels.preset}</span>
           <select
+            aria-label={labels.preset}
             class="figure-field"
             value={isPreset(scenario) ? preset : 'own'}
             onChange={({ currentTarget }) => load(presetOf(protocol, currentTarget.value as Preset))}
@@ -86,8 +131,16 @@ export function Figure({ language }: FigureProps): VNode {
         </label>
       </div>
       <Timeline player={player} language={language} />
-      <Network frame={frame} step={step} labels={labels} />
-      <NodePanel scenario={scenario} frame={frame} labels={labels} onChange={load} onRefuse={setProblem} />
+      <Network {...view} step={step} inspected={inspected} onInspect={inspect} />
+      <LogTable {...view} protocol={protocol} />
+      <Controls {...view} scenario={scenario} onAct={act} onChange={load} onRefuse={setProblem} />
+      <MessageInspector
+        frame={frame}
+        language={language}
+        inspected={inspected}
+        onInspect={inspect}
+        onDrop={(message) => act({ type: 'drop', message })}
+      />
       {problem !== undefined && (
         <div class="figure-verdict warn" role="alert">
           {problem}
@@ -96,8 +149,16 @@ export function Figure({ language }: FigureProps): VNode {
       <div class={`figure-verdict pg-verdict ${frame.verdict.tone}`} role="status">
         <b>{labels.checker}</b> <span>{frame.verdict.said[language]}</span>
       </div>
-      <Events player={player} language={language} />
-      <div class="figure-row">
+      <Events player={player} language={language} isOpen={showsEvents} />
+      <div class="figure-row pg-footer">
+        <button
+          type="button"
+          class="figure-button pg-show-events"
+          aria-expanded={showsEvents}
+          onClick={() => setShowsEvents(!showsEvents)}
+        >
+          {labels.events}
+        </button>
         <button type="button" class="figure-button" onClick={copyLink}>
           {labels.copy}
         </button>

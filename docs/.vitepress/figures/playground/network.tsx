@@ -1,14 +1,16 @@
 import type { VNode } from 'preact'
 import { arrowBetween } from '../../../../src/dashboard/ui/view/story-layout.ts'
 import type { NodeId } from '../../../../src/foundation/ids.ts'
+import { ELECTION_MS_MAX } from '../../../../src/proof/simulation/agreement/raft-nodes.ts'
 import type { Route } from '../../../../src/proof/simulation/agreement/stories/traffic.ts'
-import type { Frame } from './record-run.ts'
+import type { Flight, Frame } from './record-run.ts'
 import type { Labels } from './text.ts'
 
-const RING_RADIUS = 104
-const NODE_RADIUS = 21
+const RING = { x: 124, y: 84 } as const
+const NODE_RADIUS = 18
+const TIMER_RADIUS = NODE_RADIUS + 4
 /** How far each side of a network partition moves outwards. */
-const PARTITION_GAP = 22
+const PARTITION_GAP = 16
 
 interface Point {
   readonly x: number
@@ -24,10 +26,8 @@ function layOut({ nodes, apart }: Frame): { points: Map<NodeId, Point>; dividerX
   const top = -Math.PI / 2 - (order.length % 2 === 0 ? turn / 2 : 0)
   const first = isSplit ? Math.PI - (turn * (apart.length - 1)) / 2 : top
   const points = order.map((_, i) => ({
-    x:
-      RING_RADIUS * 1.1 * Math.cos(first + i * turn) +
-      (isSplit ? PARTITION_GAP : 0) * (i < apart.length ? -1 : 1),
-    y: RING_RADIUS * Math.sin(first + i * turn),
+    x: RING.x * Math.cos(first + i * turn) + (isSplit ? PARTITION_GAP : 0) * (i < apart.length ? -1 : 1),
+    y: RING.y * Math.sin(first + i * turn),
   }))
   return {
     points: new Map(order.map((node, i) => [node, points[i]!])),
@@ -37,10 +37,31 @@ function layOut({ nodes, apart }: Frame): { points: Map<NodeId, Point>; dividerX
 
 const translate = ({ x, y }: Point): string => `translate(${x}px, ${y}px)`
 
-export function Network({ frame, step, labels }: { frame: Frame; step: number; labels: Labels }): VNode {
+interface NetworkProps {
+  readonly frame: Frame
+  readonly step: number
+  readonly labels: Labels
+  readonly selected: NodeId
+  readonly inspected: Flight | undefined
+  onSelect(node: NodeId): void
+  onInspect(id: number): void
+}
+
+/** Pointing at a node or a message is a shortcut. The log table and the inspector do the same by keyboard. */
+export function Network({
+  frame,
+  step,
+  labels,
+  selected,
+  inspected,
+  onSelect,
+  onInspect,
+}: NetworkProps): VNode {
+  const isTold = (id: number): boolean => frame.sent.some((envelope) => envelope.id === id)
+  const hasTimers = frame.nodes.some(({ timeoutInMs }) => timeoutInMs !== undefined)
   const { points, dividerX } = layOut(frame)
   const along = ([from, to]: Route, progress: number): Point => {
-    const [start, end] = arrowBetween(points.get(from)!, points.get(to)!, NODE_RADIUS + 7, 4)
+    const [start, end] = arrowBetween(points.get(from)!, points.get(to)!, NODE_RADIUS + 9, 4)
     return { x: start.x + (end.x - start.x) * progress, y: start.y + (end.y - start.y) * progress }
   }
   const line = (route: Route, progress: number): string =>
@@ -52,29 +73,25 @@ export function Network({ frame, step, labels }: { frame: Frame; step: number; l
       ? (dividerX - start) / (end - start)
       : 0.9
   }
-  const dot = (route: Route, progress: number, kind: string): VNode => (
-    <circle
-      class={`pg-message ${kind}`}
-      r={4.5}
-      style={{ '--from': translate(along(route, 0)), transform: translate(along(route, progress)) }}
-    />
-  )
 
   return (
     <div class="pg-network">
-      <svg viewBox="-175 -148 350 296" role="img" aria-label={labels.network(frame.inFlight.length)}>
-        <marker
-          id="pg-arrow"
-          viewBox="0 0 8 8"
-          refX={7}
-          refY={4}
-          markerWidth={5}
-          markerHeight={5}
-          orient="auto"
-        >
-          <path d="M0 0L8 4L0 8z" />
-        </marker>
-        {frame.apart.length > 0 && <path class="pg-divider" d={`M${dividerX} -136V136`} />}
+      <svg viewBox="-180 -128 360 244" role="img" aria-label={labels.network(frame.inFlight.length)}>
+        {['pg-arrow', 'pg-sent'].map((id) => (
+          <marker
+            key={id}
+            id={id}
+            viewBox="0 0 8 8"
+            refX={7}
+            refY={4}
+            markerWidth={5}
+            markerHeight={5}
+            orient="auto"
+          >
+            <path d="M0 0L8 4L0 8z" />
+          </marker>
+        ))}
+        {frame.apart.length > 0 && <path class="pg-divider" d={`M${dividerX} -112V108`} />}
         {/* A new key restarts the animations. */}
         <g key={step}>
           {frame.lost.map(({ route }, i) => (
@@ -88,29 +105,59 @@ export function Network({ frame, step, labels }: { frame: Frame; step: number; l
             </g>
           ))}
           {frame.delivered.map((route, i) => (
-            <g key={`delivered ${i}`}>
-              <path class="pg-delivered" d={line(route, 1)} marker-end="url(#pg-arrow)" />
-              {dot(route, 1, 'arriving')}
-            </g>
+            <path
+              key={`delivered ${i}`}
+              class="pg-delivered"
+              d={line(route, 1)}
+              marker-end="url(#pg-arrow)"
+            />
           ))}
-          {frame.inFlight.map(({ route, progress }, i) => (
-            <g key={`in flight ${i}`}>
-              <path class="pg-route" d={line(route, 1)} />
-              {dot(route, 0.2 + 0.7 * progress, frame.delivered.length > 0 ? 'leaving' : '')}
+          {frame.inFlight.map(({ id, route }) => (
+            <path
+              key={`route ${id}`}
+              class={`pg-route ${isTold(id) ? 'told' : ''}`}
+              d={line(route, 1)}
+              marker-end={isTold(id) ? 'url(#pg-sent)' : undefined}
+            />
+          ))}
+          {frame.inFlight.map(({ id, route, progress }) => (
+            <g
+              key={`message ${id}`}
+              class={`pg-message ${isTold(id) ? 'told' : ''} ${id === inspected?.id ? 'inspected' : ''}`}
+              style={{
+                '--from': translate(along(route, 0)),
+                transform: translate(along(route, 0.4 + 0.5 * progress)),
+              }}
+              onPointerUp={() => onInspect(id)}
+            >
+              <circle class="pg-target" r={11} />
+              <circle r={4.5} />
             </g>
           ))}
         </g>
-        {frame.nodes.map(({ node, role }) => (
+        {frame.nodes.map(({ node, role, timeoutInMs }) => (
           <g
             key={`node ${node}`}
             class={`pg-node ${role}`}
             style={{ transform: translate(points.get(node)!) }}
+            onPointerUp={() => onSelect(node)}
           >
-            {frame.at.includes(node) && <circle class="pg-halo" r={NODE_RADIUS + 6} />}
+            {node === selected && (
+              <rect class="pg-selection" x={-26} y={-26} width={52} height={52} rx={10} />
+            )}
+            {frame.at.includes(node) && <circle class="pg-halo" r={NODE_RADIUS + 9} />}
+            {timeoutInMs !== undefined && (
+              <circle
+                class="pg-timer"
+                r={TIMER_RADIUS}
+                pathLength={ELECTION_MS_MAX}
+                style={{ strokeDasharray: `${timeoutInMs} ${ELECTION_MS_MAX}` }}
+              />
+            )}
             <circle class="pg-disc" r={NODE_RADIUS} />
             <text class="pg-number">{node}</text>
-            {role !== 'running' && role !== 'participant' && (
-              <text class="pg-role" y={points.get(node)!.y < 1 ? -34 : 34}>
+            {!['running', 'follower', 'participant'].includes(role) && (
+              <text class="pg-role" y={points.get(node)!.y < 1 ? -34 : 35}>
                 {labels.roles[role]}
               </text>
             )}
@@ -127,6 +174,11 @@ export function Network({ frame, step, labels }: { frame: Frame; step: number; l
         <span>
           <b class="lost">×</b> {labels.lost}
         </span>
+        {hasTimers && (
+          <span>
+            <i class="timer" /> {labels.timer}
+          </span>
+        )}
       </div>
     </div>
   )

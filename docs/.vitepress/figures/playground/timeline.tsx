@@ -31,7 +31,6 @@ export function Timeline({ player, language }: TimelineProps): VNode {
   return (
     <div class="pg-timeline">
       <div class="pg-sentence" aria-live={isPlaying ? 'off' : 'polite'}>
-        {step === last && `${frames[step]!.verdict.said[language]} `}
         {frames[step]!.said[language]}
       </div>
       <div class="figure-row">
@@ -56,8 +55,12 @@ export function Timeline({ player, language }: TimelineProps): VNode {
   )
 }
 
-/** All events of the run. It is one tab stop, in which the arrow keys select a step. */
-export function Events({ player: { frames, step, seek }, language }: TimelineProps): VNode {
+/** All events of the run. It is one tab stop, in which the arrow keys select a step. A phone shows it if `isOpen`. */
+export function Events({
+  player: { frames, step, seek },
+  language,
+  isOpen,
+}: TimelineProps & { isOpen: boolean }): VNode {
   const list = useRef<HTMLElement>(null)
   useLayoutEffect(() => {
     const box = list.current!
@@ -65,7 +68,7 @@ export function Events({ player: { frames, step, seek }, language }: TimelinePro
     // `scrollIntoView` would scroll the page too.
     box.scrollTop = row.offsetTop - (box.clientHeight - row.offsetHeight) / 2
     if (box.contains(document.activeElement)) row.focus({ preventScroll: true })
-  }, [step, frames])
+  }, [step, frames, isOpen])
 
   function onKeyDown(event: KeyboardEvent): void {
     const to = { ArrowUp: step - 1, ArrowDown: step + 1, Home: 0, End: frames.length - 1 }[event.key]
@@ -75,7 +78,7 @@ export function Events({ player: { frames, step, seek }, language }: TimelinePro
   }
 
   return (
-    <section class="pg-events" ref={list} aria-label={labelsIn[language].events}>
+    <section class={`pg-events ${isOpen ? 'open' : ''}`} ref={list} aria-label={labelsIn[language].events}>
       {frames.map(({ atUs, said }, i) => (
         <button
           type="button"

@@ -2,8 +2,8 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import { type Frame, recordRun } from './record-run.ts'
 import type { Scenario } from './scenario.ts'
 
-/** Long enough to read a sentence. */
-const STEP_MS = 1_800
+/** Long enough to read the sentence. */
+const durationMs = ({ said }: Frame): number => 1_000 + 25 * said.en.length
 
 export interface Player {
   readonly scenario: Scenario
@@ -30,7 +30,7 @@ export function usePlayer(initial: { readonly scenario: Scenario; readonly step:
   // A layout effect is cleaned up before the old timer can fire, and so it never advances a run that was replaced.
   useLayoutEffect(() => {
     if (!isPlaying) return undefined
-    const timer = setTimeout(() => setStep(step + 1), STEP_MS)
+    const timer = setTimeout(() => setStep(step + 1), durationMs(frames[step]!))
     return () => clearTimeout(timer)
   }, [isPlaying, step, frames])
 

@@ -10,8 +10,8 @@ export const narratePbft: Narration<PbftMessage & MaybeLie> = {
       const { en, ko } = names[message.type]
       return {
         ...words(
-          `WHO lied to WHOM, signing a ${en} that the leader never proposed: WHAT.`,
-          `WHO가 리더가 제안하지 않은 값으로 거짓 ${ko} 메시지를 WHOM에게 보냈습니다: WHAT.`,
+          `WHO lied to WHOM, signing a ${en} that contradicts the leader’s proposal: WHAT.`,
+          `WHO가 리더의 제안과 다른 값으로 거짓 ${ko} 메시지를 WHOM에게 보냈습니다: WHAT.`,
         ),
         what: valueAt(message.value, message.place),
       }
