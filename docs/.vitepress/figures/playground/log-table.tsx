@@ -31,7 +31,7 @@ export function LogTable(props: TableProps): VNode {
   }, [length])
 
   return (
-    <div class="pg-logs">
+    <div id="pg-logs" class="pg-logs">
       <div class="pg-scroll" ref={box}>
         <table>
           {isLog && (

@@ -27,7 +27,7 @@ export const sentences = {
     'The run ends here, until you act.',
     '실행은 여기까지입니다. 노드를 조작하면 이어서 실행됩니다.',
   ),
-  agreedSoFar: words('No conflicting decisions so far.', '지금까지 서로 어긋난 결정은 없습니다.'),
+  agreedSoFar: words('No conflicting decisions so far.', '아직 어긋난 결정은 없습니다.'),
   waiting: ({ en, ko }: Words): Words =>
     words(
       `No conflicting decisions, but a decision is still missing on ${en}.`,
