@@ -29,7 +29,7 @@ export interface UndoStep<Result = unknown> extends Step {
   /**
    * The step's stored result, decoded by its `schema`. Undefined unless the step has completed: it may have failed, or
    * have been interrupted before or after its effect. If a retry has repeated an aborted step without success, the undo is
-   * called twice: with the result of the aborted call, and then without a result, unless the first call was confirmed or has read `undoKey`.
+   * called twice: with the result of the aborted call, and then without a result, unless the first call was confirmed.
    */
   readonly result?: Result | undefined
 }

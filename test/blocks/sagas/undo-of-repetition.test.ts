@@ -9,7 +9,7 @@ type Undo = (step: UndoStep<string[]>, world: { dure: Dure; held: Set<string> })
 
 /** The aborted call of a step reserves seat a. Its repetition reserves b and c, and then fails the run. */
 async function compensated(undo: Undo, { isNested = false } = {}) {
-  const { dure, deploy } = await releases({ undoOn: [SoldOut] })
+  const { dure, deploy, logged } = await releases({ undoOn: [SoldOut] })
   const held = new Set<string>()
   const results: unknown[] = []
   let isDown = true
@@ -43,7 +43,7 @@ async function compensated(undo: Undo, { isNested = false } = {}) {
   isDown = false
   await run.retry()
   await dure.advance(HOUR)
-  return { dure, state: await stateOf(run), held: [...held], results }
+  return { dure, state: await stateOf(run), held: [...held], results, logged }
 }
 
 const free: Undo = ({ result }, { held }) => {
@@ -73,7 +73,7 @@ test.for([
 test.for([
   { by: 'tx.confirm', results: [['a']] },
   { by: 'tx.confirm before an error', results: [['a']] },
-  { by: 'undoKey', results: [['a']] },
+  { by: 'undoKey', results: [['a'], undefined] },
   { by: 'key', results: [['a'], undefined] },
 ] as const)('a refund that is deduplicated by $by happens once', async ({ by, results }) => {
   const refund: Undo = async (step, { dure }) => {
@@ -91,6 +91,18 @@ test.for([
   const { dure, ...ended } = await compensated(refund)
   expect(ended).toMatchObject({ state: 'undone', results })
   expect((await dure.keyspace<number>('refunds').get('count')).value).toBe(1)
+})
+
+test('a service that rejects the repeated undoKey does not keep the run from ending, and is logged', async () => {
+  const seen = new Set<string>()
+  const { logged, ...ended } = await compensated(({ undoKey }) => {
+    if (seen.has(undoKey)) throw new Error('the key was used with other parameters')
+    seen.add(undoKey)
+  })
+  expect(ended).toMatchObject({ state: 'undone', results: [['a'], undefined] })
+  expect(logged('returned-after-abort').at(-1)).toMatchObject({
+    err: { message: 'the key was used with other parameters' },
+  })
 })
 
 test('a repetition that fails before the retried step returns is not taken for changed code', async () => {

@@ -19,8 +19,6 @@ export class Handlers {
   /** The error with which a handler ends, by the name of its step, or by `undo` and that name. */
   readonly errors = new Map<string, Error>()
   readonly #calls = new Map<string, number>()
-  /** The `undoKey` of each step that has returned early, until its first undo. */
-  readonly #abortedUndoKeys = new Map<string, string>()
   readonly #dependencies: Dependencies
 
   constructor(dependencies: Dependencies) {
@@ -43,7 +41,6 @@ export class Handlers {
     for (let leftMs = durationMs; isStoppable && leftMs > 0; leftMs -= 1_000) {
       if (step.signal.aborted) {
         print(`${name} returns early`)
-        this.#abortedUndoKeys.set(name, step.undoKey)
         return `part of call ${call}`
       }
       await sleep(Math.min(leftMs, 1_000))
@@ -54,15 +51,12 @@ export class Handlers {
   }
 
   async undo(
-    step: UndoStep,
+    { result, undoKey }: UndoStep,
     { name, durationMs, variables }: Work & { readonly variables: object },
   ): Promise<void> {
     const { print, sleep } = this.#dependencies
-    // An undo that reads its key is not called again for a repetition, and the transcripts are to show both calls.
-    const undoKey = this.#abortedUndoKeys.get(name) ?? step.undoKey
-    this.#abortedUndoKeys.delete(name)
     print(
-      `undoes ${name} with result=${describeValue(step.result)} variables=${describeValue(variables)} undoKey=${undoKey}`,
+      `undoes ${name} with result=${describeValue(result)} variables=${describeValue(variables)} undoKey=${undoKey}`,
     )
     await sleep(durationMs)
     this.#throwIfBroken(`undo ${name}`)
