@@ -305,6 +305,7 @@ export const programs: readonly string[] = [
   'test/catch-up/run.ts',
   'test/mutants/catch-up/search-process.ts',
   'test/mutants/model/search-process.ts',
+  'test/mutants/narration/search-process.ts',
   'test/mutants/run.ts',
   'test/promises/data/write-blocks-data.ts',
   'test/promises/data/write-data.ts',
