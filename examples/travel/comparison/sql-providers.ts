@@ -24,7 +24,10 @@ export async function createSqlProviders(serverUrl: string): Promise<SqlProvider
   await using stack = new AsyncDisposableStack()
   const connect = (connectionString: string): pg.Pool => {
     // If recovery never comes, a blocked statement must not keep the pool from closing.
-    const pool = new pg.Pool({ connectionString, statement_timeout: 120_000 }).on('error', console.error)
+    const pool = new pg.Pool({ connectionString, statement_timeout: 120_000 })
+    pool.on('error', console.error)
+    // A checked-out client reports a broken connection at its next query. Without a listener, it would end the process.
+    pool.on('connect', (client) => client.on('error', () => {}))
     return stack.adopt(pool, () => pool.end())
   }
   const server = connect(serverUrl)
