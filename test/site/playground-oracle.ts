@@ -7,7 +7,7 @@ import { MESSAGE_MS, type Route } from '../../src/proof/simulation/agreement/sto
 const MESSAGE_US = MESSAGE_MS * 1_000
 const NODES = String.raw`(?:[Nn]odes? \d(?:(?:, | and )\d)*|[Aa]ll others|[Aa]ll nodes)`
 const SENDS =
-  /^(?:\(Byzantine\) )?(?:sent|asked|told|requested|proposed|voted|granted|refused|rejected|acknowledged|responded|promised|accepted|offered|announced|lied|saw a quorum|timed out.*(?:requested|sent)|had not voted)/
+  /^(?:\(Byzantine\) )?(?:sent|asked|told|requested|proposed|voted|granted|refused|rejected|acknowledged|responded|promised|accepted|reported|announced|lied|held a quorum|timed out.*(?:requested|sent)|had not voted)/
 
 interface Tapped {
   readonly from: number

@@ -114,10 +114,17 @@ test.for([
     /Node 3 timed out.*refused a pre-vote.*Node 3 returned to the follower role/s,
   ],
   ['preset=no-fault&keep=1&do=send.3B.390000', /“B” to node 3 in vain/],
+  ['preset=network-splits', /leads now\. An old leader may not know/],
+  ['protocol=zab&preset=network-splits', /leads now\. An old leader may not know/],
   ['preset=no-fault&do=drop.999.5', /no longer in flight/],
   ['protocol=pbft&preset=two-lie&liars=34', /Nodes 3 and 4 \(Byzantine\) lied to node 1/],
 ] as const)('the run ?%s explains itself', ([link, expected]) => {
   expect(toldIn(link)).toMatch(expected)
+})
+
+test('a value that a follower has refused is not reported as lost', () => {
+  const frames = recordRun(readLink('preset=no-fault&keep=1&do=send.3B.390000').scenario)
+  expect(frames.at(-1)!.verdict.said.en).not.toContain('lost')
 })
 
 test('a value that only the minority stored is reported as lost', () => {

@@ -76,7 +76,7 @@ export function Network({
 
   return (
     <div class="pg-network">
-      <svg viewBox="-180 -128 360 244" role="img" aria-label={labels.network(frame.inFlight.length)}>
+      <svg viewBox="-180 -128 360 252" role="img" aria-label={labels.network(frame.inFlight.length)}>
         {['pg-arrow', 'pg-sent'].map((id) => (
           <marker
             key={id}

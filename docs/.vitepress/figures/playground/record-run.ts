@@ -244,14 +244,14 @@ class RunRecorder {
     )
   }
 
-  /** The values that a client sent to one node, and that no node has. */
+  /** The values that a client sent to one node, that a log has held, and that no node has any more. */
   #lostValues(): string[] {
-    const kept = this.#frame(sentences.ended).nodes.flatMap(({ entries }) =>
-      entries.map(({ value }) => value),
-    )
-    return this.#performed.flatMap((action) =>
-      action.type === 'send' && !kept.includes(action.value) ? action.value : [],
-    )
+    const holds = ({ nodes }: Frame, value: string): boolean =>
+      nodes.some(({ entries }) => entries.some((entry) => entry.value === value))
+    const last = this.#frame(sentences.ended)
+    return this.#performed
+      .flatMap((action) => (action.type === 'send' ? action.value : []))
+      .filter((value) => !holds(last, value) && this.#frames.some((frame) => holds(frame, value)))
   }
 
   /** A story repairs its fault before it ends. A reader may not, so nodes can also be left waiting. */

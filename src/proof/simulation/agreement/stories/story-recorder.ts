@@ -43,7 +43,7 @@ export class StoryRecorder<Message extends object> {
 
   sent(route: Route, message: Message): void {
     this.#advance()
-    this.leader.saw(route[0], this.#narration.leads(message))
+    this.#noteLeader(route[0], message)
     const envelope = this.traffic.sent(route, message, this.#instantUs)
     const sentence = this.#narration.say(message)
     if (sentence !== undefined) this.#facts.push({ kind: 'send', sentence, node: route[0], envelope })
@@ -91,6 +91,14 @@ export class StoryRecorder<Message extends object> {
     this.#advance()
     this.#endInstant()
     return this.#steps
+  }
+
+  #noteLeader(sender: NodeId, message: Message): void {
+    const { takeover } = this.#narration
+    const before = this.leader.node
+    this.leader.saw(sender, this.#narration.leads(message))
+    if (takeover === undefined || before === undefined || before === this.leader.node) return
+    if (this.traffic.isRunning(before)) this.tell({ ...takeover, isConclusion: true }, sender)
   }
 
   #advance(): void {

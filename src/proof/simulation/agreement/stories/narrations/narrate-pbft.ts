@@ -33,8 +33,8 @@ export const narratePbft: Narration<PbftMessage & MaybeLie> = {
       case 'commit':
         return {
           ...words(
-            'WHO saw a quorum of matching prepares, and sent a commit to WHOM: WHAT.',
-            'WHO가 일치하는 준비 메시지를 정족수만큼 모아 WHOM에게 커밋 메시지를 보냈습니다: WHAT.',
+            'WHO held a quorum of matching prepares, and sent a commit to WHOM: WHAT.',
+            'WHO가 일치하는 준비 메시지를 정족수만큼 가지고 있어 WHOM에게 커밋 메시지를 보냈습니다: WHAT.',
           ),
           what: valueAt(message.value, message.place),
         }
@@ -44,10 +44,16 @@ export const narratePbft: Narration<PbftMessage & MaybeLie> = {
           `WHO가 리더를 바꾸려고 WHOM에게 뷰 변경(뷰 ${message.change.view})을 요청했습니다.`,
         )
       case 'new-view':
-        return words(
-          'WHO announced a new view to WHOM, with proof that a quorum requested it.',
-          'WHO가 정족수가 뷰 변경을 요청했다는 증명과 함께 WHOM에게 새 뷰를 알렸습니다.',
-        )
+        return {
+          ...words(
+            'WHO announced a new view to WHOM, with proof that a quorum requested it.',
+            'WHO가 정족수가 뷰 변경을 요청했다는 증명과 함께 WHOM에게 새 뷰를 알렸습니다.',
+          ),
+          explanation: words(
+            'The nodes lead the views in turn. An old leader may not know of the new view yet, but it cannot commit without a quorum.',
+            '리더는 뷰마다 노드가 돌아가며 맡습니다. 이전 리더는 새 뷰를 아직 모를 수 있지만, 정족수 없이는 커밋하지 못합니다.',
+          ),
+        }
       case 'decided': {
         const { value, place } = message.certificate
         return {

@@ -4,7 +4,7 @@ import type { AppendResponse, VoteResponse } from '../../../../../protocols/raft
 import type { Words } from '../../../../../protocols/story/story.ts'
 import type { RaftSaved, RaftStanding, SentByRaft } from '../../raft-nodes.ts'
 import type { Narration, Peer, Sentence } from './narration.ts'
-import { valueAt, words } from './words.ts'
+import { takeover, valueAt, words } from './words.ts'
 
 export const narrateRaft: Narration<SentByRaft, RaftSaved> = {
   introduction: [
@@ -13,8 +13,8 @@ export const narrateRaft: Narration<SentByRaft, RaftSaved> = {
       '모든 노드는 팔로워로 시작하고, 선거 타이머를 무작위로 맞춥니다.',
     ),
     words(
-      'A node that times out first asks for pre-votes: a trial election that cannot depose a working leader.',
-      '타임아웃된 노드는 먼저 사전 투표를 요청합니다. 정상인 리더를 끌어내리지 않고 당선 가능성만 확인하는 절차입니다.',
+      'A node that times out first asks for pre-votes: a trial election, which fails while a majority follows a leader.',
+      '타임아웃된 노드는 먼저 사전 투표를 요청합니다. 과반수가 리더를 따르는 동안에는 통과하지 못하는 예비 선거입니다.',
     ),
   ],
   say(message) {
@@ -53,6 +53,7 @@ export const narrateRaft: Narration<SentByRaft, RaftSaved> = {
       ? words('pre-vote request', '사전 투표 요청')
       : words('pre-vote response', '사전 투표 응답')
   },
+  takeover,
   leads: ({ type, term }) => (type === 'append-request' || type === 'heartbeat' ? term : undefined),
   sayRole(before: RaftStanding, { role, term }: RaftStanding, event) {
     if (role === before.role) return undefined
@@ -132,8 +133,8 @@ function sayVote({ preVote, granted, term }: VoteResponse): Sentence {
   if (preVote) {
     return granted
       ? words(
-          'WHO granted a pre-vote to WHOM, having heard from no leader recently.',
-          'WHO도 최근에 리더의 메시지를 받지 못해 WHOM의 사전 투표에 찬성했습니다.',
+          'WHO granted a pre-vote to WHOM, following no leader at present.',
+          'WHO도 지금 따르는 리더가 없어 WHOM의 사전 투표에 찬성했습니다.',
         )
       : words(
           'WHO refused a pre-vote to WHOM, knowing of a live leader, a newer log or a higher term.',
@@ -179,7 +180,7 @@ function sayOverwritten(before: RaftSaved | undefined, after: RaftSaved): Senten
   const isGone = ({ index, term }: Entry): boolean => after.entries[index - 1]?.term !== term
   return (before?.entries ?? []).filter(isGone).map(({ data, index }) => ({
     ...words(
-      'WHO overwrote WHAT: never committed, and in conflict with the leader’s log.',
+      'WHO overwrote WHAT, an uncommitted entry that conflicts with the leader’s log.',
       'WHO가 리더의 로그와 어긋나는, 커밋되지 않은 엔트리를 덮어썼습니다: WHAT.',
     ),
     what: entryAt(text(data), index),

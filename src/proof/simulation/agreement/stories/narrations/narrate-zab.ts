@@ -1,7 +1,7 @@
 import type { Words } from '../../../../../protocols/story/story.ts'
 import type { ZabMessage } from '../../../../../protocols/zab/message.ts'
 import type { Narration } from './narration.ts'
-import { valueAt, words } from './words.ts'
+import { takeover, valueAt, words } from './words.ts'
 
 export const narrateZab: Narration<ZabMessage> = {
   say(message) {
@@ -14,7 +14,7 @@ export const narrateZab: Narration<ZabMessage> = {
               'WHO가 히스토리가 가장 최신인 노드를 선출하려고 WHOM에게 투표를 보냈습니다.',
             )
       case 'follow':
-        return words('WHO offered to follow WHOM.', 'WHO가 WHOM에게 팔로워가 되겠다고 알렸습니다.')
+        return words('WHO reported to WHOM as a follower.', 'WHO가 WHOM에게 팔로워로서 상태를 알렸습니다.')
       case 'new-epoch':
         return words(
           `WHO proposed epoch ${message.epoch} to WHOM.`,
@@ -41,6 +41,7 @@ export const narrateZab: Narration<ZabMessage> = {
         return undefined
     }
   },
+  takeover,
   leads: (message) =>
     message.type === 'new-leader' || message.type === 'propose' || message.type === 'decided'
       ? message.epoch

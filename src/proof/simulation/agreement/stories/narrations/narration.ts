@@ -26,6 +26,8 @@ export interface Narration<Message, Saved = unknown> {
    * the highest number is shown as the leader.
    */
   leads(message: Message): number | undefined
+  /** Told when a node acts as the leader while its predecessor is still running. */
+  readonly takeover?: Words
   /** Narrates a change of a node's role, which `event` has caused. */
   sayRole?(before: LeadershipView, after: LeadershipView, event: CoreEvent<Message>): Sentence | undefined
   /** Narrates a change of a node's durable state. */
