@@ -81,11 +81,9 @@ const sagaCounts = z.object({
     description:
       'The runs in `failed` whose error is not listed in `undoOn`. If none of the latest 20 has a listed error, all count.',
   }),
-  has_more_unexpected: z
-    .boolean()
-    .meta({
-      description: 'True if `unexpected` may omit some, because only the latest 20 failures are read.',
-    }),
+  has_more_unexpected: z.boolean().meta({
+    description: 'True if `unexpected` may omit some, because only the latest 20 failures are read.',
+  }),
   oldest_wait_ms: z.number(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
