@@ -198,6 +198,26 @@ const blockCases = Object.keys(programs).flatMap((program) =>
 const titleOf = ({ program, timing, isLost }: (typeof blockCases)[number]) =>
   `${program}, ${timing}, ${isLost}`
 
+/** Decides to store an event's outcome before the failover, and commits afterwards. Returns whether the event is done. */
+async function storeKeptOutcome(
+  { store }: Dure,
+  writes: HandlerWrites | undefined,
+  promoted: Promise<void>,
+): Promise<boolean> {
+  const rows = new GroupRows('unaware', 'audit')
+  const event = { partition: 0, offset: 0, id: 'first' }
+  const isDone = async () => (await store.get(rows.done(0, event), patient)).exists
+  const commit: typeof store.commit = async (transaction) => {
+    // The read opens a connection to the new primary.
+    await promoted.then(isDone)
+    return store.commit(transaction, patient)
+  }
+  const kept = new KeptOutcomes({ store: { commit } } as TopicContext, rows, () => true)
+  kept.keep(0, { event }, { writes })
+  await kept.storeSome([{ slot: 0, used: { key: utf8('used'), version: absent }, hasOwnerRow: false }], false)
+  return isDone()
+}
+
 async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
   const servers = cleanup.use(await testPostgres({ replicas: 1 }))
   const [cutOff, killed, promoted, known] = [gate(), gate(), gate(), gate()]
@@ -366,6 +386,7 @@ async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
   const eventWrites = HandlerWrites.start(other.store)
   await recordingIn(eventWrites, () => other.store.put(utf8('event'), utf8(''), patient))
   await until(() => written.size === outcomes.size)
+  const keptOutcome = storeKeptOutcome(other, eventWrites, promoted.promise)
   await servers.kill('1')
   killed.resolve()
   await servers.promote('2')
@@ -389,22 +410,7 @@ async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
     await tx.query('set transaction isolation level repeatable read; select 1')
     await recordingIn(keptWrites, () => store.put(utf8('after'), utf8(''), patient))
   }
-  const storeKeptOutcome = async ({ store }: Dure) => {
-    const rows = new GroupRows('unaware', 'audit')
-    const kept = new KeptOutcomes({ store } as TopicContext, rows, () => true)
-    const event = { partition: 0, offset: 0, id: 'first' }
-    kept.keep(0, { event }, { writes: eventWrites })
-    // Opens a connection to the new primary. A read does not detect the loss.
-    const isDone = async () => (await store.get(rows.done(0, event), patient)).exists
-    await isDone()
-    const wasKnown = eventWrites!.isLost
-    await kept.storeSome(
-      [{ slot: 0, used: { key: utf8('used'), version: absent }, hasOwnerRow: false }],
-      false,
-    )
-    return { wasKnown, isDone: await isDone() }
-  }
-  outcomes.set('kept outcome', storeKeptOutcome(other))
+  outcomes.set('kept outcome', keptOutcome)
   outcomes.set('unaware client', unaware)
   outcomes.set(
     'old snapshot',
@@ -502,8 +508,8 @@ describe.runIf(requirePostgres())('after a failover that has lost commits', () =
     expect(await outcomes.get('unaware client')).toEqual([true, 'lease-lost'])
   })
 
-  test('an event is not stored as done by the commit that detects the loss of its write', async () => {
-    expect(await outcomes.get('kept outcome')).toEqual({ wasKnown: false, isDone: false })
+  test('an event is not stored as done by a commit that was prepared before its write was lost', async () => {
+    expect(await outcomes.get('kept outcome')).toBe(false)
   })
 
   test('a write that is newer than the snapshot of an SQL transaction does not count as lost', async () => {
