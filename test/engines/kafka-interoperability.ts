@@ -112,6 +112,8 @@ export function describeInteroperability(broker: () => string): void {
       await using kafka = await connect()
       await kafka.create('narrow', { 'max.message.bytes': '100000' }, 3)
       const topic = kafka.dure.topic<string>('narrow', { key: ({ length }) => `${length}` })
+      // The read waits for the leader of each new partition. A refusal that follows a failed attempt has an unknown outcome.
+      expect(await all(topic.read({ follow: false }))).toEqual([])
       const results = await Promise.allSettled(sizes.map((size) => topic.publish('x'.repeat(size), call)))
       expect(results.filter(({ status }) => status === 'rejected')).toMatchObject([
         { reason: { code: 'invalid', outcome: 'failed', retryable: false } },
