@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { findingsOf } from './findings.ts'
+import { findingsOf, hasUnreadFailures } from './findings.ts'
 
 const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
 const queue = { ...idle, delayed: 0, failed: 0, paused: false }
@@ -49,4 +49,10 @@ test('runs that were compensated for a business error need no attention, unlike 
     { what: 'failedRuns', name: 'refund', count: 2, isLowerBound: true },
     { what: 'stuckRuns', name: 'order', count: 1 },
   ])
+})
+
+test('failures that were not classified keep the overview from saying that all is well', () => {
+  const order = { ...saga, name: 'order', failed: 70, unexpected: 0 }
+  expect(hasUnreadFailures({ sagas: [order] })).toBe(false)
+  expect(hasUnreadFailures({ sagas: [{ ...order, has_more_unexpected: true }] })).toBe(true)
 })

@@ -78,6 +78,10 @@ function ofQueue({ name, failed, waiting, paused, oldest_wait_ms }: QueueSummary
   ]
 }
 
+/** Whether a saga has more failures than were classified, so that no findings does not mean that all is well. */
+export const hasUnreadFailures = ({ sagas }: Pick<Blocks, 'sagas'>): boolean =>
+  sagas.some(({ has_more_unexpected }) => has_more_unexpected)
+
 function ofSaga(saga: SagaCounts): Finding[] {
   const { name, stuck, unexpected, due, oldest_wait_ms } = saga
   const inState = (state: string): string => href(['sagas', name], { state })

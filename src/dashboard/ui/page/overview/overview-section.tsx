@@ -5,7 +5,7 @@ import type { DeclaredSchedulePage } from '../../../../server/api/blocks/schedul
 import type { TopicPage } from '../../../../server/api/blocks/topic-routes.ts'
 import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
-import { type Blocks, type Finding, findingsOf } from '../../view/findings.ts'
+import { type Blocks, type Finding, findingsOf, hasUnreadFailures } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
 import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
 import { AccessTable } from '../cluster/access-table.tsx'
@@ -155,7 +155,7 @@ function Attention({ blocks, isCertain }: { readonly blocks: Blocks; readonly is
   const [isWhole, setWhole] = useState(false)
   const findings = findingsOf(blocks, now.value)
   if (findings.length === 0) {
-    if (!isCertain) return null
+    if (!isCertain || hasUnreadFailures(blocks)) return null
     const isUnused = Object.values({ ...blocks, services: [] }).every((items) => items.length === 0)
     return isUnused ? <Empty text={text.value.nothingYet} /> : <p class="banner good">{text.value.allWell}</p>
   }
