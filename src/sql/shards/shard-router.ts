@@ -41,7 +41,7 @@ export interface MoveContext extends SlotMove {
   /** The shard map version after the move. */
   readonly version: number
   /** Reports a column, as `table.column`, for which several shards may generate the same values. */
-  readonly onOverlap: (column: string) => void
+  readonly onOverlap: (column: string, reason?: string) => void
 }
 
 export function refuseUnowned({ from, to }: SlotMove): never {
@@ -198,10 +198,10 @@ export class ShardRouter {
   }
 
   #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
-    const onOverlap = (column: string) =>
+    const onOverlap = (column: string, reason?: string) =>
       this.warn(
         'shard-ids-overlap',
-        `several shards may generate the same values for ${column}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
+        `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
       )
     return { ...move, tables, version, onOverlap }
   }

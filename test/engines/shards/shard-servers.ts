@@ -27,6 +27,8 @@ export interface Shop extends AsyncDisposable {
 /** One server, with the same interface for both dialects. */
 export interface ShardServer {
   create(): Promise<Database>
+  /** Runs a statement as the administrator. */
+  administer(text: string): Promise<unknown>
   open(dure: Dure, shards: Record<string, string>): Shop
 }
 
@@ -34,6 +36,7 @@ async function startPostgres(cleanup: AsyncDisposableStack): Promise<ShardServer
   const admin = cleanup.use(await testPostgres({ replicas: 0 })).urls[0]!
   let count = 0
   return {
+    administer: (text) => ask(admin, text),
     async create() {
       const name = `shard${++count}`
       await ask(admin, `create database ${name}`)
@@ -63,6 +66,7 @@ export async function startMariadb(
   await server.query('1', "grant all on `shard%`.* to app@'127.0.0.1'")
   let count = 0
   return {
+    administer: (text) => server.query('1', text),
     async create() {
       const name = `shard${++count}`
       await server.query('1', `create database ${name} character set utf8mb4`)

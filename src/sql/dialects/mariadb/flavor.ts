@@ -41,7 +41,8 @@ export const FLAVORS: Readonly<Record<'mariadb' | 'mysql', Flavor>> = {
     hasReturning: false,
     rowHash: { algorithm: 'sha256', sqlOf: (text) => `sha2(${text}, 256)` },
     // The sort buffer must hold whole JSON values. MySQL allocates it as needed.
-    moveSettings: 'max_execution_time = 0, group_concat_max_len = 1073741824, sort_buffer_size = 268435456',
+    moveSettings:
+      'max_execution_time = 0, group_concat_max_len = 1073741824, sort_buffer_size = 268435456, information_schema_stats_expiry = 0',
   },
 }
 

@@ -260,5 +260,5 @@ export async function insertStagedRows(
   }
   verifyArrival(shard, digests ?? staged, before, await digestsOf(runSql, tables, moving.slots))
   for (const table of tables.filter(({ name }) => arrived.has(name)))
-    for (const column of await advanceSequences(runSql, table)) moving.onOverlap(column)
+    await advanceSequences(runSql, table, moving)
 }

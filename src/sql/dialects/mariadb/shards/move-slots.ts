@@ -4,6 +4,7 @@ import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts
 import { checkSameColumns, refuseRecovery } from '../../../shards/verify-move.ts'
 import { flavorOf, VERSION_SQL } from '../flavor.ts'
 import { PLAIN_ROWS, send } from '../replicas/statement.ts'
+import { passSourceIds } from './advance-sequences.ts'
 import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
 import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
@@ -63,6 +64,7 @@ export async function moveSlots(
   const { slots, version } = moving
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   const tables = await readTables(from, moving.tables)
+  await passSourceIds(from, to, tables, moving)
   // Turn off foreign key checks, because a cascading delete would remove rows that were not copied.
   await from('set session foreign_key_checks = 0')
   await lockState(from)

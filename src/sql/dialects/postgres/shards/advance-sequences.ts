@@ -1,33 +1,92 @@
-import { lastTakenSql } from '../../../shards/sequence-gap.ts'
-import type { RunSql } from './move-session.ts'
-import type { ShardedTable } from './sharded-tables.ts'
+import {
+  type GeneratedColumn,
+  type IdCounter,
+  passArrivedRows,
+  passSourceCounters,
+} from '../../../shards/id-counters.ts'
+import type { MoveContext } from '../../../shards/shard-router.ts'
+import { begin, type RunSql } from './move-session.ts'
+import { readTables, type ShardedTable } from './sharded-tables.ts'
 
-/** The ascending sequences that fill integer columns of the table `$1`, as a default or as an identity. */
+/** The sequences that fill integer columns of the table `$1`, as a default or as an identity. */
 const SEQUENCES = `
-select quote_ident(attname) as name, seqrelid as oid, seqincrement as step, seqmax as max,
-  has_sequence_privilege(seqrelid, 'update') as is_allowed
-from pg_attribute a join pg_sequence on seqincrement > 0 and seqrelid in (
+select quote_ident(attname) as name, seqrelid as oid, seqrelid::regclass as relation, seqincrement as step,
+  seqstart as start, case when seqincrement > 0 then seqmax else seqmin end as last,
+  has_sequence_privilege(seqrelid, 'select') and has_schema_privilege(relnamespace, 'usage') as may_read,
+  has_sequence_privilege(seqrelid, 'usage, update') as may_use, has_sequence_privilege(seqrelid, 'update') as may_set
+from pg_attribute a join pg_sequence on seqrelid in (
   select refobjid from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid
     where adrelid = a.attrelid and adnum = a.attnum and refclassid = 'pg_class'::regclass
   union all select objid from pg_depend
     where classid = 'pg_class'::regclass and refobjid = a.attrelid and refobjsubid = a.attnum and deptype = 'i'
-) where attrelid = $1 and atttypid = any('{int2,int4,int8}'::regtype[])`
+) join pg_class c on c.oid = seqrelid where attrelid = $1 and atttypid = any('{int2,int4,int8}'::regtype[])`
 
-/**
- * Advances the sequences of a table past the rows that have moved in, so that later inserts do not collide with them.
- * Returns the columns whose values may repeat across shards.
- */
-export async function advanceSequences(runSql: RunSql, table: ShardedTable): Promise<readonly string[]> {
-  const overlapping: string[] = []
-  for (const { name, oid, step, max, is_allowed } of await runSql(SEQUENCES, [table.oid])) {
-    if (is_allowed === 't') {
-      const [next] = await runSql(`select nextval(${oid}) as current`)
-      const sequence = { current: next!.current!, step: step!, max: max! }
-      const [last] = await runSql(lastTakenSql(table.relation, name!, sequence))
-      if (last!.value === null) continue
-      await runSql(`select setval(${oid}, ${last!.value}) where nextval(${oid}) < ${last!.value}`)
-    }
-    overlapping.push(`${table.name}.${name}`)
+/** Up to this many values are skipped with `nextval`, because `setval` would set back a sequence that overtakes it. */
+const DRAWN_VALUES_MAX = 10_000n
+
+/** Advances the target's sequences past the ids of the source. It commits on both shards, so it precedes a move. */
+export async function passSourceIds(from: RunSql, to: RunSql, moving: MoveContext): Promise<void> {
+  await begin(from)
+  await begin(to)
+  const isNew = (await to('select from dure_shards.slot limit 1')).length === 0
+  const sources = await readTables(from, moving.from, moving.tables)
+  for (const [i, table] of (await readTables(to, moving.to, moving.tables)).entries()) {
+    const targets = await readGenerated(to, table)
+    if (targets.length > 0)
+      await passSourceCounters(await readGenerated(from, sources[i]!), targets, isNew, moving.onOverlap)
   }
-  return overlapping
+  await from('commit')
+  await to('commit')
+}
+
+/** Advances the sequences of a table past the rows that have moved in, so that later inserts do not collide with them. */
+export async function advanceSequences(
+  runSql: RunSql,
+  table: ShardedTable,
+  moving: MoveContext,
+): Promise<void> {
+  await passArrivedRows(await readGenerated(runSql, table), moving.onOverlap)
+}
+
+async function readGenerated(runSql: RunSql, table: ShardedTable): Promise<readonly GeneratedColumn[]> {
+  const columns: GeneratedColumn[] = []
+  for (const sequence of await runSql(SEQUENCES, [table.oid])) {
+    const column = sequence.name!
+    const counter = await readCounter(runSql, sequence)
+    columns.push({ name: `${table.name}.${column}`, table: table.relation, column, counter, runSql })
+  }
+  return columns
+}
+
+async function readCounter(
+  runSql: RunSql,
+  { oid, relation, may_read, may_use, may_set, ...limits }: Readonly<Record<string, string | null>>,
+): Promise<IdCounter | string> {
+  const refusal = `the user needs the privileges select and update on the sequence ${relation}`
+  if (may_read !== 't' && may_use !== 't') return refusal
+  // Drop the values that this session has cached, so that `nextval` draws from the shared state.
+  await runSql('discard sequences')
+  const [state] = await runSql(
+    may_read === 't'
+      ? `select last_value, is_called from ${relation}`
+      : `select nextval(${oid}) as last_value, false as is_called`,
+  )
+  const step = BigInt(limits.step!)
+  const next = BigInt(state!.last_value!) + (state!.is_called === 't' ? step : 0n)
+  return {
+    next,
+    step,
+    start: BigInt(limits.start!),
+    end: BigInt(limits.last!),
+    followsRows: false,
+    async skipPast(last) {
+      const count = (last - next) / step + 1n
+      if (count <= DRAWN_VALUES_MAX && may_use === 't')
+        await runSql(`select count(nextval(${oid})) from generate_series(1, ${count})`)
+      else if (may_set === 't')
+        await runSql(`select setval(${oid}, ${last}) where nextval(${oid}) ${step > 0n ? '<' : '>'} ${last}`)
+      else return refusal
+      return undefined
+    },
+  }
 }

@@ -1,7 +1,7 @@
 import type { PoolClient } from 'pg'
 import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
-import { advanceSequences } from './advance-sequences.ts'
+import { advanceSequences, passSourceIds } from './advance-sequences.ts'
 import { insertStagedRows, literalOf, stage, stageAndDeleteRows, stagedDigests } from './move-rows.ts'
 import { applySettings, begin, FORMATS, type RunSql, sqlRunner } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
@@ -42,6 +42,7 @@ export async function moveSlots(
 ): Promise<void> {
   const { slots, version } = moving
   const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
+  await passSourceIds(from, to, moving)
   await lockState(from)
   const released = await from('delete from dure_shards.slot where slot = any($1) returning slot', [slots])
   if (released.length !== slots.length) refuseUnowned(moving)
@@ -127,8 +128,7 @@ async function advanceAll(
   tables: readonly ShardedTable[],
   moving: MoveContext,
 ): Promise<void> {
-  for (const table of tables)
-    for (const column of await advanceSequences(runSql, table)) moving.onOverlap(column)
+  for (const table of tables) await advanceSequences(runSql, table, moving)
 }
 
 async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): Promise<void> {
