@@ -4,10 +4,10 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 
 /**
- * How long decision rows are collected before they are deleted together. No caller waits for the deletion, and a whole
- * batch costs only one commit.
+ * How long decision rows are collected before they are deleted in one commit. It is short, because recovery cannot
+ * confirm the branches of a row that a crash leaves behind on MySQL or MariaDB, and warns of each.
  */
-const BATCH_DELAY_MS = 500
+const BATCH_DELAY_MS = 10
 const REMOVE_TIMEOUT_MS = 5_000
 
 /** Deletes the decision rows of transactions that have committed in every database. Recovery handles any left over. */

@@ -41,8 +41,10 @@ export interface Decision {
   readonly databases: readonly string[]
   /** The branches, by the names in `databases`. Earlier releases omit them. */
   readonly branches?: Readonly<Record<string, BranchRecord>>
-  /** The names of the branches that recovery has finished. */
+  /** The names of the branches that are known to be finished. */
   readonly finished?: readonly string[]
+  /** The finished branches whose server confirmed how they ended. Earlier releases omit them. */
+  readonly confirmed?: readonly string[]
   /** Whether a branch was finished on a server that had restarted or been replaced, and which may be a clone. */
   readonly mayRemain?: boolean | undefined
   readonly atMs: number

@@ -30,8 +30,10 @@ class Server {
           rollback: async () => {},
         }
       },
-      finish: async (id, decision) => {
+      finish: async (id, decision, check) => {
         if (this.isDown) throw new Error('unreachable')
+        // Like MySQL, this server does not record how a branch ended.
+        if (!this.prepared.has(id)) check?.onMissing('unconfirmed')
         if (decision === 'commit') this.committed.push(...(this.prepared.get(id) ?? []))
         this.prepared.delete(id)
       },
@@ -229,6 +231,77 @@ test('decision rows are deleted as fast as transactions finish', () =>
     await sleep(1_100)
     expect(await decisions(dure.store)[Symbol.asyncIterator]().next()).toMatchObject({ done: true })
     await dure.close()
+  }))
+
+const unconfirmedIn = ({ entries }: ReturnType<typeof recordingLogger>) =>
+  entries.filter(({ event }) => event === 'branch-unconfirmed').map(({ database }) => database)
+
+test('a crash does not make recovery doubt the transactions that had finished before it', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank, logger] = [new Server(), new Server(), recordingLogger()]
+    const [crashing, survivor] = [start(), start({ logger })]
+    const databases = { shop: shop.database(), bank: bank.database() }
+    const both = crashing.dure.databases(databases)
+    for (let i = 0; i < 20; i++) await both.transact(() => sleep(5))
+    await sleep(20)
+    crashing.kill()
+    survivor.dure.databases(databases)
+    await sleep(10_000)
+    expect(unconfirmedIn(logger)).toEqual([])
+    await survivor.dure.close()
+  }))
+
+test.each([
+  ['recovery commits', false, []],
+  ['an administrator rolls back', true, ['bank']],
+])('only a missing branch is reported, and once, if %s what an outage left', (_, isRemoved, reported) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank, logger] = [new Server(), new Server(), recordingLogger()]
+    const processes = [start({ logger }), start({ logger }), start({ logger })]
+    const [both] = processes.map(({ dure }) =>
+      dure.databases({ shop: shop.database(), bank: bank.database() }),
+    )
+    bank.isDown = true
+    await both!.transact(async () => {})
+    await sleep(5_000)
+    if (isRemoved) bank.prepared.clear()
+    bank.isDown = false
+    await sleep(10_000)
+    expect([unconfirmedIn(logger), bank.prepared.size]).toEqual([reported, 0])
+    for (const { dure } of processes) await dure.close()
+  }),
+)
+
+test('two recoveries that each commit one branch do not doubt the other', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { store } = start().dure
+    const [shop, bank, id] = [new Server(), new Server(), 'dure-own-worker01000001']
+    await store.put(STORE_ID_KEY, utf8('dure-own'))
+    await store.put(
+      decisionKey(id),
+      encodeDecision({ state: 'commit', databases: ['shop', 'bank'], atMs: 0 }),
+    )
+    shop.prepared.set(`${id}/shop`, [])
+    bank.prepared.set(`${id}/bank`, [])
+    const delayed = (server: Server, delayMs: number): JoinableDatabase => {
+      const { branches, ...database } = server.database()
+      const finish: SqlBranches['finish'] = (...given) => sleep(delayMs).then(() => branches.finish(...given))
+      return { ...database, branches: { ...branches, finish } }
+    }
+    const reported: unknown[] = []
+    const report = (...given: unknown[]) => void reported.push(given)
+    const recover = (shopMs: number, bankMs: number) =>
+      finishPending(
+        store,
+        new Map(Object.entries({ shop: delayed(shop, shopMs), bank: delayed(bank, bankMs) })),
+        {
+          onError: report,
+          onMalformed: report,
+        },
+      )
+    await Promise.all([recover(10, 20), recover(20, 10)])
+    expect(reported).toEqual([])
+    expect(await decisions(store)[Symbol.asyncIterator]().next()).toMatchObject({ done: true })
   }))
 
 test('a store that rejects every decision leaves no rows locked', () =>

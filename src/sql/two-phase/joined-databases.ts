@@ -25,7 +25,14 @@ import {
   ID_PREFIX,
   STORE_ID_KEY,
 } from './decision-rows.ts'
-import { branchId, DONE_TTL_MS, finishBranch, finishPending, missingBranchError } from './pending-branches.ts'
+import {
+  branchId,
+  DONE_TTL_MS,
+  finishBranch,
+  finishPending,
+  missingBranchError,
+  recordProgress,
+} from './pending-branches.ts'
 import { withBranches } from './with-branches.ts'
 
 const NAME_CHARACTERS_MAX = 31
@@ -170,6 +177,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       [...this.#databases].map(async ([name, database]) => {
         try {
           const missing = await finishBranch(database, branchId(id, name), action, records[name]?.receipt)
+          if (missing === 'unconfirmed' && (await this.#wasRecovered(id, name))) return true
           return missing === undefined || missingBranchError(id, name, missing)
         } catch (err) {
           logOf(this.#context).warn(
@@ -182,8 +190,26 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     )
     if (action === 'commit' && [...this.#databases.values()].some(({ isRouted }) => !isRouted))
       this.#onUnroutedCommit()
+    const finished = [...this.#databases.keys()].filter((_, i) => results[i] === true)
+    // No caller waits for this write. Without it, recovery only warns of branches that it cannot confirm.
+    if (action === 'commit' && finished.length < results.length)
+      void recordProgress(this.#context.store, id, { finished, confirmed: finished }).then(
+        () => this.#writes.succeeded(),
+        (error: unknown) => this.#writes.failed(error),
+      )
     for (const result of results) if (result instanceof DureError) throw result
     return !results.includes(false)
+  }
+
+  /** Whether recovery has committed a branch, which it does if the coordinator is slow. */
+  async #wasRecovered(id: string, name: Name): Promise<boolean> {
+    try {
+      const { value } = await this.#context.store.get(decisionKey(id))
+      return value !== undefined && decodeDecision(id, value).confirmed?.includes(name) === true
+    } catch {
+      // Without the row there is no proof, and the caller reports the outcome as unknown.
+      return false
+    }
   }
 
   /** Every process runs recovery. An election would need a name, and equal names do not imply equal databases. */

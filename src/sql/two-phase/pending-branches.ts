@@ -5,6 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import type { Version } from '../../ports/key-value/version.ts'
 import type { DatabaseIdentity, JoinableDatabase, MissingBranch } from '../../ports/sql/sql-database.ts'
 import {
   coordinatorKey,
@@ -127,6 +128,8 @@ export async function finishPending(
     }),
   )
   const mayRemain = new Set<string>()
+  /** For each branch that this pass has finished, whether its server confirmed that. */
+  const isConfirmed = new Map<string, boolean>()
   const finish = async (id: string, decision: UnfinishedDecision, name: string): Promise<string[]> => {
     const branch = branchId(id, name)
     const holder = [...reachable.values()].find(({ prepared }) => prepared.has(branch))
@@ -144,7 +147,9 @@ export async function finishPending(
       if (action === 'commit' && identity && (await identityOf(found))?.instance !== identity.instance)
         mayRemain.add(id)
       if (missing === 'vanished') throw missingBranchError(id, name, missing)
-      if (missing !== undefined) onUnconfirmed(name, missingBranchError(id, name, missing))
+      // The branch was prepared a moment ago. Let the process that has just committed it record that.
+      if (missing !== undefined && holder !== undefined) return []
+      isConfirmed.set(branch, missing === undefined)
       return [name]
     } catch (error) {
       onError(name, error)
@@ -157,24 +162,72 @@ export async function finishPending(
       const { state, databases: names } = decision
       if (state === 'open' || !id.startsWith(`${storeId}-`) || !isDue(id)) return
       const finished = (await Promise.all(names.map((name) => finish(id, decision, name)))).flat()
-      const isOver = finished.length === names.length
-      if (!isOver && finished.length === (decision.finished?.length ?? 0)) return
-      const endState = state === 'commit' ? 'done' : 'undone'
-      const next: Decision = {
-        ...decision,
-        finished,
-        mayRemain: decision.mayRemain || mayRemain.has(id),
-        state: isOver ? endState : state,
+      const unconfirmed = finished.filter((name) => isConfirmed.get(branchId(id, name)) === false)
+      const confirmed = finished.filter((name) => isConfirmed.get(branchId(id, name)) === true)
+      const report = (): void => {
+        for (const name of unconfirmed) onUnconfirmed(name, missingBranchError(id, name, 'unconfirmed'))
       }
-      const ttlMs = next.mayRemain ? MAY_REMAIN_TTL_MS : DONE_TTL_MS
-      await store
-        .put(decisionKey(id), encodeDecision(next), { ifVersion: version, ...(isOver && { ttlMs }) })
-        .catch((error: unknown) => {
-          // Ignore a failed version check: the coordinator or another process has advanced the transaction meanwhile.
-          if (!hasCode(error, 'comparison-failed')) throw error
-        })
+      const progress = { finished, confirmed, mayRemain: mayRemain.has(id) }
+      const isRecorded = await putProgress(store, { id, version, decision }, progress).catch(
+        (error: unknown) => {
+          // The write may have taken effect, and then no later pass would report these branches.
+          report()
+          throw error
+        },
+      )
+      // If the row has changed, another process has reported the missing branches, or has committed them itself.
+      if (isRecorded) report()
+      else await recordProgress(store, id, { ...progress, finished: confirmed })
     },
   )
+}
+
+/** The branches of a decided transaction that one process has finished. */
+type Progress = Pick<Decision, 'mayRemain'> & Required<Pick<Decision, 'finished' | 'confirmed'>>
+
+interface DecisionRow {
+  readonly id: string
+  readonly version: Version
+  readonly decision: Decision
+}
+
+/** Adds finished branches to a decision row, if it is still pending, so that recovery does not take them for missing. */
+export async function recordProgress(store: KeyValueStore, id: string, progress: Progress): Promise<void> {
+  while (progress.finished.length > 0) {
+    const { value, version } = await store.get(decisionKey(id))
+    const decision = value && tryDecodeDecision(id, value, rethrow)
+    if (decision?.state !== 'commit' && decision?.state !== 'abort') return
+    if (await putProgress(store, { id, version, decision }, progress)) return
+  }
+}
+
+/** Returns false if another process has changed the row meanwhile. */
+async function putProgress(
+  store: KeyValueStore,
+  { id, version, decision }: DecisionRow,
+  progress: Progress,
+): Promise<boolean> {
+  const finished = [...new Set([...(decision.finished ?? []), ...progress.finished])]
+  const isOver = finished.length === decision.databases.length
+  if (!isOver && finished.length === (decision.finished?.length ?? 0)) return true
+  const endState = decision.state === 'commit' ? 'done' : 'undone'
+  const confirmed = [...new Set([...(decision.confirmed ?? []), ...progress.confirmed])]
+  const mayRemain = decision.mayRemain || progress.mayRemain
+  const row = encodeDecision({
+    ...decision,
+    finished,
+    confirmed,
+    mayRemain,
+    state: isOver ? endState : decision.state,
+  })
+  const ttlMs = mayRemain ? MAY_REMAIN_TTL_MS : DONE_TTL_MS
+  try {
+    await store.put(decisionKey(id), row, { ifVersion: version, ...(isOver && { ttlMs }) })
+    return true
+  } catch (error) {
+    if (hasCode(error, 'comparison-failed')) return false
+    throw error
+  }
 }
 
 function identityOf(reachable: Reachable): Reachable['identity'] {
