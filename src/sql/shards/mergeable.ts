@@ -38,6 +38,7 @@ export interface Select {
 const CLAUSES = new Set(['select', 'from', 'where', 'group', 'order', 'limit'])
 const NEVER = new Set(['offset', 'over', 'having', 'intersect', 'except', 'union', 'fetch'])
 const NOT_NESTED = new Set(['distinct', 'group', 'limit'])
+const SELECT_IT = 'select it as well, and write "as" before its alias if it has one'
 const COMBINED_BY = new Map([
   ['count', 'sum'],
   ['sum', 'sum'],
@@ -165,7 +166,14 @@ function planOf(
   const isDistinct = first[0] === 'distinct'
   if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'apply it to the merged rows')
   const listed = [first.slice(isDistinct ? 1 : 0), ...others]
-  const selected = listed.map(withoutAlias)
+  // An aggregate's alias needs no `as`. The name of its result column tells the alias from a keyword.
+  const selected = listed.map((term, i) =>
+    aggregateIn(term, isAggregate) !== undefined &&
+    unquoted(term.at(-1)!) === folded[i] &&
+    term.at(-2) !== 'as'
+      ? term.slice(0, -1)
+      : withoutAlias(term),
+  )
   /** The result column that a `group by` or `order by` term refers to. */
   const columnOf = (term: Words): string | undefined => {
     if (term.length === 1 && /^\d+$/.test(term[0]!)) return names[Number(term[0]) - 1]
@@ -191,7 +199,7 @@ function planOf(
   if (isDistinct && hasAggregates) refuseLocal('distinct', 'remove it')
   const hidden = groups?.find((term) => columnOf(term) === undefined)
   if (hidden !== undefined)
-    refuseMerge(`it groups by ${hidden.join(' ')}, which is not in the result`, 'select it as well')
+    refuseMerge(`it groups by ${hidden.join(' ')}, which is not in the result`, SELECT_IT)
 
   const limitTerm = clauses.get('limit')?.[0]
   const order = (clauses.get('order') ?? []).map((term) => sortTermOf(term, columnOf))
@@ -267,7 +275,7 @@ function checkAggregates(
 ): boolean {
   const combined = new Set<string>()
   for (const [i, term] of selected.entries()) {
-    const name = term.find((word, at) => term[at + 1] === '(' && isAggregate(unquoted(word)))
+    const name = aggregateIn(term, isAggregate)
     if (name === undefined) continue
     if (name === 'avg')
       refuseMerge(
@@ -298,6 +306,9 @@ function checkAggregates(
   return combined.size > 0
 }
 
+const aggregateIn = (term: Words, isAggregate: IsAggregate): string | undefined =>
+  term.find((word, at) => term[at + 1] === '(' && isAggregate(unquoted(word)))
+
 function checkLimit(
   term: Words,
   values: readonly unknown[],
@@ -323,7 +334,7 @@ function sortTermOf(term: Words, columnOf: (term: Words) => string | undefined) 
   const isBinary = collated.at(-2) === 'collate' && collated.at(-1) === '"C"'
   const column =
     columnOf(isBinary ? collated.slice(0, -2) : collated) ??
-    refuseMerge(`it orders by ${collated.join(' ')}, which is not in the result`, 'select it as well')
+    refuseMerge(`it orders by ${collated.join(' ')}, which is not in the result`, SELECT_IT)
   return { column, isDescending, isBinary }
 }
 

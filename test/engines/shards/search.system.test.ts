@@ -90,6 +90,9 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       'count(*) as total from customers c left join orders o on o.customer = c.id where o.id is null',
       'count(*) as total from customers c, orders o, products p where p.id = o.n and c.id = o.customer',
       'count(*) as total from orders a join orders b using (customer)',
+      'count(*) total from orders',
+      'n, sum(id) total from orders group by n',
+      `p.id, count(o.id) total ${OUTER} group by 1`,
       'count(*) as total from customers c where not exists (select 1 from orders where customer = c.id)',
       'count(*) as total from customers where id in (select customer from orders where n = 1)',
       'count(*) as total from customers c join (select customer as who from orders) o on who = c.id',
@@ -119,6 +122,14 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       ['some_orders p join orders o on o.n = p.n', 'o is not joined'],
     ])('refuses to count %s', async (from, reason) => {
       await expect(shop.search(`select count(p.id) as total from ${from}`, SUM)).rejects.toThrow(reason)
+    })
+
+    test.each([
+      ['count(*) + 1 total from orders', 'inside an expression'],
+      [`count(*) total ${OUTER}`, 'its own copy'],
+      ['n k, count(*) total from orders group by n', 'write "as" before its alias'],
+    ])('refuses select %s', async (text, reason) => {
+      await expect(shop.search(`select ${text}`, SUM)).rejects.toThrow(reason)
     })
 
     test.runIf(isPostgres)('the comparison detects a mutant that groups intervals by spelling', async () => {
