@@ -207,6 +207,27 @@ describe.runIf(tested.isInstalled())(
       expect([await found('inner'), await pendingCount()]).toEqual([[0, 0], 0])
     })
 
+    test.each(['its own', "the application's", 'a routed'])(
+      'a transaction on %s pool keeps at most 100 prepared statements',
+      async (owner) => {
+        await using dure = await open({ engine: engine() })
+        const routed = () => dure.databases({ kind: tested.kind, primary: bankUrl() }).pool
+        const given = owner === 'a routed' ? routed() : owner === 'its own' ? bankUrl() : poolWith('do 0')
+        await using both = joined(dure, bankAt(given))
+        const held = await both.transact(async ({ bank }) => {
+          const select = async (n: number) => (await bank.query(`select ? + ${n} as n`, [1])).rows[0]!.n
+          const numbers = Array.from({ length: 250 }, (_, n) => n % 150)
+          expect(await Promise.all(numbers.map(select))).toEqual(numbers.map((n) => n + 1))
+          for (const n of numbers) expect(await select(n)).toBe(n + 1)
+          const { rows } = await bank.query(
+            "show session status where variable_name in ('Com_stmt_close', 'Com_stmt_prepare')",
+          )
+          return Number(rows[1]!.Value) - Number(rows[0]!.Value)
+        })
+        expect(held).toBe(100)
+      },
+    )
+
     test('a missing branch does not count as committed', async () => {
       await using dure = await open({ engine: postgres({ url: server.url, schema: 'missing' }) })
       const own = bankAt(bankUrl())

@@ -11,6 +11,7 @@ import type { Flavor } from './flavor.ts'
 import { wordsOf } from './replicas/read-only-statement.ts'
 import { spareConnection } from './spare-connection.ts'
 import { QUERY_TIMEOUT_MS, runSql, XaServer } from './xa-server.ts'
+import { withBoundedStatements } from './xa-statements.ts'
 
 /**
  * The error code for an unknown XA transaction ID. MariaDB also returns it for a prepared transaction whose original
@@ -251,7 +252,9 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
     const response =
       values.length === 0
         ? connection.query<RowDataPacket[] | ResultSetHeader>(text)
-        : connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
+        : withBoundedStatements(connection, text, () =>
+            connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[]),
+          )
     const [result] = await response.catch((error: Error) => {
       // Recapture the stack trace, so that it points to the caller instead of the socket handler.
       Error.captureStackTrace(error)
