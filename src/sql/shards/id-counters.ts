@@ -104,7 +104,7 @@ function mayOverlap(other: IdCounter, own: IdCounter, isNew: boolean): boolean {
   if (areInterleaved(other, own)) return false
   if (own.followsRows) return true
   // The source has counted through the new shard's values, and may have deleted their rows.
-  if (isNew && covers(other.start, other.next, own.next) && own.next !== other.next) return true
+  if (isNew && covers(other.start, other.next, own.next)) return true
   const canMeet = covers(own.next, own.end, other.next) || covers(other.next, other.end, own.next)
   return canMeet && abs(other.next - own.next) <= rangeGapOf(own)
 }
