@@ -81,6 +81,7 @@ export class DatabaseFactory {
         ),
       store: this.#context.store,
       warnOnce: (fields, message) => logOf(this.#context).warnOnce(fields, message),
+      info: (fields, message) => logOf(this.#context).info(fields, message),
       exclusively: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
     }
   }

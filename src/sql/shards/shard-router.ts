@@ -5,14 +5,10 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Position } from '../replicas/position.ts'
 import type { DatabaseDependencies } from '../replicas/replica-options.ts'
 import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
-import {
-  adoptingMap,
-  checkReferenceRows,
-  type RowReader,
-  refuseMisplaced,
-  refuseUnverified,
-} from './existing-rows.ts'
-import { movesTo, type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
+import { adoptingMap, type RowReader, refuseUnverified } from './existing-rows.ts'
+import { Rebalancer } from './rebalancer.ts'
+import type { RunningStatement } from './running-statements.ts'
+import { type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
@@ -32,6 +28,7 @@ export interface ShardDependencies extends DatabaseDependencies {
     fields: { readonly event: LogEventName; readonly where: string },
     message: string,
   ) => void
+  readonly info: (fields: { readonly event: LogEventName; readonly where: string }, message: string) => void
   /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }
@@ -42,13 +39,6 @@ export interface MoveContext extends SlotMove {
   readonly version: number
   /** Reports a column, as `table.column`, for which several shards may generate the same values. */
   readonly onOverlap: (column: string, reason?: string) => void
-}
-
-export function refuseUnowned({ from, to }: SlotMove): never {
-  throw new DureError(
-    'invalid',
-    `rows can't move from ${from} to ${to}, because the shards do not own the slots that the map assigns to them: check the addresses, and call rebalance again`,
-  )
 }
 
 /** The operations that a dialect provides to the router. */
@@ -72,8 +62,13 @@ export interface ShardDialect extends RowReader {
     tables: ShardTables,
     slots: readonly number[] | null,
   ) => Promise<string | undefined>
-  /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
-  readonly check: (moving: MoveContext) => Promise<void>
+  /**
+   * Throws if the schemas of the two shards would keep rows from being copied exactly. Returns the columns, as
+   * `table.column`, of the target's unique keys that do not include the shard key.
+   */
+  readonly check: (moving: MoveContext) => Promise<readonly string[]>
+  /** Lists the statements of other connections on the shard's primary, as far as the user may see them. */
+  readonly runningStatements: (shard: string) => Promise<readonly RunningStatement[]>
   /**
    * Recovers a move that may have been interrupted, so that either its source or its target shard owns its hash slots.
    */
@@ -93,11 +88,12 @@ export interface SlotRoute {
   readonly refresh: () => Promise<void>
 }
 
-/** Holds this process's copy of the shard map, and runs the steps of a rebalance. Shared by all SQL dialects. */
+/** Holds this process's copy of the shard map, and routes by it. Shared by all SQL dialects. */
 export class ShardRouter {
   readonly warn: WarnOnce
   readonly #dialect: ShardDialect
   readonly #maps: ShardMaps
+  readonly #rebalancer: Rebalancer
   readonly #name: string
   readonly #exclusively: ShardDependencies['exclusively']
   readonly #sessions: ShardDependencies['sessions']
@@ -109,7 +105,7 @@ export class ShardRouter {
 
   constructor(
     name: string,
-    { store, exclusively, sessions, warnOnce }: ShardDependencies,
+    { store, exclusively, sessions, warnOnce, info }: ShardDependencies,
     engine: ShardDialect,
   ) {
     this.#dialect = engine
@@ -119,6 +115,16 @@ export class ShardRouter {
     this.#sessions = sessions
     const where = `shards ${name}`
     this.warn = (event, message) => warnOnce({ event, where }, `${where}: ${message}`)
+    this.#rebalancer = new Rebalancer({
+      dialect: engine,
+      maps: this.#maps,
+      warn: this.warn,
+      onProgress: (fields, message) =>
+        info({ event: 'shard-rows-moved', where, ...fields }, `${where}: ${message}`),
+      prepareAll: () => this.#discoverAndPrepare(),
+      inspect: () => this.#inspect(),
+      correctMap: () => this.#discover({ isExclusive: true }),
+    })
   }
 
   /** Returns the map by which to route a slot. It waits only for that slot's shard, so the others may be down. */
@@ -160,7 +166,7 @@ export class ShardRouter {
   async queryAll<Result>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
   ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
-    for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
+    for (let [version, untilMs] = [0, 0]; ; ) {
       const map = await this.#currentMap()
       // An added shard may have no tables yet. If it has received rows since this map, their source reports the move.
       const shards = this.#dialect.shards.filter((shard) => map.changedAt[shard] || map.slots.includes(shard))
@@ -169,6 +175,8 @@ export class ShardRouter {
       )
       if (asked.every((result) => result !== undefined))
         return { asked: asked as Result[], tables: map.tables ?? map.copies }
+      // Each map version has its own deadline, so that a series of moves is not taken for one that is stuck.
+      if (map.version > version) [version, untilMs] = [map.version, performance.now() + MOVING_MS_MAX]
       await this.#refresh(map, untilMs)
     }
   }
@@ -178,65 +186,8 @@ export class ShardRouter {
     if (shards.length === 0)
       refuseArgument('no shard is left for the rows', 'remove one of them from without')
     await this.#exclusively(`databases/${this.#name}`, async () => {
-      let stored = await this.#resolve(tables)
-      const moves = movesTo(stored.map, shards)
-      const movingOf = (move: SlotMove) => this.#contextOf(move, tables, stored.map.version + 1)
-      const { check, countRows } = this.#dialect
-      for (const move of moves) {
-        await check(movingOf(move))
-        // Only a shard that has never owned a slot is new.
-        if ((stored.map.changedAt[move.to] ?? 0) <= 1 && !stored.map.slots.includes(move.to))
-          checkReferenceRows(movingOf(move), await countRows(move.from), await countRows(move.to))
-      }
-      await this.#checkPlacement(stored.map, tables, moves)
-      for (const shard of without) await this.#reportUndrained(shard, stored.map, tables)
-      if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
-        stored = await this.#replace(stored, { ...stored.map, tables })
-      for (const move of moves) stored = await this.#move(stored, movingOf(move))
-      this.#map = Promise.resolve(this.#use(stored))
+      this.#map = Promise.resolve(this.#use(await this.#rebalancer.run(tables, shards, without)))
     })
-  }
-
-  #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
-    const onOverlap = (column: string, reason?: string) =>
-      this.warn(
-        'shard-ids-overlap',
-        `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
-      )
-    return { ...move, tables, version, onOverlap }
-  }
-
-  async #reportUndrained(shard: string, map: ShardMap, tables: ShardTables): Promise<void> {
-    const { shards, findTableIn } = this.#dialect
-    if (!shards.includes(shard)) {
-      // A shard that the map knows was drained earlier, and has since been removed from the configuration.
-      if (shard in map.changedAt) return
-      return this.warn('shard-not-drained', `without names ${shard}, but the shards are ${shards.join(', ')}`)
-    }
-    const table = map.changedAt[shard] ? await findTableIn(shard, tables, null) : undefined
-    if (table === undefined) return
-    this.warn(
-      'shard-not-drained',
-      `rows of ${table} stay on ${shard}, because their ${tables[table]} is null. Copy them to another shard before you remove this one`,
-    )
-  }
-
-  /**
-   * Throws if a shard has rows of slots that it does not own. A table is scanned when its shard key is declared or
-   * changed, and on a shard that joins.
-   */
-  async #checkPlacement(map: ShardMap, tables: ShardTables, moves: readonly SlotMove[]): Promise<void> {
-    const changed = Object.fromEntries(
-      Object.entries(tables).filter(([name, key]) => key !== map.tables?.[name]),
-    )
-    for (const shard of this.#dialect.shards) {
-      const isJoining = moves.some(({ to }) => to === shard) && !map.slots.includes(shard)
-      const due = isJoining && !map.changedAt[shard] ? tables : changed
-      const foreign = map.slots.flatMap((owner, slot) => (owner === shard ? [] : [slot]))
-      if (!(isJoining || map.changedAt[shard]) || foreign.length === 0) continue
-      const table = await this.#dialect.findTableIn(shard, due, foreign)
-      if (table !== undefined) refuseMisplaced(table, shard)
-    }
   }
 
   /**
@@ -340,35 +291,6 @@ export class ShardRouter {
     return new Map(states.flatMap((state, i) => (state === undefined ? [] : [[shards[i]!, state] as const])))
   }
 
-  /**
-   * Recovers an interrupted move between shards, and returns the shard map that the shards' own records confirm. The
-   * caller holds the rebalance lock.
-   */
-  async #resolve(tables: ShardTables): Promise<StoredMap> {
-    const { map } = await this.#discoverAndPrepare()
-    const version = map.version + 1
-    // Recover the interrupted move that the shard map records, except in two cases. The target shard may have been
-    // removed from the configuration, which is allowed if it owns no slots. Or the shards may be at a newer version, in
-    // which case their staged rows belong to a later move.
-    if (
-      map.move !== undefined &&
-      this.#dialect.shards.includes(map.move.to) &&
-      newestVersion(await this.#inspect()) <= version
-    )
-      await this.#dialect.recover(this.#contextOf(map.move, tables, version))
-    const resolved = await this.#discover({ isExclusive: true })
-    return resolved.map.move === undefined ? resolved : refuseUnowned(resolved.map.move)
-  }
-
-  async #replace(stored: StoredMap, map: ShardMap): Promise<StoredMap> {
-    const replaced = await this.#maps.replace(stored, map)
-    if (replaced !== undefined) return replaced
-    throw new DureError(
-      'comparison-failed',
-      'another process has changed the shard map: call rebalance again',
-    )
-  }
-
   /** Reloads the shard map after a shard has rejected a statement that was routed by the map `used`. */
   async #refresh(used: ShardMap, untilMs: number): Promise<ShardMap> {
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
@@ -379,7 +301,7 @@ export class ShardRouter {
     // soon store a new map. A new process looks once at the start too, because the mover may have crashed long ago.
     if (map.version <= used.version && (map.move === undefined || isLate || !this.#hasDiscovered))
       map = await this.#reload({ discovers: true })
-    if (!isLate || (map.version > used.version && map.move === undefined)) return map
+    if (!isLate || map.version > used.version) return map
     const { from, to } = map.move ?? { from: 'one shard', to: 'another one' }
     const advice = 'if no rebalance is running, call rebalance again'
     throw new DureError('unavailable', `the rows are moving from ${from} to ${to}: ${advice}`, {
@@ -401,32 +323,6 @@ export class ShardRouter {
       prepared.catch(() => this.#prepared.delete(shard))
     }
     return prepared
-  }
-
-  async #move(stored: StoredMap, moving: MoveContext): Promise<StoredMap> {
-    const { from, to, slots, version, tables } = moving
-    const { map } = stored
-    const begun = await this.#replace(stored, { ...map, move: { from, to, slots } })
-    const [left, arrived] = await this.#dialect.move(moving).catch(async (error: unknown) => {
-      // Try to recover the failed move, but throw the original error. If recovery fails too, the move stays in the
-      // shard map, and the next rebalance repeats the recovery and reports why it fails.
-      await this.#resolve(tables).catch(() => undefined)
-      throw error
-    })
-    const moved = new Set(slots)
-    const done = await this.#maps.replace(begun, {
-      ...map,
-      version,
-      slots: map.slots.map((owner, slot) => (moved.has(slot) ? to : owner)),
-      changedAt: { ...map.changedAt, [from]: version, [to]: version },
-      places: {
-        ...map.places,
-        [from]: [left.epoch, String(left.at)],
-        [to]: [arrived.epoch, String(arrived.at)],
-      },
-    })
-    // If storing the new map failed, another process may already have rebuilt it from the shards, so read it again.
-    return done ?? this.#discover({ isExclusive: true })
   }
 }
 

@@ -72,6 +72,13 @@ export function explainRejection(error: unknown, sqlState: unknown, table: strin
   )
 }
 
+export function refuseUnowned({ from, to }: SlotMove): never {
+  throw new DureError(
+    'invalid',
+    `rows can't move from ${from} to ${to}, because the shards do not own the slots that the map assigns to them: check the addresses, and call rebalance again`,
+  )
+}
+
 export function refuseChangedRows(table: string, { from }: SlotMove): never {
   throw new DureError(
     'unavailable',

@@ -31,7 +31,7 @@ export const FLAVORS: Readonly<Record<'mariadb' | 'mysql', Flavor>> = {
     exactCollation: 'utf8mb4_nopad_bin',
     hasReturning: true,
     rowHash: { algorithm: 'md5', sqlOf: (text) => `md5(${text})` },
-    moveSettings: 'check_constraint_checks = 1, max_statement_time = 0',
+    moveSettings: 'check_constraint_checks = 1, max_statement_time = 0, group_concat_max_len = 16777216',
   },
   mysql: {
     name: 'MySQL',

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto'
 import { DureError } from '../../../../foundation/errors.ts'
-import { slotOf } from '../../../shards/shard-map.ts'
 import type { ShardTables } from '../../../shards/shard-options.ts'
 import type { MoveContext } from '../../../shards/shard-router.ts'
 import {
@@ -18,10 +17,10 @@ import {
 import type { Flavor } from '../flavor.ts'
 import { advanceSequences } from './advance-sequences.ts'
 import { decodeJson } from './json-values.ts'
+import { pagesOf } from './moving-pages.ts'
 import {
   type ForeignKey,
   hexOf,
-  type KeyedTable,
   quoted,
   type RunSql,
   readForeignKeys,
@@ -31,7 +30,9 @@ import {
 } from './sharded-tables.ts'
 import { rowTaker } from './take-rows.ts'
 
-const PAGE_ROWS = 500
+const LENIENT_MODE = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'
+export const STRICT_MODE = `STRICT_ALL_TABLES,${LENIENT_MODE}`
+
 const PART_BYTES = 256 * 1_024
 const BATCH_BYTES = 8 * 1_024 * 1_024
 const BATCH_ROWS_MAX = 20_000
@@ -58,7 +59,10 @@ export async function stageAndDeleteRows(
   copy: StagedRows,
   moving: MoveContext,
 ): Promise<Digests> {
-  const findOrphaned = await watchOrphans(from, await readForeignKeys(from, tables))
+  const findOrphaned = await watchOrphans(
+    from,
+    (await readForeignKeys(from, tables)).filter((reference) => !isWithinSlot(reference, tables)),
+  )
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
     digests[table.name] = NO_ROWS
@@ -104,6 +108,13 @@ export async function findTableIn(
   return undefined
 }
 
+/** Whether a foreign key equates two integer shard keys, so that a move cannot separate its rows. */
+function isWithinSlot({ child, parent, columns }: ForeignKey, tables: Tables): boolean {
+  const isKey = (name: string, column: string) =>
+    tables.some((table) => table.name === name && table.key === column && table.isKeyInteger)
+  return columns.some(([own, other]) => isKey(child, own) && isKey(parent, other))
+}
+
 type FindOrphaned = () => Promise<ForeignKey | undefined>
 
 /** Returns a function that finds a foreign key that more rows violate than now. */
@@ -127,31 +138,6 @@ async function countOrphans(
     `select count(*) as count from ${child} child where ${isSet} and not exists (select 1 from ${parent} parent where ${matches})`,
   )
   return Number(row!.count)
-}
-
-/**
- * Pages through a table's moving rows, yielding an SQL fragment (table and condition) for each range of shard keys.
- * Keys are compared bytewise: 'Kim' and 'kim' hash to different slots but are equal in most collations.
- */
-async function* pagesOf(
-  runSql: RunSql,
-  { name, key, literalOf }: KeyedTable,
-  slots: readonly number[],
-): AsyncIterable<string> {
-  const moving = new Set(slots)
-  const exact = `hex(convert(${key} using utf8mb4))`
-  const idOf = (hex: string) => Buffer.from(hex, 'hex').toString()
-  for (let after = `${key} is not null`; ; ) {
-    const rest = `${exact} as dure_id from ${quoted(name)} where ${after}`
-    const [last] = await runSql(`select ${rest} order by ${key} limit 1 offset ${PAGE_ROWS - 1}`)
-    const end = last && literalOf(idOf(last.dure_id!))
-    const found = await runSql(`select distinct ${rest}${end === undefined ? '' : ` and ${key} <= ${end}`}`)
-    const ids = found.map((row) => row.dure_id!).filter((hex) => moving.has(slotOf(idOf(hex))))
-    if (ids.length > 0)
-      yield `${quoted(name)} where ${key} in (${ids.map((hex) => literalOf(idOf(hex)))}) and ${exact} in (${ids.map((hex) => `'${hex}'`)})`
-    if (end === undefined) return
-    after = `${key} > ${end}`
-  }
 }
 
 async function measure(runSql: RunSql, { content }: ShardedTable, rowsOf: string) {
@@ -202,6 +188,23 @@ function* partsOf({ name }: ShardedTable, rows: TextRows): Iterable<string> {
   if (part !== '') yield part
 }
 
+/**
+ * An enum holds the empty error value where an invalid one was written without strict mode, and only that mode can
+ * insert it again. The checksums reject any value that the lenient insert changes.
+ */
+async function insertRows(
+  runSql: RunSql,
+  { name, columns, hasEnum }: ShardedTable,
+  rows: string,
+): Promise<void> {
+  const insert = `insert into ${quoted(name)} (${columns}) values ${rows}`
+  await runSql(insert).catch(async (error) => {
+    if (!(hasEnum && error.code === 'WARN_DATA_TRUNCATED')) throw error
+    await runSql(`set session sql_mode = '${LENIENT_MODE}'`)
+    await runSql(insert).finally(() => runSql(`set session sql_mode = '${STRICT_MODE}'`))
+  })
+}
+
 export interface InsertOptions {
   /** Runs SQL on the target shard, whose staging table holds the rows. */
   readonly staging: RunSql
@@ -235,11 +238,11 @@ export async function insertStagedRows(
         `some rows staged on ${moving.to} are missing: check the address, and whether that database has lost writes`,
       )
     checkStagedTables([part.into_table!], tables)
-    const { name, columns } = tables.find((table) => table.name === part.into_table)!
+    const table = tables.find(({ name }) => name === part.into_table)!
+    const { name } = table
     if (digests === undefined)
       staged[name] = addDigests(staged[name] ?? NO_ROWS, digestOfPart(part.content!, runSql.flavor))
-    const insert = () =>
-      runSql(`insert into ${quoted(name)} (${columns}) values ${decodeJson(part.content!, name)}`)
+    const insert = () => insertRows(runSql, table, decodeJson(part.content!, name))
     await insert()
       .catch(async (error) => {
         if (error.code !== 'ER_NO_REFERENCED_ROW_2') throw error

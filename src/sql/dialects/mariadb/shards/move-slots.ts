@@ -1,13 +1,14 @@
 import { randomUUID } from 'node:crypto'
 import type { Connection, TypeCastField } from 'mysql2'
-import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
-import { checkSameColumns, refuseRecovery } from '../../../shards/verify-move.ts'
+import type { RunningStatement } from '../../../shards/running-statements.ts'
+import type { MoveContext } from '../../../shards/shard-router.ts'
+import { checkSameColumns, refuseRecovery, refuseUnowned } from '../../../shards/verify-move.ts'
 import { flavorOf, VERSION_SQL } from '../flavor.ts'
 import { PLAIN_ROWS, send } from '../replicas/statement.ts'
 import { passSourceIds } from './advance-sequences.ts'
-import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
+import { insertStagedRows, STRICT_MODE, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
+import { checkMovable, type RunSql, readTables, readUniqueColumns } from './sharded-tables.ts'
 
 // The functions in this file change session settings, and leave transactions open when they fail. So callers must close
 // the connections afterwards.
@@ -18,7 +19,7 @@ const LOCK_SECONDS_MAX = 10
  * Fixed session settings for moving rows between shards, so that rows are copied exactly however the servers are
  * configured. The lock timeout keeps a transaction that the application left open from blocking the move forever.
  */
-const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', autocommit = 1,
+const SETTINGS = `set names utf8mb4, session sql_mode = '${STRICT_MODE}', time_zone = '+00:00', autocommit = 1,
   foreign_key_checks = 1, unique_checks = 1, sql_auto_is_null = 0, sql_big_selects = 1, sql_quote_show_create = 1,
   completion_type = 'NO_CHAIN', sql_select_limit = 18446744073709551615, sql_safe_updates = 0, innodb_lock_wait_timeout = ${LOCK_SECONDS_MAX}, @dure_moving = 1`
 
@@ -36,12 +37,23 @@ export async function sqlRunner(connection: Connection): Promise<RunSql> {
   return Object.assign(runSql, { flavor })
 }
 
-/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
+/** MySQL has no identifier for a statement, and reports its age in whole seconds. */
+export async function readStatements(runSql: RunSql): Promise<readonly RunningStatement[]> {
+  const rows =
+    await runSql(`select concat(id, ' ', crc32(info)) as id, time as seconds from information_schema.processlist
+    where db = database() and info is not null and id <> connection_id()`)
+  return rows.map(({ id, seconds }) => ({ id: id!, ageMs: 1_000 * Number(seconds) }))
+}
+
+/**
+ * Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing, and returns
+ * the columns of the target's unique keys that do not include the shard key.
+ */
 export async function checkMove(
   leaving: Connection,
   arriving: Connection,
   moving: MoveContext,
-): Promise<void> {
+): Promise<readonly string[]> {
   const read = async (connection: Connection, shard: string) => {
     const runSql = await sqlRunner(connection)
     const tables = await readTables(runSql, moving.tables)
@@ -50,6 +62,7 @@ export async function checkMove(
   }
   const [here, there] = [await read(leaving, moving.from), await read(arriving, moving.to)]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
+  return readUniqueColumns(await sqlRunner(arriving), there)
 }
 
 /**

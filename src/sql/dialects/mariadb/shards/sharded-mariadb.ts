@@ -28,7 +28,7 @@ import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/re
 import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { findTableIn } from './move-rows.ts'
-import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
+import { checkMove, moveSlots, readStatements, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
 import { readCatalog } from './read-catalog.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
@@ -107,6 +107,8 @@ export class ShardedMariadb implements AsyncDisposable {
       findTableIn: (shard, tables, slots) =>
         this.#onPrimary(shard, async (connection) => findTableIn(await sqlRunner(connection), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
+      runningStatements: (shard) =>
+        this.#onPrimary(shard, async (connection) => readStatements(await sqlRunner(connection))),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
           await moveSlots(leaving, arriving, moving)

@@ -1,3 +1,4 @@
+import { groupBy } from '../../../../foundation/collections/group-by.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { COUNTED_ROWS_MAX, type RowCounts } from '../../../shards/existing-rows.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
@@ -17,6 +18,8 @@ export interface ShardedTable {
   readonly name: string
   /** The quoted shard key column. */
   readonly key: string
+  readonly isKeyInteger: boolean
+  readonly hasEnum: boolean
   /** Formats an ID as a literal that can use an index on the key. */
   readonly literalOf: (id: string) => string
   /** The quoted column list, without generated columns. */
@@ -103,6 +106,22 @@ export async function readForeignKeys(
   return [...keys.values()]
 }
 
+/** The columns, as `table.column`, of unique keys that do not include the shard key. */
+export async function readUniqueColumns(runSql: RunSql, tables: readonly ShardedTable[]): Promise<string[]> {
+  const rows = await runSql(`select table_name as owner, index_name as name, column_name as part
+    from information_schema.statistics where table_schema = database() and non_unique = 0 and column_name is not null`)
+  return tables.flatMap(({ name, key }) =>
+    [
+      ...groupBy(
+        rows.filter(({ owner }) => owner === name),
+        (row) => row.name!,
+      ).values(),
+    ]
+      .filter((parts) => !parts.some(({ part }) => quoted(part!) === key))
+      .flatMap((parts) => parts.map(({ part }) => `${name}.${part}`)),
+  )
+}
+
 /** Throws if anything in the schema would cause a move between shards to change, add or orphan rows. */
 export async function checkMovable(
   runSql: RunSql,
@@ -125,13 +144,18 @@ export async function checkMovable(
   ])
 }
 
-export type KeyedTable = Pick<ShardedTable, 'name' | 'key' | 'literalOf'>
+export type KeyedTable = Pick<ShardedTable, 'name' | 'key' | 'isKeyInteger' | 'literalOf'>
 
 /** Returns undefined if rows cannot be placed by a column of this type. */
 function keyedBy(name: string, column: Readonly<Record<string, string | null>>): KeyedTable | undefined {
   const isInteger = INTEGER.test(column.type!) && !column.whole!.includes('zerofill')
   if (!isInteger && !/^((var)?char|uuid)$/.test(column.type!)) return undefined
-  return { name, key: quoted(column.name!), literalOf: (id) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`) }
+  return {
+    name,
+    key: quoted(column.name!),
+    isKeyInteger: isInteger,
+    literalOf: (id) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`),
+  }
 }
 
 /** The sharded tables that exist, and have a shard key by which rows can be placed. */
@@ -184,6 +208,7 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
     return {
       ...keyed,
       columns: stored.map((column) => quoted(column.name!)).join(),
+      hasEnum: stored.some((column) => column.type === 'enum'),
       content,
       order: primaryKey.join() || runSql.flavor.rowHash.sqlOf(content),
       shape: columns

@@ -13,13 +13,18 @@ import { begin, digestSql, type RunSql } from './move-session.ts'
 import { type KeyedTable, readForeignKeys, readKeys, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
+const PAGES_PER_BATCH = 128
 const CHUNK_BYTES = 1_024 * 1_024
 
 type Tables = readonly ShardedTable[]
 
-const CREATE_IDS = 'create temporary table dure_moving (id text collate "C" primary key) on commit drop'
-const isMoving = (alias: string, { key }: ShardedTable): string =>
-  `exists (select from pg_temp.dure_moving m where m.id = ${alias}.${key}::text collate "C")`
+/** The temporary table with the moving IDs of a table. Where it can, it has the key's type, so that an index applies. */
+const idsTable = ({ oid }: ShardedTable): string => `pg_temp.dure_moving_${oid}`
+const idType = ({ exactKeyType }: ShardedTable): string => exactKeyType ?? 'text collate "C"'
+const createIds = (table: ShardedTable): string =>
+  `create temporary table ${idsTable(table)} (id ${idType(table)} primary key) on commit drop`
+const isMoving = (alias: string, table: ShardedTable): string =>
+  `exists (select from ${idsTable(table)} m where m.id = ${alias}.${table.key}::${idType(table)})`
 
 /**
  * Builds a query that returns, as text, each row that moves to another shard. It casts `moved.*` instead of the bare
@@ -102,14 +107,39 @@ export async function findTableIn(
 }
 
 async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
-  await runSql(CREATE_IDS)
   for (const table of tables) {
-    for await (const found of fetchAll(runSql, idsSql(table), IDS_PER_BATCH)) {
-      const ids = found.filter((id) => slots.has(slotOf(id)))
-      await runSql('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
+    await runSql(createIds(table))
+    for await (const found of listIds(runSql, table)) {
+      const ids = new Set(found.filter((id) => slots.has(slotOf(id))))
+      if (ids.size === 0) continue
+      await runSql(
+        `insert into ${idsTable(table)} select unnest($1::text[])::${idType(table)} on conflict do nothing`,
+        [[...ids]],
+      )
     }
+    await runSql(`analyze ${idsTable(table)}`)
   }
-  await runSql('analyze pg_temp.dure_moving')
+}
+
+/**
+ * Lists a table's IDs from one snapshot, with repetitions. Every part of a move does this while writes wait, so it
+ * fetches one array for each range of pages, which takes a fraction of the time of one result row for each ID.
+ */
+async function* listIds(runSql: RunSql, table: ShardedTable): AsyncIterable<readonly string[]> {
+  const { oid, relation, key } = table
+  const [server] = await runSql("select current_setting('server_version_num') as version")
+  // Before version 14, PostgreSQL scans the whole table for each range.
+  if (Number(server!.version) < 140_000) return yield* fetchAll(runSql, idsSql(table), IDS_PER_BATCH)
+  const ranges = `select array_to_json(array(
+      select listed.${key}::text from ${relation} listed where listed.${key}::text is not null
+      and listed.ctid >= format('(%s,0)', ranges.page)::tid and listed.ctid < format('(%s,0)', ranges.page + ranges.step)::tid
+    )) as value from (
+      select generate_series(0, pages, step) as page, step from (
+        select max(pg_relation_size(relid)) / current_setting('block_size')::int as pages, greatest(1, ${PAGES_PER_BATCH} / count(*)) as step
+        from (select ${oid}::regclass as relid union select relid from pg_partition_tree(${oid})) relations
+      ) sizes
+    ) ranges`
+  for await (const [ids] of fetchAll(runSql, ranges, 1)) yield JSON.parse(ids!)
 }
 
 /**
@@ -184,14 +214,14 @@ export async function insertStagedRows(
   tables: Tables,
   expected: Digests,
 ): Promise<void> {
-  await runSql(CREATE_IDS)
   for (const table of tables) {
+    await runSql(createIds(table))
     await runSql(
-      `insert into pg_temp.dure_moving select distinct (parsed).${table.key}::text collate "C" from ${stagedRows(table, 1)} on conflict do nothing`,
+      `insert into ${idsTable(table)} select distinct (parsed).${table.key}::${idType(table)} from ${stagedRows(table, 1)}`,
       [table.name],
     )
+    await runSql(`analyze ${idsTable(table)}`)
   }
-  await runSql('analyze pg_temp.dure_moving')
   const before = await digestsOf(runSql, tables)
   const insertions = tables.map(
     (table, i) =>

@@ -1,4 +1,5 @@
 import type { CustomTypesConfig, PoolClient } from 'pg'
+import type { RunningStatement } from '../../../shards/running-statements.ts'
 
 /**
  * Runs a statement for a move of rows between shards. Every returned value is a string or null, whatever type parsers
@@ -39,6 +40,9 @@ const SETTINGS: Readonly<Record<string, string>> = {
   tcp_keepalives_idle: '30',
   tcp_keepalives_interval: '10',
   tcp_keepalives_count: '3',
+  // Keys are listed by ranges of pages. Compiling the statements would add to the pause of every part.
+  enable_tidscan: 'on',
+  jit: 'off',
   'dure.moving': 'on',
 }
 
@@ -79,3 +83,11 @@ export async function begin(runSql: RunSql): Promise<void> {
 /** Builds a query for the `Digest` of the column `content` of the query `rows`. */
 export const digestSql = (rows: string): string =>
   `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`
+
+export async function readStatements(runSql: RunSql): Promise<readonly RunningStatement[]> {
+  const rows =
+    await runSql(`select pid || ' ' || extract(epoch from query_start) as id, extract(epoch from now() - query_start) as seconds
+    from pg_catalog.pg_stat_activity
+    where datname = current_database() and state = 'active' and backend_type = 'client backend' and pid <> pg_backend_pid()`)
+  return rows.map(({ id, seconds }) => ({ id: id!, ageMs: Math.max(0, 1_000 * Number(seconds)) }))
+}

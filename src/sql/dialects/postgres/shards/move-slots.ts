@@ -1,22 +1,30 @@
 import type { PoolClient } from 'pg'
-import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
-import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
+import type { MoveContext } from '../../../shards/shard-router.ts'
+import {
+  checkSameColumns,
+  checkStagedTables,
+  refuseRecovery,
+  refuseUnowned,
+} from '../../../shards/verify-move.ts'
 import { advanceSequences, passSourceIds } from './advance-sequences.ts'
 import { insertStagedRows, literalOf, stage, stageAndDeleteRows, stagedDigests } from './move-rows.ts'
 import { applySettings, begin, FORMATS, type RunSql, sqlRunner } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, readTables, type ShardedTable } from './sharded-tables.ts'
+import { checkMovable, readTables, readUniqueColumns, type ShardedTable } from './sharded-tables.ts'
 
 // These functions leave transactions open when they fail. The caller then closes both connections.
 
 const CLEAR_STAGED = 'delete from dure_shards.staged'
 
-/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
+/**
+ * Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing, and returns
+ * the columns of the target's unique keys that do not include the shard key.
+ */
 export async function checkMove(
   leaving: PoolClient,
   arriving: PoolClient,
   moving: MoveContext,
-): Promise<void> {
+): Promise<readonly string[]> {
   const read = async (runSql: RunSql, shard: string) => {
     await begin(runSql)
     const tables = await readTables(runSql, shard, moving.tables)
@@ -29,6 +37,7 @@ export async function checkMove(
     await read(sqlRunner(arriving), moving.to),
   ]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
+  return readUniqueColumns(sqlRunner(arriving), there)
 }
 
 /**

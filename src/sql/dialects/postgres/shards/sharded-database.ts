@@ -33,7 +33,7 @@ import { checkGroupedTypes } from './grouped-types.ts'
 import { checkJsonGroups } from './json-groups.ts'
 import { keepingMicroseconds } from './microseconds.ts'
 import { findTableIn } from './move-rows.ts'
-import { sqlRunner } from './move-session.ts'
+import { readStatements, sqlRunner } from './move-session.ts'
 import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
 import { readCatalog } from './read-catalog.ts'
@@ -105,6 +105,7 @@ export class ShardedDatabase implements AsyncDisposable {
       findTableIn: (shard, tables, slots) =>
         this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
+      runningStatements: (shard) => this.#onPrimary(shard, (client) => readStatements(sqlRunner(client))),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
           await moveSlots(leaving, arriving, moving)

@@ -11,6 +11,8 @@ export interface ShardedTable {
   readonly relation: string
   /** The quoted shard key column. */
   readonly key: string
+  /** The type of the shard key, if its values are equal exactly when their texts are. */
+  readonly exactKeyType: string | undefined
   /** The quoted column names, without generated columns. */
   readonly columns: readonly string[]
   /** A description of the schema, which must be equal on both shards. */
@@ -117,7 +119,16 @@ export async function readTables(
       ({ quoted, type, generated }) => `${quoted} ${type}${generated === null ? '' : ` as ${generated}`}`,
     )
     const columns = all.filter(({ generated }) => generated === null).map(({ quoted }) => quoted)
-    return { name, oid: row.oid!, relation: row.relation!, key: by!.quoted, columns, shape: shape.join(', ') }
+    const exactKeyType = /^(smallint|integer|bigint|uuid)$/.exec(by!.type)?.[0]
+    return {
+      name,
+      oid: row.oid!,
+      relation: row.relation!,
+      key: by!.quoted,
+      exactKeyType,
+      columns,
+      shape: shape.join(', '),
+    }
   })
 }
 
@@ -128,6 +139,23 @@ export async function readForeignKeys(
 ): Promise<ForeignKey[]> {
   const rows = await runSql(FOREIGN_KEYS, [tables.map(({ oid }) => oid)])
   return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
+}
+
+/** The columns, as `table.column`, of unique and exclusion constraints that do not include the shard key. */
+export async function readUniqueColumns(runSql: RunSql, tables: readonly ShardedTable[]): Promise<string[]> {
+  const columns: string[] = []
+  for (const { name, oid, key } of tables) {
+    // The number 0 stands for an expression, which may use any column.
+    const rows = await runSql(
+      `select distinct quote_ident(attname) as name from pg_index
+      join pg_attribute on attrelid = indrelid and (attnum = any(indkey) or 0 = any(indkey))
+      where ${rootOf('indrelid')}::oid = $1 and (indisunique or indisexclusion) and not exists (
+        select from pg_attribute k where k.attrelid = indrelid and quote_ident(k.attname) = $2 and k.attnum = any(indkey[0:indnkeyatts - 1]))`,
+      [oid, key],
+    )
+    columns.push(...rows.map((row) => `${name}.${row.name}`))
+  }
+  return columns
 }
 
 /** Throws if anything in the schema would cause a move between shards to hide, change, add or delete rows. */

@@ -1,0 +1,187 @@
+import { DureError } from '../../foundation/errors.ts'
+import { newestVersion, type ShardStates } from './discover-map.ts'
+import { checkReferenceRows, refuseMisplaced } from './existing-rows.ts'
+import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
+import { waitForSearches } from './running-statements.ts'
+import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
+import type { ShardTables } from './shard-options.ts'
+import type { MoveContext, ShardDialect, WarnOnce } from './shard-router.ts'
+import { refuseUnowned } from './verify-move.ts'
+
+export interface RebalancerDependencies {
+  readonly dialect: ShardDialect
+  readonly maps: ShardMaps
+  readonly warn: WarnOnce
+  readonly onProgress: (progress: MoveProgress, message: string) => void
+  /** Finds the shard map, and creates Dure's tables on every shard. */
+  readonly prepareAll: () => Promise<StoredMap>
+  readonly inspect: () => Promise<ShardStates>
+  /** Makes the stored map agree with the shards' own records, and returns it. */
+  readonly correctMap: () => Promise<StoredMap>
+}
+
+/** Runs the steps of a rebalance, for all SQL dialects. The caller holds the rebalance lock. */
+export class Rebalancer {
+  readonly #dependencies: RebalancerDependencies
+  readonly #dialect: ShardDialect
+
+  constructor(dependencies: RebalancerDependencies) {
+    this.#dependencies = dependencies
+    this.#dialect = dependencies.dialect
+  }
+
+  /** Spreads the hash slots over `shards`, and returns the resulting map. */
+  async run(tables: ShardTables, shards: readonly string[], without: readonly string[]): Promise<StoredMap> {
+    let stored = await this.#resolve(tables)
+    const moves = movesTo(stored.map, shards)
+    const { check, countRows, runningStatements } = this.#dialect
+    const uniqueColumns = new Map<SlotMove, readonly string[]>()
+    for (const move of moves) {
+      const moving = this.#contextOf(move, tables, stored.map.version + 1)
+      uniqueColumns.set(move, await check(moving))
+      // Only a shard that has never owned a slot is new.
+      if ((stored.map.changedAt[move.to] ?? 0) <= 1 && !stored.map.slots.includes(move.to))
+        checkReferenceRows(moving, await countRows(move.from), await countRows(move.to))
+    }
+    await this.#checkPlacement(stored.map, tables, moves)
+    for (const shard of without) await this.#reportUndrained(shard, stored.map, tables)
+    if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
+      stored = await this.#replace(stored, { ...stored.map, tables })
+    for (const move of moves) {
+      const parts = partsOf(move, stored.map, tables, await countRows(move.from))
+      stored = await moveInParts(stored, move, parts, {
+        attempt: (before, part, { isPartial }) =>
+          this.#attempt(before, part, tables, isPartial ? uniqueColumns.get(move)! : []),
+        betweenParts: () => waitForSearches(this.#dialect.shards, runningStatements),
+        onMoved: (map, moved) => this.#reportProgress(map, moved, moves),
+        warn: this.#dependencies.warn,
+      })
+    }
+    return stored
+  }
+
+  #reportProgress(map: ShardMap, { from, to }: SlotMove, moves: readonly SlotMove[]): void {
+    const hasArrived = moves.flatMap((move) => move.slots.map((slot) => map.slots[slot] === move.to))
+    const [movedSlots, totalSlots] = [hasArrived.filter(Boolean).length, hasArrived.length]
+    this.#dependencies.onProgress(
+      { from, to, movedSlots, totalSlots },
+      `rows have moved from ${from} to ${to}; ${movedSlots} of ${totalSlots} slots are done`,
+    )
+  }
+
+  #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
+    const onOverlap = (column: string, reason?: string) =>
+      this.#dependencies.warn(
+        'shard-ids-overlap',
+        `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
+      )
+    return { ...move, tables, version, onOverlap }
+  }
+
+  async #reportUndrained(shard: string, map: ShardMap, tables: ShardTables): Promise<void> {
+    const { shards, findTableIn } = this.#dialect
+    if (!shards.includes(shard)) {
+      // A shard that the map knows was drained earlier, and has since been removed from the configuration.
+      if (shard in map.changedAt) return
+      return this.#dependencies.warn(
+        'shard-not-drained',
+        `without names ${shard}, but the shards are ${shards.join(', ')}`,
+      )
+    }
+    const table = map.changedAt[shard] ? await findTableIn(shard, tables, null) : undefined
+    if (table === undefined) return
+    this.#dependencies.warn(
+      'shard-not-drained',
+      `rows of ${table} stay on ${shard}, because their ${tables[table]} is null. Copy them to another shard before you remove this one`,
+    )
+  }
+
+  /**
+   * Throws if a shard has rows of slots that it does not own. A table is scanned when its shard key is declared or
+   * changed, and on a shard that joins.
+   */
+  async #checkPlacement(map: ShardMap, tables: ShardTables, moves: readonly SlotMove[]): Promise<void> {
+    const changed = Object.fromEntries(
+      Object.entries(tables).filter(([name, key]) => key !== map.tables?.[name]),
+    )
+    for (const shard of this.#dialect.shards) {
+      const isJoining = moves.some(({ to }) => to === shard) && !map.slots.includes(shard)
+      const due = isJoining && !map.changedAt[shard] ? tables : changed
+      const foreign = map.slots.flatMap((owner, slot) => (owner === shard ? [] : [slot]))
+      if (!(isJoining || map.changedAt[shard]) || foreign.length === 0) continue
+      const table = await this.#dialect.findTableIn(shard, due, foreign)
+      if (table !== undefined) refuseMisplaced(table, shard)
+    }
+  }
+
+  /** Recovers an interrupted move between shards, and returns the shard map that the shards' own records confirm. */
+  async #resolve(tables: ShardTables): Promise<StoredMap> {
+    const { map } = await this.#dependencies.prepareAll()
+    const version = map.version + 1
+    // Recover the interrupted move that the shard map records, except in two cases. The target shard may have been
+    // removed from the configuration, which is allowed if it owns no slots. Or the shards may be at a newer version, in
+    // which case their staged rows belong to a later move.
+    if (
+      map.move !== undefined &&
+      this.#dialect.shards.includes(map.move.to) &&
+      newestVersion(await this.#dependencies.inspect()) <= version
+    )
+      await this.#dialect.recover(this.#contextOf(map.move, tables, version))
+    const resolved = await this.#dependencies.correctMap()
+    return resolved.map.move === undefined ? resolved : refuseUnowned(resolved.map.move)
+  }
+
+  async #replace(stored: StoredMap, map: ShardMap): Promise<StoredMap> {
+    const replaced = await this.#dependencies.maps.replace(stored, map)
+    if (replaced !== undefined) return replaced
+    throw new DureError(
+      'comparison-failed',
+      'another process has changed the shard map: call rebalance again',
+    )
+  }
+
+  /** Makes one move, and recovers it if it fails. It is rejected if both shards may generate a value of `distinct`. */
+  async #attempt(
+    stored: StoredMap,
+    move: SlotMove,
+    tables: ShardTables,
+    distinct: readonly string[],
+  ): Promise<MoveAttempt> {
+    const moving = this.#contextOf(move, tables, stored.map.version + 1)
+    const onOverlap: MoveContext['onOverlap'] = (column, reason) => {
+      moving.onOverlap(column, reason)
+      if (distinct.includes(column))
+        throw new DureError('invalid', `both shards could generate the same ${column} between two parts`)
+    }
+    try {
+      return { stored: await this.#move(stored, { ...moving, onOverlap }) }
+    } catch (error) {
+      // Report the original error. If recovery fails too, the move stays in the shard map, and the next rebalance
+      // repeats the recovery and reports why it fails.
+      const resolved = await this.#resolve(tables).catch(() => undefined)
+      if (resolved === undefined || !(error instanceof DureError && error.code === 'invalid')) throw error
+      return { stored: resolved, rejection: error }
+    }
+  }
+
+  async #move(stored: StoredMap, moving: MoveContext): Promise<StoredMap> {
+    const { from, to, slots, version } = moving
+    const { map } = stored
+    const begun = await this.#replace(stored, { ...map, move: { from, to, slots } })
+    const [left, arrived] = await this.#dialect.move(moving)
+    const moved = new Set(slots)
+    const done = await this.#dependencies.maps.replace(begun, {
+      ...map,
+      version,
+      slots: map.slots.map((owner, slot) => (moved.has(slot) ? to : owner)),
+      changedAt: { ...map.changedAt, [from]: version, [to]: version },
+      places: {
+        ...map.places,
+        [from]: [left.epoch, String(left.at)],
+        [to]: [arrived.epoch, String(arrived.at)],
+      },
+    })
+    // If storing the new map failed, another process may already have rebuilt it from the shards, so read it again.
+    return done ?? this.#dependencies.correctMap()
+  }
+}
