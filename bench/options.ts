@@ -67,6 +67,8 @@ Benchmarks
   placement     consistent hashing: lookups, balance and moves, against two npm packages
   databases     pools of dure.databases against plain pg pools: reads, writes, searches over shards
   databases-mariadb  the same on MariaDB, against mysql2
+  rebalance     the longest pause of a write, and the total time, while a million rows get a second shard
+  rebalance-mariadb  the same on MariaDB
   two-databases one transaction over PostgreSQL and MariaDB, against two separate commits
   start-up      the package size, its import time against pg-boss, and dure --help
   verify        the history checkers, against Porcupine where Go is installed
@@ -81,7 +83,7 @@ Options
   --rows arrivals,snapshot loads of postgres-steady: ${STEADY_ROWS.join(', ')} (all)
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
-  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-steady, postgres-clients, events, verify), kills (failover), seeds (simulator)
+  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, postgres-steady, postgres-clients, events, rebalance, verify), kills (failover), seeds (simulator)
   --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, postgres-steady, postgres-clients, events, overload), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths

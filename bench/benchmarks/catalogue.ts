@@ -50,6 +50,8 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['placement', async () => (await import('./placement.ts')).placement],
   ['databases', async () => (await import('./databases.ts')).databases],
   ['databases-mariadb', async () => (await import('./databases.ts')).databasesOnMariadb],
+  ['rebalance', async () => (await import('./rebalance.ts')).rebalance],
+  ['rebalance-mariadb', async () => (await import('./rebalance.ts')).rebalanceOnMariadb],
   ['two-databases', async () => (await import('./two-databases.ts')).twoDatabases],
   ['start-up', async () => (await import('./start-up.ts')).startUp],
   ['verify', async () => (await import('./verify.ts')).verify],
