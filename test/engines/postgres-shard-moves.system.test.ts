@@ -64,8 +64,9 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
   }
   /** Fails before the target's last commit, and at every statement after it. */
   const strand = async () => {
-    let commits = 0
+    let commits = Number.NEGATIVE_INFINITY
     const lose = (text: string) => {
+      if (text.startsWith('delete from dure_shards.slot')) commits = 0
       if (text === 'commit') commits++
       if (commits >= 3) throw new Error('lost')
     }

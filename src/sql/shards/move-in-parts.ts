@@ -1,8 +1,8 @@
 import type { DureError } from '../../foundation/errors.ts'
 import type { RowCounts } from './existing-rows.ts'
+import type { WarnOnce } from './shard-dialect.ts'
 import type { ShardMap, SlotMove, StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
-import type { WarnOnce } from './shard-router.ts'
 
 /** Slots are not indexed, so each part lists all shard keys of the source. These limits bound that cost. */
 const PARTS_MAX = 10

@@ -3,9 +3,9 @@ import { newestVersion, type ShardStates } from './discover-map.ts'
 import { checkReferenceRows, refuseMisplaced } from './existing-rows.ts'
 import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
 import { waitForSearches } from './running-statements.ts'
+import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
-import type { MoveContext, ShardDialect, WarnOnce } from './shard-router.ts'
 import { refuseUnowned } from './verify-move.ts'
 
 export interface RebalancerDependencies {

@@ -2,13 +2,12 @@ import { DureError } from '../../foundation/errors.ts'
 import type { LogEventName } from '../../foundation/log-events.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { Position } from '../replicas/position.ts'
 import type { DatabaseDependencies } from '../replicas/replica-options.ts'
 import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
-import { adoptingMap, type RowReader, refuseUnverified } from './existing-rows.ts'
+import { adoptingMap, refuseUnverified } from './existing-rows.ts'
 import { Rebalancer } from './rebalancer.ts'
-import type { RunningStatement } from './running-statements.ts'
-import { type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
+import type { ShardDialect, WarnOnce } from './shard-dialect.ts'
+import { type ShardMap, ShardMaps, type StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
@@ -18,8 +17,6 @@ const RETRY_DELAY_MS = 20
  */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
-
-export type WarnOnce = (event: LogEventName, message: string) => void
 
 /** The additional dependencies of a sharded database. */
 export interface ShardDependencies extends DatabaseDependencies {
@@ -31,50 +28,6 @@ export interface ShardDependencies extends DatabaseDependencies {
   readonly info: (fields: { readonly event: LogEventName; readonly where: string }, message: string) => void
   /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
-}
-
-export interface MoveContext extends SlotMove {
-  readonly tables: ShardTables
-  /** The shard map version after the move. */
-  readonly version: number
-  /** Reports a column, as `table.column`, for which several shards may generate the same values. */
-  readonly onOverlap: (column: string, reason?: string) => void
-}
-
-/** The operations that a dialect provides to the router. */
-export interface ShardDialect extends RowReader {
-  /**
-   * Creates Dure's bookkeeping tables on a shard if they are missing. Returns the log position that a replica must
-   * reach to see the tables.
-   */
-  readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
-  readonly requirePosition: (shard: string, position: Position) => void
-  /** Reads which database a shard is, and which hash slots it owns. A shard that was never used has no state. */
-  readonly inspect: (
-    shard: string,
-  ) => Promise<{ readonly identity: string; readonly state: ShardState | undefined }>
-  /**
-   * Returns the name of a sharded table that has rows in these hash slots, or rows without a shard key if `slots` is
-   * null. It skips tables whose key cannot be read, which `check` refuses before they would move.
-   */
-  readonly findTableIn: (
-    shard: string,
-    tables: ShardTables,
-    slots: readonly number[] | null,
-  ) => Promise<string | undefined>
-  /**
-   * Throws if the schemas of the two shards would keep rows from being copied exactly. Returns the columns, as
-   * `table.column`, of the target's unique keys that do not include the shard key.
-   */
-  readonly check: (moving: MoveContext) => Promise<readonly string[]>
-  /** Lists the statements of other connections on the shard's primary, as far as the user may see them. */
-  readonly runningStatements: (shard: string) => Promise<readonly RunningStatement[]>
-  /**
-   * Recovers a move that may have been interrupted, so that either its source or its target shard owns its hash slots.
-   */
-  readonly recover: (moving: MoveContext) => Promise<void>
-  /** Moves the hash slots and their rows, and returns the log positions of both databases afterwards. */
-  readonly move: (moving: MoveContext) => Promise<readonly [from: Position, to: Position]>
 }
 
 /** Tracks which shard owns one hash slot, for one connection. */

@@ -2,9 +2,9 @@ import { DureError } from '../../foundation/errors.ts'
 import { Catalog, type CatalogRows, NO_CATALOG } from './catalog.ts'
 import type { Grammar, MergePlan } from './mergeable.ts'
 import { RowSources, refuseCopies } from './row-source.ts'
+import type { WarnOnce } from './shard-dialect.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
 import type { ShardResult } from './shard-result.ts'
-import type { WarnOnce } from './shard-router.ts'
 
 export interface CheckedSearch {
   readonly asked: readonly ShardResult[]

@@ -156,7 +156,7 @@ describe.each(dialects)(
       const seen: number[] = []
       hooks.onMap = async ({ move, version }) => {
         if (version !== 2) return
-        if (move !== undefined) return seen.push((await observer.query(sleeping)).length)
+        if (move !== undefined) return void seen.push((await observer.query(sleeping)).length)
         slow = a.query(`select ${isPostgres ? 'pg_sleep' : 'sleep'}(1)`).finally(() => (hasEnded = true))
         while (!hasEnded && (await observer.query(sleeping)).length === 0);
       }

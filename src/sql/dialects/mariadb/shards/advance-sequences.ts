@@ -5,7 +5,7 @@ import {
   passArrivedRows,
   passSourceCounters,
 } from '../../../shards/id-counters.ts'
-import type { MoveContext } from '../../../shards/shard-router.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { hexOf, quoted, type RunSql, type ShardedTable } from './sharded-tables.ts'
 
 const AUTO_INCREMENT_MAX = 2n ** 64n - 1n

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { DureError } from '../../../../foundation/errors.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import type { ShardTables } from '../../../shards/shard-options.ts'
-import type { MoveContext } from '../../../shards/shard-router.ts'
 import {
   addDigests,
   checkStagedTables,

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Connection, TypeCastField } from 'mysql2'
 import type { RunningStatement } from '../../../shards/running-statements.ts'
-import type { MoveContext } from '../../../shards/shard-router.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkSameColumns, refuseRecovery, refuseUnowned } from '../../../shards/verify-move.ts'
 import { flavorOf, VERSION_SQL } from '../flavor.ts'
 import { PLAIN_ROWS, send } from '../replicas/statement.ts'

@@ -11,6 +11,7 @@ import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable, type GroupAliases } from '../../../shards/mergeable.ts'
 import { withColumnNames } from '../../../shards/renamed-columns.ts'
 import { refuseShadowed } from '../../../shards/shadowed-aliases.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
@@ -18,7 +19,7 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
-import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { FLAVORS, type Flavor } from '../flavor.ts'
 import type { Driver } from '../replicas/driver.ts'

@@ -4,7 +4,7 @@ import {
   passArrivedRows,
   passSourceCounters,
 } from '../../../shards/id-counters.ts'
-import type { MoveContext } from '../../../shards/shard-router.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { begin, type RunSql } from './move-session.ts'
 import { readTables, type ShardedTable } from './sharded-tables.ts'
 

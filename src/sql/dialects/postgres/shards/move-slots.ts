@@ -1,5 +1,5 @@
 import type { PoolClient } from 'pg'
-import type { MoveContext } from '../../../shards/shard-router.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import {
   checkSameColumns,
   checkStagedTables,

@@ -12,6 +12,7 @@ import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable } from '../../../shards/mergeable.ts'
 import { withColumnNames } from '../../../shards/renamed-columns.ts'
+import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
@@ -20,7 +21,7 @@ import {
   type ShardTables,
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
-import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { OwnershipCheck } from '../replicas/ownership-check.ts'
