@@ -24,7 +24,7 @@ from pg_attribute a join pg_sequence on seqrelid in (
 /** Up to this many values are skipped with `nextval`, because `setval` would set back a sequence that overtakes it. */
 const DRAWN_VALUES_MAX = 10_000n
 
-/** Advances the target's sequences past the ids of the source. It commits on both shards, so it precedes a move. */
+/** Advances the target's sequences past the ids of the source. It runs in its own transactions, before a move. */
 export async function passSourceIds(from: RunSql, to: RunSql, moving: MoveContext): Promise<void> {
   await begin(from)
   await begin(to)
@@ -35,8 +35,9 @@ export async function passSourceIds(from: RunSql, to: RunSql, moving: MoveContex
     if (targets.length > 0)
       await passSourceCounters(await readGenerated(from, sources[i]!), targets, isNew, moving.onOverlap)
   }
-  await from('commit')
-  await to('commit')
+  // A rollback does not undo changes of sequences, and the move's commit makes them durable.
+  await from('rollback')
+  await to('rollback')
 }
 
 /** Advances the sequences of a table past the rows that have moved in, so that later inserts do not collide with them. */
