@@ -33,6 +33,9 @@ import { rowTaker } from './take-rows.ts'
 const LENIENT_MODE = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'
 export const STRICT_MODE = `STRICT_ALL_TABLES,${LENIENT_MODE}`
 
+/** Rejections of a row that have the general SQLSTATE `HY000`. */
+const REJECTIONS = ['ER_CHECK_CONSTRAINT_VIOLATED', 'ER_NO_PARTITION_FOR_GIVEN_VALUE']
+
 const PART_BYTES = 256 * 1_024
 const BATCH_BYTES = 8 * 1_024 * 1_024
 const BATCH_ROWS_MAX = 20_000
@@ -252,7 +255,7 @@ export async function insertStagedRows(
         await insert()
       })
       .catch((error) => {
-        throw explainRejection(error, error.sqlState, name, shard)
+        throw explainRejection(error, REJECTIONS.includes(error.code) ? '23000' : error.sqlState, name, shard)
       })
     arrived.add(name)
   }
