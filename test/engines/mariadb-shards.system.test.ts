@@ -551,7 +551,7 @@ describe.runIf(tested.isInstalled())(`${tested.name} with shards`, { timeout: 18
     const [id] = await idsOn('a')
     let away: Promise<void> | undefined
     const mysql2 = watched(
-      (text) => text.endsWith('share mode') && (away ??= shop.rebalance(tables, { without: ['a'] })),
+      (text) => text.includes('skip locked') && (away ??= shop.rebalance(tables, { without: ['a'] })),
     )
     await using old = open('ab', { mysql2, pool: { connectionLimit: 1 } })
     await idsOf(old)

@@ -41,7 +41,7 @@ async function startPostgres(cleanup: AsyncDisposableStack): Promise<ShardServer
       const name = `shard${++count}`
       await ask(admin, `create database ${name}`)
       const url = admin.replace(/postgres$/, name)
-      const pool = new pg.Pool({ connectionString: url, max: 1 })
+      const pool = new pg.Pool({ connectionString: url, max: 1, idleTimeoutMillis: 0 })
       // The server may stop before an ended connection has closed.
       cleanup.adopt(pool, () => pool.on('error', () => {}).end())
       return { url, query: async (text) => (await pool.query(text)).rows }

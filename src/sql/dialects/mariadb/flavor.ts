@@ -1,3 +1,11 @@
+/** The fields that mysql2 gives an error of the server. */
+export interface ServerError {
+  readonly code: string | undefined
+  readonly errno: number
+  readonly sqlState: string
+  readonly sqlMessage: string
+}
+
 /** The differences between MariaDB and MySQL, apart from their GTIDs (`replicas/gtid-dialect.ts`). */
 export interface Flavor {
   /** The name of the server in messages. */
@@ -20,6 +28,10 @@ export interface Flavor {
   readonly rowHash: { readonly algorithm: string; readonly sqlOf: (text: string) => string }
   /** The session settings of a move that only this server has or needs. */
   readonly moveSettings: string
+  /** The clause that locks rows in share mode, and omits those for which it would wait. */
+  readonly shareOrSkip: string
+  /** An expression for the session's time limit of a `select`, which is 0 if there is none, and the limit's error. */
+  readonly statementTimeout: { readonly msSql: string; readonly error: ServerError }
 }
 
 /** The flavors by `kind`, which is also the scheme of their URLs. */
@@ -32,6 +44,18 @@ export const FLAVORS: Readonly<Record<'mariadb' | 'mysql', Flavor>> = {
     hasReturning: true,
     rowHash: { algorithm: 'md5', sqlOf: (text) => `md5(${text})` },
     moveSettings: 'check_constraint_checks = 1, max_statement_time = 0, group_concat_max_len = 16777216',
+    // MariaDB before 10.6 ignores the comment, and waits.
+    shareOrSkip: 'lock in share mode /*M!100600 skip locked */',
+    statementTimeout: {
+      msSql: '@@max_statement_time * 1000',
+      error: {
+        // mysql2 has no name for this number.
+        code: undefined,
+        errno: 1969,
+        sqlState: '70100',
+        sqlMessage: 'Query execution was interrupted (max_statement_time exceeded)',
+      },
+    },
   },
   mysql: {
     name: 'MySQL',
@@ -43,6 +67,16 @@ export const FLAVORS: Readonly<Record<'mariadb' | 'mysql', Flavor>> = {
     // The sort buffer must hold whole JSON values. MySQL allocates it as needed.
     moveSettings:
       'max_execution_time = 0, group_concat_max_len = 1073741824, sort_buffer_size = 268435456, information_schema_stats_expiry = 0',
+    shareOrSkip: 'for share skip locked',
+    statementTimeout: {
+      msSql: '@@max_execution_time',
+      error: {
+        code: 'ER_QUERY_TIMEOUT',
+        errno: 3024,
+        sqlState: 'HY000',
+        sqlMessage: 'Query execution was interrupted, maximum statement execution time exceeded',
+      },
+    },
   },
 }
 

@@ -2,6 +2,7 @@ import type { Connection } from 'mysql2'
 import type { ShardState } from '../../../shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
+import type { Flavor } from '../flavor.ts'
 import { rowsOf } from '../replicas/statement.ts'
 import { hexOf, type RunSql } from './sharded-tables.ts'
 
@@ -89,11 +90,15 @@ export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
 /**
- * Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It also locks the slot, so that its rows
- * cannot move to another shard until the transaction ends.
+ * Builds a query that locks the hash slot, so that its rows cannot move to another shard until the transaction ends.
+ * `is_owned` is the condition of `hasSlotSql`. While the slot is moving, the query returns no row, unless it `waits`.
  */
-export const lockSlotSql = (slot: number, version: number): string =>
-  `${hasSlotSql(slot, version)} lock in share mode`
+export const lockSlotSql = (slot: number, version: number, flavor: Flavor, waits: boolean): string =>
+  `select since <= ${version} as is_owned from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
+
+/** Builds a query that returns a row for each of these hash slots that is not moving. */
+export const slotStatesSql = (slots: readonly number[], flavor: Flavor): string =>
+  `select slot, since is not null as is_owned from dure_shards_slot where slot in (${slots}) ${flavor.shareOrSkip}`
 
 /**
  * Builds a query that returns a row if the shard has not gained or lost hash slots since shard map `version`. The row

@@ -20,6 +20,7 @@ import {
   type ShardTables,
 } from '../../../shards/shard-options.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { SlotLocks } from '../../../shards/slot-locks.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { FLAVORS, type Flavor } from '../flavor.ts'
 import type { Driver } from '../replicas/driver.ts'
@@ -28,6 +29,7 @@ import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
+import { readSlots } from './lock-slot.ts'
 import { findTableIn } from './move-rows.ts'
 import { checkMove, moveSlots, readStatements, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
@@ -61,6 +63,7 @@ type Run = (pool: Pool, shard: string) => PromiseLike<object>
 export class ShardedMariadb implements AsyncDisposable {
   readonly #databases: ReadonlyMap<string, ReplicatedMariadb>
   readonly #router: ShardRouter
+  readonly #locks: SlotLocks
   readonly #sources: SourceCheck
   readonly #flavor: Flavor
   readonly #driver: Driver
@@ -120,6 +123,9 @@ export class ShardedMariadb implements AsyncDisposable {
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
     })
+    this.#locks = new SlotLocks(this.#router, (shard, slots) =>
+      readSlots(this.#serversOf(shard), this.#flavor, slots),
+    )
     this.#sources = new SourceCheck(
       mariadbGrammar,
       (shard) => this.#onPrimary(shard, async (connection) => readCatalog(await sqlRunner(connection))),
@@ -138,7 +144,7 @@ export class ShardedMariadb implements AsyncDisposable {
     const slot = checkedSlotOf(id)
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
-      const follow = async () => this.#router.follow(slot, await this.#router.mapFor(slot))
+      const follow = () => this.#locks.follow(slot)
       const of = { slot, flavor: this.#flavor, follow, serversOf: this.#serversOf }
       pool = delegateConnections(
         Object.create(this.#pool),

@@ -2,15 +2,22 @@ import type { EventEmitter } from 'node:events'
 import type { Connection } from 'mysql2'
 import { DureError } from '../../../../foundation/errors.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
-import type { SlotRoute } from '../../../shards/shard-router.ts'
+import type { LockAttempt, LockingRoute } from '../../../shards/slot-locks.ts'
 import type { Flavor } from '../flavor.ts'
 import { CheckedOutConnection, emitResult, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
 import { isBroken, isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
 import { refuseDiagnostic } from '../replicas/previous-statement.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
-import { headerOf, type Rows, type Statement, type StatementResult } from '../replicas/statement.ts'
+import {
+  headerOf,
+  PLAIN_ROWS,
+  type Rows,
+  type Statement,
+  type StatementResult,
+} from '../replicas/statement.ts'
 import { readAndCheck, readOnShard } from './checked-read.ts'
+import { tryLockSlot } from './lock-slot.ts'
 import { withoutHints } from './optimizer-hints.ts'
 import { hasSlotSql, lockSlotSql } from './shard-schema.ts'
 import { kindOf } from './statement-kind.ts'
@@ -18,7 +25,7 @@ import { kindOf } from './statement-kind.ts'
 export interface Slot {
   readonly slot: number
   readonly flavor: Flavor
-  readonly follow: () => Promise<SlotRoute>
+  readonly follow: () => Promise<LockingRoute>
   readonly serversOf: (shard: string) => MariadbServers
 }
 
@@ -34,27 +41,20 @@ const IN_TRANSACTION = 1
 const own = (text: string): Statement => ({ method: 'query', text, options: text, values: undefined })
 
 /**
- * Returns false for `ER_CHECKREAD`, and rethrows other errors. With `innodb_snapshot_isolation`, that error means that
- * the hash slot being locked has moved since the transaction's snapshot, so the transaction must restart.
- */
-function unlessChanged(error: unknown): false {
-  if ((error as { readonly code?: unknown }).code === 'ER_CHECKREAD') return false
-  throw error
-}
-
-/**
  * The connection that the pool of `on(id)` hands out. Every write runs in a transaction that has locked the ID's hash
  * slot, so that its rows cannot move to another shard meanwhile.
  */
 export class SlotConnection extends CheckedOutConnection {
   readonly #slot: Slot
   readonly #driver: Driver
-  #route: SlotRoute | undefined
+  #route: LockingRoute | undefined
   /**
    * The connection to the shard's primary. It is held from the first write until release, so that `last_insert_id()`
    * refers to this connection's writes.
    */
   #primary: RoutedConnection | undefined
+  /** The connection whose `threadId` the application has read, so that it may cancel a statement with it. */
+  #identified: RoutedConnection | undefined
   #transaction: Transaction = 'none'
   /**
    * The `set transaction` statements received so far. They are kept so that they can be sent again if the transaction
@@ -73,6 +73,11 @@ export class SlotConnection extends CheckedOutConnection {
 
   get driverConnection(): Connection | undefined {
     return this.#primary?.driverConnection
+  }
+
+  override get threadId(): number | null {
+    this.#identified = this.#primary
+    return super.threadId
   }
 
   run(statement: Statement): Promise<StatementResult> {
@@ -206,24 +211,29 @@ export class SlotConnection extends CheckedOutConnection {
 
   /** Starts the transaction on the shard that currently owns the ID's hash slot. */
   async #begin(statement: Statement): Promise<StatementResult> {
-    const route = this.#route!
-    try {
-      for (;;) {
-        const response = await this.#held().run(statement)
-        if (await this.#finds(lockSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
-          route.recordWrite()
-          this.#transaction = 'open'
-          this.#settings = []
-          return response
-        }
-        await this.#held().run(own('rollback'))
-        this.#drop(false)
-        await route.refresh()
-        for (const setting of this.#settings) await this.#held().run(setting)
-      }
-    } catch (error) {
-      return this.#fail(error)
+    let response: StatementResult | undefined
+    const tryLock = async (): Promise<LockAttempt> => {
+      if (this.#primary === undefined) for (const setting of this.#settings) await this.#held().run(setting)
+      response = await this.#held().run(statement)
+      return this.#tryLock()
     }
+    await this.#route!.lock({ tryLock, isClosed: () => this.#isDestroyed }).catch((error) =>
+      this.#fail(error),
+    )
+    this.#transaction = 'open'
+    this.#settings = []
+    return response!
+  }
+
+  async #tryLock(): Promise<LockAttempt> {
+    const { slot, flavor } = this.#slot
+    // If an identified connection were released, `kill query` would hit its next user instead of this wait.
+    const lockSql = lockSlotSql(slot, this.#route!.version(), flavor, this.#identified === this.#held())
+    const found = await tryLockSlot((text) => this.#rowsOf(text), lockSql, flavor)
+    if (found === 'locked') return found
+    await this.#held().run(own('rollback'))
+    this.#drop(false)
+    return found
   }
 
   async #end(statement: Statement): Promise<StatementResult> {
@@ -243,8 +253,8 @@ export class SlotConnection extends CheckedOutConnection {
     throw error
   }
 
-  async #finds(text: string): Promise<boolean> {
-    return ((await this.#held().run(own(text))).rows as Rows).length > 0
+  async #rowsOf(text: string): Promise<Rows> {
+    return (await this.#held().run({ ...own(text), options: { sql: text, ...PLAIN_ROWS } })).rows as Rows
   }
 
   get #servers(): MariadbServers {

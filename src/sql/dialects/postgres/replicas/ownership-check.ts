@@ -1,7 +1,20 @@
-import type { QueryResult } from 'pg'
+import type { PoolClient, QueryResult } from 'pg'
+import type { LockAttempt, SlotWriter } from '../../../shards/slot-locks.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 import { Moved, type PostgresServers } from './postgres-servers.ts'
 import type { Statement } from './statement.ts'
+
+/** The lock that a transaction takes before its first statement, so that its rows stay on their shard. */
+export interface WriteLock {
+  /** Calls the writer's `tryLock` until it has the lock. */
+  readonly acquire: (writer: SlotWriter) => Promise<void>
+  /** The servers of the shard on which to try next. */
+  readonly servers: () => PostgresServers
+  /** The query that returns a row if it has taken the lock. With `waits`, it waits for a move on the server. */
+  readonly sql: (waits: boolean) => string
+  /** Finds out why that query has returned no row. */
+  readonly explainMiss: (client: PoolClient) => Promise<LockAttempt>
+}
 
 /**
  * The queries that verify that a shard still owns the rows a statement uses. They may change after `moved` is called.
@@ -9,16 +22,11 @@ import type { Statement } from './statement.ts'
 export interface OwnershipCheck {
   /** The query to run after each read. If it returns no row, rows have moved and the read may have missed some. */
   readonly afterRead: ExtraStatement
-  /**
-   * The query to run before the first statement of each transaction. If it returns no row, the transaction must not
-   * write on this shard. Undefined for a read-only pool.
-   */
-  readonly beforeWrite: string | undefined
-  /** Called when `beforeWrite` has confirmed that a transaction may write on this shard. */
-  readonly onEnter?: () => void
+  /** Undefined for a read-only pool. */
+  readonly beforeWrite: WriteLock | undefined
   /** Called with each read and its result. */
   readonly onRead?: (statement: Statement, result: QueryResult) => void
-  /** Called when an ownership check fails. Returns the servers of the shard that now owns the rows. */
+  /** Called when the check after a read fails. Returns the servers of the shard that now owns the rows. */
   moved(): Promise<PostgresServers>
 }
 

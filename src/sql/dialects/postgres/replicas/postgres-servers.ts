@@ -13,7 +13,7 @@ import { StatementClassifier } from './statement-classifier.ts'
 /** The SQLSTATE of a query cancelled by its caller or by a timeout. Such a query is not retried. */
 const CANCELLED = '57014'
 /** The message of pg's `query_timeout` error, which has no code. */
-const TIMED_OUT = 'Query read timeout'
+export const TIMED_OUT = 'Query read timeout'
 /** The SQLSTATE of a write on a read-only server. */
 export const READ_ONLY = '25006'
 /**
@@ -178,14 +178,18 @@ async function checkSeparately(
   return result
 }
 
-/** Whether the query returns a row. False if Dure's tables do not exist yet. */
-export async function hasRow(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
+/** Whether the query returns a row. Undefined if it fails because the shard does not own the rows. */
+export async function hasRow(
+  client: PoolClient,
+  check: string,
+  values?: string[],
+): Promise<boolean | undefined> {
   try {
     // If `check` has several statements, use the last result.
     const response = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!
     return response.rowCount !== 0
   } catch (error) {
-    if (MISSING.test(String((error as { readonly code?: unknown }).code))) return false
+    if (MISSING.test(String((error as { readonly code?: unknown }).code))) return undefined
     throw error
   }
 }

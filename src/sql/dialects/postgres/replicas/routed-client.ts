@@ -3,7 +3,8 @@ import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { StatementQueue } from '../../../replicas/statement-queue.ts'
-import { type OwnershipCheck, readWithOwnershipCheck } from './ownership-check.ts'
+import type { LockAttempt } from '../../../shards/slot-locks.ts'
+import { type OwnershipCheck, readWithOwnershipCheck, type WriteLock } from './ownership-check.ts'
 import {
   hasRow,
   isBroken,
@@ -53,6 +54,8 @@ export class RoutedClient extends EventEmitter {
   #isStatusStale = false
   #holding: Promise<ServerConnection<PoolClient>> | undefined
   #held: PoolClient | undefined
+  /** The connection whose `processID` the application has read, so that it may cancel a statement with it. */
+  #identified: PoolClient | undefined
   readonly #listeners = EVENTS.map((event) => [event, this.#forwarder(event)] as const)
   readonly #queue = new StatementQueue()
   #isDestroyed = false
@@ -116,6 +119,7 @@ export class RoutedClient extends EventEmitter {
    * `begin` has acquired a connection.
    */
   get processID(): number | null {
+    this.#identified = this.#held
     return (this.#held as { readonly processID?: number } | undefined)?.processID ?? null
   }
 
@@ -290,30 +294,35 @@ export class RoutedClient extends EventEmitter {
 
   /** Starts the transaction on the shard that owns its rows. */
   async #enter(ownership: OwnershipCheck, isToBegin: boolean): Promise<void> {
-    const { client } = await this.#hold()
-    let isHere = await this.#lock(client, `${isToBegin ? 'begin; ' : ''}${ownership.beforeWrite}`)
-    if (isToBegin) this.#opening.push(BEGIN)
-    while (!isHere) {
+    const lock = ownership.beforeWrite!
+    let isRetry = false
+    const tryLock = async (): Promise<LockAttempt> => {
+      this.#servers = lock.servers()
+      const { client } = await this.#hold()
+      if (isRetry) for (const statement of this.#opening) await send(client, statement)
+      const found = await this.#lock(client, lock, isToBegin)
+      isRetry = true
+      if (found === 'locked') return found
       await send((await this.#hold()).client, ROLLBACK)
       this.#releaseConnection(undefined)
-      this.#servers = await ownership.moved()
-      const { client } = await this.#hold()
-      for (const statement of this.#opening) await send(client, statement)
-      isHere = await this.#lock(client, ownership.beforeWrite!)
+      return found
     }
-    ownership.onEnter?.()
+    await lock.acquire({ tryLock, isClosed: () => this.#isDestroyed })
     this.#isEntered = true
   }
 
   /** Runs the ownership check. It locks a row, so a read-only transaction is made writable for that one query. */
-  async #lock(client: PoolClient, check: string): Promise<boolean> {
+  async #lock(client: PoolClient, lock: WriteLock, isToBegin: boolean): Promise<LockAttempt> {
+    // If an identified connection were released, `pg_cancel_backend` would hit its next user instead of this wait.
+    const check = `${isToBegin ? 'begin; ' : ''}${lock.sql(this.#identified === client)}`
     const isReadOnly =
       this.#opening.some(({ text }) => /only/i.test(text)) &&
       (await client.query('show transaction_read_only')).rows[0].transaction_read_only === 'on'
-    if (!isReadOnly) return hasRow(client, check)
-    const isHere = await hasRow(client, `set transaction read write; ${check}`)
-    if (isHere) await client.query('set transaction read only')
-    return isHere
+    const isLocked = await hasRow(client, isReadOnly ? `set transaction read write; ${check}` : check)
+    if (isLocked === undefined) return 'absent'
+    if (!isLocked) return lock.explainMiss(client)
+    if (isReadOnly) await client.query('set transaction read only')
+    return 'locked'
   }
 
   async #write(statement: Statement): Promise<QueryResult> {

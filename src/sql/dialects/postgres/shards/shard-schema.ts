@@ -89,10 +89,22 @@ export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
 
 /**
  * Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It also locks the slot, so that its rows
- * cannot move to another shard until the transaction ends.
+ * cannot move to another shard until the transaction ends. While the slot is moving, the query returns no row, unless it
+ * `waits`.
  */
-export const lockSlotSql = (slot: number, version: number): string =>
-  `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share`
+export const lockSlotSql = (slot: number, version: number, waits: boolean): string =>
+  `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share${waits ? '' : ' skip locked'}`
+
+/** Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It has the transaction's timeouts. */
+export const lockTimeoutsSql = (slot: number, version: number): string =>
+  `select 1000 * extract(epoch from current_setting('lock_timeout')::interval) as lock_ms,
+  1000 * extract(epoch from current_setting('statement_timeout')::interval) as statement_ms
+  from dure_shards.slot where slot = ${checked(slot)} and since <= ${version}`
+
+/** Builds a query for the `SlotState` of those of these hash slots that are not absent. */
+export const slotStatesSql = (slots: readonly number[]): string =>
+  `select slot, coalesce((select 'owned' from dure_shards.slot where slot = asked.slot for key share skip locked), 'moving') as state
+  from dure_shards.slot asked where slot in (${slots.map(checked)})`
 
 /** Builds a query that returns a row if the shard has not gained or lost hash slots since shard map `version`. */
 export const isUnchangedSql = (version: number): ExtraStatement => ({

@@ -22,6 +22,7 @@ import {
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { type LockingRoute, SlotLocks } from '../../../shards/slot-locks.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { OwnershipCheck } from '../replicas/ownership-check.ts'
@@ -32,6 +33,7 @@ import { RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
 import { checkGroupedTypes } from './grouped-types.ts'
 import { checkJsonGroups } from './json-groups.ts'
+import { explainMissedLock, readSlots } from './lock-slot.ts'
 import { keepingMicroseconds } from './microseconds.ts'
 import { findTableIn } from './move-rows.ts'
 import { readStatements, sqlRunner } from './move-session.ts'
@@ -69,6 +71,7 @@ export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 
 export class ShardedDatabase implements AsyncDisposable {
   readonly #databases: ReadonlyMap<string, ReplicatedDatabase>
   readonly #router: ShardRouter
+  readonly #locks: SlotLocks
   readonly #sources: SourceCheck
   readonly #driver: Driver
   readonly #pools = new Map<number, Pool>()
@@ -114,6 +117,9 @@ export class ShardedDatabase implements AsyncDisposable {
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
     })
+    this.#locks = new SlotLocks(this.#router, (shard, slots) =>
+      this.#onPrimary(shard, (client) => readSlots(client, slots)),
+    )
     this.#sources = new SourceCheck(
       postgresGrammar,
       (shard) => this.#onPrimary(shard, (client) => readCatalog(sqlRunner(client))),
@@ -132,11 +138,11 @@ export class ShardedDatabase implements AsyncDisposable {
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
       pool = delegatingPool(this.#driver, this.#servers, async () => {
-        const map = await this.#router.mapFor(slot)
+        const route = await this.#locks.follow(slot)
         return new RoutedClient(
-          this.#serversOf(map.slots[slot]!),
+          this.#serversOf(route.shard()),
           'by-statement',
-          this.#ownershipCheckOf(slot, map),
+          this.#ownershipCheckOf(slot, route),
         )
       })
       this.#pools.set(slot, pool)
@@ -249,16 +255,17 @@ export class ShardedDatabase implements AsyncDisposable {
     })
   }
 
-  #ownershipCheckOf(slot: number, map: ShardMap): OwnershipCheck {
-    const route = this.#router.follow(slot, map)
+  #ownershipCheckOf(slot: number, route: LockingRoute): OwnershipCheck {
     return {
       get afterRead() {
         return hasSlotSql(slot, route.version())
       },
-      get beforeWrite() {
-        return lockSlotSql(slot, route.version())
+      beforeWrite: {
+        acquire: route.lock,
+        servers: () => this.#serversOf(route.shard()),
+        sql: (waits) => lockSlotSql(slot, route.version(), waits),
+        explainMiss: (client) => explainMissedLock(this.#driver, client, slot, route.version()),
       },
-      onEnter: route.recordWrite,
       moved: async () => {
         await route.refresh()
         return this.#serversOf(route.shard())
