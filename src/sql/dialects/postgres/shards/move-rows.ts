@@ -13,7 +13,7 @@ import { begin, digestSql, type RunSql } from './move-session.ts'
 import { type KeyedTable, readForeignKeys, readKeys, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
-const PAGES_PER_BATCH = 128
+const PAGES_PER_BATCH = 512
 const CHUNK_BYTES = 1_024 * 1_024
 
 type Tables = readonly ShardedTable[]
@@ -123,23 +123,28 @@ async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<num
 
 /**
  * Lists a table's IDs from one snapshot, with repetitions. Every part of a move does this while writes wait, so it
- * fetches one array for each range of pages, which takes a fraction of the time of one result row for each ID.
+ * fetches one string for each range of pages, which takes a fraction of the time of one result row for each ID.
  */
 async function* listIds(runSql: RunSql, table: ShardedTable): AsyncIterable<readonly string[]> {
-  const { oid, relation, key } = table
+  const { oid, relation, key, exactKeyType } = table
   const [server] = await runSql("select current_setting('server_version_num') as version")
   // Before version 14, PostgreSQL scans the whole table for each range.
   if (Number(server!.version) < 140_000) return yield* fetchAll(runSql, idsSql(table), IDS_PER_BATCH)
-  const ranges = `select array_to_json(array(
-      select listed.${key}::text from ${relation} listed where listed.${key}::text is not null
-      and listed.ctid >= format('(%s,0)', ranges.page)::tid and listed.ctid < format('(%s,0)', ranges.page + ranges.step)::tid
-    )) as value from (
+  const inRange = `from ${relation} listed
+    where listed.ctid >= format('(%s,0)', ranges.page)::tid and listed.ctid < format('(%s,0)', ranges.page + ranges.step)::tid`
+  // Integers and UUIDs need no cast, which is most of the cost.
+  const ids =
+    exactKeyType === undefined
+      ? `array_to_json(array_remove(array(select listed.${key}::text collate "C" ${inRange}), null))`
+      : `array_to_string(array(select listed.${key} ${inRange}), ',')`
+  const ranges = `select ${ids} as value from (
       select generate_series(0, pages, step) as page, step from (
         select max(pg_relation_size(relid)) / current_setting('block_size')::int as pages, greatest(1, ${PAGES_PER_BATCH} / count(*)) as step
         from (select ${oid}::regclass as relid union select relid from pg_partition_tree(${oid})) relations
       ) sizes
     ) ranges`
-  for await (const [ids] of fetchAll(runSql, ranges, 1)) yield JSON.parse(ids!)
+  for await (const [text] of fetchAll(runSql, ranges, 1))
+    if (text !== '') yield exactKeyType === undefined ? JSON.parse(text!) : text!.split(',')
 }
 
 /**
