@@ -32,6 +32,7 @@ export const SLOW_SYSTEM_PATHS: readonly string[] = [
   'test/engines/stores/growth/',
   'test/engines/stores/idle-stores',
   'test/engines/stores/kept-copies',
+  'test/engines/stores/reopened-stores',
   'test/engines/stores/restores',
   'test/examples/hotel.system',
   'test/examples/ml-tour',

@@ -154,8 +154,9 @@ const larger: readonly Suite[] = [
   },
   {
     name: 'growth',
-    description: 'Many stores under 30 random sequences of moves, migrations, failovers and restores',
-    paths: ['test/engines/stores/growth/'],
+    description:
+      'Many stores under 30 random sequences of moves, migrations, failovers, restores and outages',
+    paths: ['test/engines/stores/growth/', 'test/engines/stores/reopened-stores'],
     servers: ['postgres'],
   },
   {

@@ -2,6 +2,7 @@ import type { Client, PoolClient } from 'pg'
 import type { Health } from '../../blocks/core/health.ts'
 import { Call } from '../../engines/core/call.ts'
 import { movesToBalance } from '../../engines/postgres/stores/balance.ts'
+import { readStatus } from '../../engines/postgres/stores/lineage.ts'
 import { migrateStore } from '../../engines/postgres/stores/migrate-store.ts'
 import type { MoveOptions, Mover, StoreMove } from '../../engines/postgres/stores/move-store.ts'
 import type { StoreDirectory } from '../../engines/postgres/stores/store-directory.ts'
@@ -136,7 +137,7 @@ export class Stores<Blocks> implements AsyncDisposable {
    */
   async status(): Promise<StoresStatus> {
     this.#requireOpen()
-    return (await this.#parts.directory.survey()).status(this.all.length)
+    return readStatus(await this.#parts.directory.survey(), this.all.length)
   }
 
   /**
@@ -194,7 +195,8 @@ export class Stores<Blocks> implements AsyncDisposable {
 
   /**
    * Removes the kept copies of stores that are open elsewhere, and returns the `store` and `server` of each. Call it after
-   * a backup of all servers. A copy stays, with a warning, if its store is not open, or a standby is seen to lack the store.
+   * a backup of all servers. A copy stays, with a warning, if it may have commits that the open store lacks, if its store is
+   * not open, or if a standby is seen to lack the store.
    */
   async prune(): Promise<{ readonly store: number; readonly server: string }[]> {
     this.#requireOpen()
@@ -272,7 +274,7 @@ const copyMetrics = (survey: Survey, store: number): Metric[] => [
   gauge('dure_store_kept_copies', 'Sealed copies that moves have kept.', survey.keptPlacesOf(store).length),
   gauge(
     'dure_store_outdated_copies',
-    'Copies that a restore or a failover has brought back.',
+    'Copies that a restore, a failover or the end of an outage has brought back.',
     survey.outdatedPlacesOf(store).length,
   ),
 ]

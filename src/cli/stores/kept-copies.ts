@@ -41,8 +41,18 @@ export async function reopenStore(
     context.shell.interrupted,
   )
   if (options.json)
-    return writeJson(context, { store, server, reopened: reopened !== undefined, ...reopened })
-  if (reopened === undefined) return report.unchanged(store, server)
+    return writeJson(context, {
+      store,
+      server,
+      ...(typeof reopened === 'string' ? { reopened: false } : { reopened: true, ...reopened }),
+    })
+  if (reopened === 'unchanged') return report.unchanged(store, server)
+  if (reopened === 'settled')
+    return report.line(
+      'good',
+      'settled',
+      `store ${store} is open on ${server}, after an interrupted move was ended or an outdated copy was sealed`,
+    )
   const since =
     reopened.sealedAt === null ? `this copy was last open` : `it left ${server} at ${reopened.sealedAt}`
   report.line('good', 'reopened', `store ${store} on ${server}`)

@@ -2,6 +2,7 @@ import { schemasOf } from '../../engines/postgres/schema/store-schemas.ts'
 import { movesToBalance, type PlannedMove } from '../../engines/postgres/stores/balance.ts'
 import { checkMove } from '../../engines/postgres/stores/checks/check-move.ts'
 import type { Side } from '../../engines/postgres/stores/checks/obstacles.ts'
+import { obstaclesOfOldCopy } from '../../engines/postgres/stores/lineage.ts'
 import { Mover } from '../../engines/postgres/stores/move-store.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -91,7 +92,8 @@ async function previewMove(
   }
   try {
     const { obstacles, warnings } = await checkMove(sideOf(from), sideOf(to), schemasOf(schema, store))
-    for (const text of obstacles) report.line('bad', 'refused', `store ${store} to ${to}: ${text}`)
+    for (const text of [...obstacles, ...(await obstaclesOfOldCopy(survey, store, to))])
+      report.line('bad', 'refused', `store ${store} to ${to}: ${text}`)
     for (const text of warnings) report.differs(text)
   } catch (error) {
     report.line('warn', 'warning', `the move of store ${store} could not be checked: ${messageOf(error)}`)

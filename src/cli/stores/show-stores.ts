@@ -1,4 +1,5 @@
 import { serverNameOf } from '../../drivers/postgres/postgres-url.ts'
+import { readStatus } from '../../engines/postgres/stores/lineage.ts'
 import type { ServerStatus, StoreStatus, StoresStatus } from '../../engines/postgres/stores/survey.ts'
 import { counted, namedList } from '../../foundation/text/counted.ts'
 import { redactPasswords } from '../../foundation/text/redact.ts'
@@ -18,7 +19,7 @@ const columns = ['SERVER', 'ADDRESS', 'STATE', 'OPEN', 'STORES'].map((title) => 
 /** Implements `dure stores status`. */
 export async function showStores(context: CommandContext, options: GlobalOptions): Promise<void> {
   await using found = await findStores(serversOf(context.shell.env, options, 'stores status'))
-  const status = found.survey.status(found.count)
+  const status = await readStatus(found.survey, found.count)
   const { servers, stores } = status
   const open = stores.filter(({ state }) => state === 'open')
   if (open.length < stores.length) context.exitCode = exitCodes.unavailable
@@ -30,7 +31,7 @@ export async function showStores(context: CommandContext, options: GlobalOptions
   const style = context.styles.stderr
   const summary = `${open.length} of ${counted(stores.length, 'store')} ${open.length === 1 ? 'is' : 'are'} open`
   const notices = noticesOf(status).map(({ text, tone }) => style(tone, printable(redactPasswords(text))))
-  if (open.some(({ keptCopies }) => keptCopies !== undefined))
+  if (open.some(({ keptCopies, problem }) => keptCopies !== undefined && problem === undefined))
     notices.push('Run dure stores prune after the next backup, to remove the kept copies')
   say(context, ['', ...notices, style('quiet', summary)].join('\n'))
 }

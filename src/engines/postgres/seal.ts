@@ -21,6 +21,8 @@ export interface Sealing {
   readonly applicationSchema?: string
   /** The message of the error that clients get. */
   readonly message: string
+  /** Statements that run before the seal takes its locks. They prevent it by failing. */
+  readonly firstSql?: string
 }
 
 /**
@@ -52,7 +54,8 @@ export async function seal(run: RunSql, sealing: Sealing, alsoSql = '', signal?:
 /** The statement with which a transaction makes a seal wait for it. It fails at once while a seal is waiting. */
 export const holdOffSealSql = (name: string): string => `lock table "${name}".origin in row share mode nowait`
 
-export function sealSql({ schema: name, applicationSchema, message }: Sealing, waitMs: number): string {
+export function sealSql(sealing: Sealing, waitMs: number): string {
+  const { schema: name, applicationSchema, message, firstSql = '' } = sealing
   const schema = `"${name}"`
   const isOwn = `relnamespace = '${schema}'::regnamespace`
   // Without an application's schema, the store may share its own with tables that stay in use.
@@ -63,7 +66,7 @@ export function sealSql({ schema: name, applicationSchema, message }: Sealing, w
   const tables = `select oid from pg_class where relkind in ('r', 'p') and (
     ${belongs}) order by oid`
   const refuse = `raise read_only_sql_transaction using message = '${message.replaceAll("'", "''")}';`
-  return `set local lock_timeout = ${waitMs};
+  return `set local lock_timeout = ${waitMs}; ${firstSql};
 ${triggerFunctionSql(schema, 'return null;')};
 do $seal$ declare target regclass; begin
   for target in ${tables} loop execute format('lock table only %s in share update exclusive mode', target); end loop;
@@ -99,6 +102,10 @@ do $unseal$ begin
 exception when lock_not_available then
   -- A long transaction has read a table. The triggers stay, and do nothing.
 end $unseal$`
+
+/** An SQL condition on the row of `pg_proc` for a store's function `sealed`, which can outlive the seal. */
+export const refusesWritesSql = (row: string): string =>
+  `strpos(${row}.prosrc, 'read_only_sql_transaction') > 0`
 
 const triggerFunctionSql = (schema: string, body: string): string =>
   `create or replace function ${schema}.sealed() returns trigger language plpgsql as $function$ begin ${body} end $function$`

@@ -99,6 +99,8 @@ describe.runIf(requirePostgres())('a server that is restored', SLOW, () => {
     await idle.migrate('create table orders (id int)')
     const backup = await copyOf(servers.a)
     await operator.stores.move(0, 'b')
+    // A client of a single store knows no catalog, and may have written there.
+    await ask(backup, 'select dure_0.check_origin()')
     await replace(servers.a, backup)
     await idle.query('insert into orders values (1)')
     expect(await ask(servers.b, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
@@ -106,8 +108,6 @@ describe.runIf(requirePostgres())('a server that is restored', SLOW, () => {
 
     const { stores } = await openWatched({ ...servers, b: `${servers.b}_down` })
     await expect(stores.on('acme').mails.add('lost', SOON)).rejects.toThrow('on a is outdated')
-    // A client of a single store knows no catalog, and may have written there.
-    await ask(servers.a, 'select dure_0.check_origin()')
     expect(await operator.stores.prune()).toEqual([])
     expect(operator.warnings).toEqual([expect.stringContaining('may have rows that the open store lacks')])
   })

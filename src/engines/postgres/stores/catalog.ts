@@ -4,6 +4,7 @@ import { durableCommitsSql } from '../durability.ts'
 import type { RunSql } from '../schema/migration.ts'
 import { schemaSql } from '../schema/schema-sql.ts'
 import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
+import { refusesWritesSql } from '../seal.ts'
 
 export interface Layout {
   /** Tells these stores from those of another application. */
@@ -33,6 +34,11 @@ export interface Copy {
   readonly isKept: boolean
   /** When a kept copy was sealed, unless an earlier release did that. */
   readonly sealedAt: string | null
+  readonly isSealed: boolean
+  /** When a move sealed these rows. It is later than `sealedAt` if a move that was undone has replaced a kept copy. */
+  readonly frozenAt: string | null
+  /** The seals that this copy has passed through, oldest first. See `lineage.ts`. */
+  readonly seals: readonly string[]
 }
 
 export interface Catalog {
@@ -63,9 +69,14 @@ export async function readCatalog(run: RunSql, prefix: string): Promise<Catalog 
     'layout', store_layout,
     'places', array(select place from ${catalog}.place order by store),
     'copies', array(
-      select json_build_object('store', store, 'isKept', kept.oid is not null, 'sealedAt', obj_description(kept.oid, 'pg_namespace'))
+      select json_build_object('store', store, 'isKept', kept.oid is not null, 'sealedAt', obj_description(kept.oid, 'pg_namespace'),
+        'isSealed', coalesce(${refusesWritesSql('seal')}, false), 'frozenAt', obj_description(seal.oid, 'pg_proc'),
+        'seals', coalesce(string_to_array(obj_description(origin.oid, 'pg_class'), ' '), '{}'))
       from ${catalog}.place join pg_namespace as own on own.nspname = '${prefix}_' || store || '_app'
-        left join pg_namespace as kept on kept.nspname = '${prefix}_' || store || '_kept'))::text as catalog
+        left join pg_namespace as kept on kept.nspname = '${prefix}_' || store || '_kept'
+        left join pg_namespace as dure on dure.nspname = '${prefix}_' || store
+        left join pg_proc as seal on seal.pronamespace = dure.oid and seal.proname = 'sealed'
+        left join pg_class as origin on origin.relnamespace = dure.oid and origin.relname = 'origin'))::text as catalog
     from ${catalog}.store_layout
     -- A restore creates the primary key after it has loaded the rows.
     where exists (select from pg_index where indrelid = '${catalog}.place'::regclass)`)
@@ -117,6 +128,11 @@ export const putPlaceSql = (prefix: string, { store, state, generation, peer, mo
 export const markOutdatedSql = (prefix: string, { store, generation }: Place, newer: string): string =>
   `update ${catalogOf(prefix)}.place set peer = '${newer}'
     where store = ${store} and state = 'open' and generation = ${generation} and peer is null returning store`
+
+/** An SQL condition that holds while the place is still marked as outdated. */
+export const isMarkedOutdatedSql = (prefix: string, { store, generation }: Place): string =>
+  `exists (select from ${catalogOf(prefix)}.place
+    where store = ${store} and state = 'open' and generation = ${generation} and peer is not null)`
 
 /** Fails unless the store is still arriving with this move, and keeps it so until the transaction ends. */
 export const requireArrivingSql = (prefix: string, { store, move }: Place): string => `do $arriving$ begin

@@ -27,11 +27,6 @@ export function markKeptSql({ schema, applicationSchema }: StoreSchemas): string
     end $mark$`
 }
 
-/** Belongs in the transaction that seals a store. */
-export const recordSealTimeSql = (schema: string): string => `do $time$ begin
-    execute format('comment on function "${schema}".sealed is %L', to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'));
-  end $time$`
-
 /** Gives other names to everything through which a query could read the copy's rows. */
 export const hideSql = ({ schema, applicationSchema }: StoreSchemas): string =>
   `set local lock_timeout = ${LOCK_MS}; ${dropStandInsSql({ schema, applicationSchema })};

@@ -2,9 +2,11 @@ import { isStatementAborted } from '../../../drivers/postgres/server-errors.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { RunSql } from '../schema/migration.ts'
 import { type StoreSchemas, schemasOf } from '../schema/store-schemas.ts'
-import { seal, unsealSql } from '../seal.ts'
+import { type Sealing, seal, unsealSql } from '../seal.ts'
 import { type Catalog, putPlaceSql, readCatalog } from './catalog.ts'
-import { dropKeptSchemaSql, emptySql, isHiddenSql, recordSealTimeSql } from './kept-copy.ts'
+import { dropKeptSchemaSql, emptySql, isHiddenSql } from './kept-copy.ts'
+import { recordSealSql } from './lineage.ts'
+import { outdatedMessageOf } from './outdated-copies.ts'
 import { Standbys } from './standbys.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import { type LockOptions, StoreSession } from './store-session.ts'
@@ -104,15 +106,11 @@ export class LockedStore implements AsyncDisposable {
     }
   }
 
-  async seal(place: PlaceOn, signal: AbortSignal | undefined): Promise<void> {
-    const session = this.sessionOn(place.server)
+  /** Seals the source of a move. */
+  seal(place: PlaceOn, signal: AbortSignal | undefined): Promise<void> {
     const { schema } = this.schemas
     // A mover of 0.6.0 that has brought the store back here has left the remains of a kept copy.
-    const alsoSql = `${dropKeptSchemaSql(schema)}; ${recordSealTimeSql(schema)}; ${putPlaceSql(this.#prefix, place)}`
-    await seal(session.run, this.#sealing, alsoSql, signal).catch((cause: unknown) => {
-      throw signal?.aborted ? cause : session.errorOf(cause)
-    })
-    await this.#readCatalog(session)
+    return this.#seal(place, this.#sealing, `${dropKeptSchemaSql(schema)}; ${recordSealSql(schema)}`, signal)
   }
 
   /** Unseals a copy. */
@@ -139,8 +137,11 @@ export class LockedStore implements AsyncDisposable {
     if (newest.state === 'left' && arriving !== undefined) await this.#finishMove(arriving, newest.generation)
     const [current] = survey.placesOf(number)
     // The data of an outdated copy stays, for an operator.
-    for (const place of survey.outdatedPlacesOf(number))
-      await this.seal({ ...place, peer: current!.server }, undefined)
+    const sealing = { ...this.schemas, message: outdatedMessageOf(number) }
+    for (const place of survey.outdatedPlacesOf(number)) {
+      if (place.peer !== null && survey.copyOn(place.server, number)?.isSealed) continue
+      await this.#seal({ ...place, peer: current!.server }, sealing, dropKeptSchemaSql(this.schemas.schema))
+    }
     return survey.hostOf(number) && current
   }
 
@@ -157,6 +158,16 @@ export class LockedStore implements AsyncDisposable {
       ...this.schemas,
       message: `store ${this.number} is moving or has moved: dure stores status shows where it is`,
     }
+  }
+
+  async #seal(place: PlaceOn, sealing: Sealing, alsoSql: string, signal?: AbortSignal): Promise<void> {
+    const session = this.sessionOn(place.server)
+    await seal(session.run, sealing, `${alsoSql}; ${putPlaceSql(this.#prefix, place)}`, signal).catch(
+      (cause: unknown) => {
+        throw signal?.aborted ? cause : session.errorOf(cause)
+      },
+    )
+    await this.#readCatalog(session)
   }
 
   async #finishMove(arriving: PlaceOn, generation: number): Promise<void> {

@@ -10,8 +10,9 @@ import { obstaclesError } from './checks/obstacles.ts'
 import { compareChecksums, readChecksums } from './checksums.ts'
 import { type CopyOptions, prepareCopy, rehearseCopy } from './copy-schemas.ts'
 import { keptSchemaOf, markKeptSql } from './kept-copy.ts'
+import { obstaclesOfOldCopy } from './lineage.ts'
 import { LockedStore } from './locked-store.ts'
-import { cleanUp, keptBecause, pruneCopy, type Reopened, reopenCopy } from './old-copies.ts'
+import { cleanUp, keptBecause, pruneCopy, type ReopenResult, reopenCopy } from './old-copies.ts'
 import { watchForSilence } from './silence.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import type { PlaceOn, Survey } from './survey.ts'
@@ -150,8 +151,7 @@ export class Mover {
     return pruned
   }
 
-  /** Returns undefined if the store is already open there. */
-  async reopen(number: number, server: string, signal?: AbortSignal): Promise<Reopened | undefined> {
+  async reopen(number: number, server: string, signal?: AbortSignal): Promise<ReopenResult> {
     await using store = await this.#lock(number, signal)
     return await reopenCopy(store, server)
   }
@@ -184,7 +184,7 @@ export class Mover {
     const { source, target, schema, applicationSchema } = copying
     const to = target.host.server
     const findings = await checkMove(source, target, copying)
-    const obstacles = [...findings.obstacles]
+    const obstacles = [...findings.obstacles, ...(await obstaclesOfOldCopy(store.survey, store.number, to))]
     if (!store.survey.placesOf(store.number).some(({ server }) => server === to)) {
       const names = [schema, applicationSchema, keptSchemaOf(schema)]
       const taken = await target.query('select nspname from pg_namespace where nspname = any($1)', [names])

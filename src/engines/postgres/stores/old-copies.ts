@@ -1,11 +1,12 @@
 // Decides what happens to the copies of a store other than the open one: they are kept, emptied or reopened.
 
+import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { isPrivilegeError } from '../schema/migration.ts'
-import { isOriginalSql } from '../schema/origin.ts'
 import type { Warn } from '../warnings.ts'
 import { dropKeptSchemaSql, hideSql, markKeptSql, unhideSql } from './kept-copy.ts'
+import { adviceOnDiverged, isContained, readOrigin } from './lineage.ts'
 import type { LockedStore } from './locked-store.ts'
 import type { PlaceOn } from './survey.ts'
 
@@ -20,9 +21,12 @@ export async function cleanUp(
     const { server } = place
     const left = { ...place, state: 'left', peer: open.server, move: null } as const
     const copy = store.survey.copyOn(server, store.number)
-    const mustKeep = keepSource || copy?.isKept === true
+    let mustKeep = keepSource || copy?.isKept === true
     try {
-      if (copy === undefined || (place.state === 'arriving' && !copy.isKept)) {
+      // The store may have been reopened from an older copy while this move was unfinished.
+      const isDiverged = !(await isContained(store.survey, place, open))
+      mustKeep ||= isDiverged
+      if (copy === undefined || (place.state === 'arriving' && !copy.isKept && !isDiverged)) {
         await store.empty(left)
         continue
       }
@@ -31,6 +35,8 @@ export async function cleanUp(
         left,
         `${copy.isKept ? '' : markKeptSql(store.schemas)}; ${hideSql(store.schemas)}`,
       )
+      if (isDiverged)
+        warn({ event: 'store-copy-kept' }, keptBecause(left, adviceOnDiverged(store.survey, left)))
     } catch (error) {
       // Hiding needs CREATE on the database, and emptying does not.
       const isDenied = isPrivilegeError((error as Error).cause)
@@ -67,11 +73,8 @@ export const keptBecause = ({ store, server }: Pick<PlaceOn, 'store' | 'server'>
 export async function pruneCopy(store: LockedStore, place: PlaceOn, open: PlaceOn): Promise<void> {
   const { schema } = store.schemas
   if (place.server === open.server) return store.put(open, dropKeptSchemaSql(schema))
-  if (place.state === 'open') {
-    // A copy that no process has opened since its restore has nothing that its dump lacks.
-    const opened = await store.sessionOn(place.server).query(`select where ${isOriginalSql(`"${schema}"`)}`)
-    if (opened.length > 0) throw new DureError('unavailable', store.survey.adviceOnOutdated(place))
-  }
+  if (!(await isContained(store.survey, place, open)))
+    throw new DureError('unavailable', adviceOnDiverged(store.survey, place))
   // Pruning is the operator's decision, and must be possible with a role that cannot see the standbys.
   const risk = await store.standbysOf(open.server).catchUp()
   if (risk?.isObserved) throw new DureError('unavailable', risk.reason)
@@ -83,8 +86,11 @@ export interface Reopened {
   readonly sealedAt: string | null
 }
 
-/** Opens the copy on `server`, because the store is open nowhere. Returns undefined if it is already open there. */
-export async function reopenCopy(store: LockedStore, server: string): Promise<Reopened | undefined> {
+/** A store that needs no reopening is `settled` if the command has ended an interrupted move or sealed an outdated copy. */
+export type ReopenResult = Reopened | 'settled' | 'unchanged'
+
+/** Makes the copy on `server` the store, because its successor is lost. */
+export async function reopenCopy(store: LockedStore, server: string): Promise<ReopenResult> {
   const { number, survey, schemas } = store
   const refusal = (code: 'invalid' | 'unavailable', reason: string): DureError =>
     new DureError(code, `store ${number} was not reopened on ${server}, because ${reason}`)
@@ -94,14 +100,19 @@ export async function reopenCopy(store: LockedStore, server: string): Promise<Re
       'If that server is lost, make sure that it stays down, and leave it out of the servers of this command'
     throw refusal('unavailable', `${survey.problemOf(silent)}, and may have the store open. ${advice}`)
   }
+  const catalogs = () => survey.servers.map((each) => store.catalogOf(each))
+  const [before, [found]] = [catalogs(), survey.placesOf(number)]
   const open = await store.settle()
   if (open !== undefined && open.server !== server)
     throw refusal('invalid', `it is open on ${open.server}: use dure stores move`)
-  const generation = await store.nextGeneration(server)
-  // Running processes may have seen a later generation on a server that is lost.
-  if (open !== undefined) return void (await store.put({ ...open, generation }))
+  if (open !== undefined) {
+    // Only a copy that is marked as outdated, or has just been restored, can have a successor that it must outrank.
+    const isMarked = found!.state === 'open' && found!.peer !== null
+    if (!isMarked && !(await readOrigin(survey, open)).isUntouched)
+      return isDeepStrictEqual(catalogs(), before) ? 'unchanged' : 'settled'
+  }
 
-  const [copy, newest] = [survey.copyOn(server, number), survey.newestCopyOf(number)]
+  const [copy, newest] = [survey.copyOn(server, number), open?.server ?? survey.newestCopyOf(number)]
   if (copy === undefined)
     throw refusal(
       'invalid',
@@ -109,6 +120,7 @@ export async function reopenCopy(store: LockedStore, server: string): Promise<Re
     )
   if (newest !== server) throw refusal('invalid', `${newest} has a newer copy: name that server`)
   const place = survey.placesOf(number).find((each) => each.server === server)!
+  const generation = await store.nextGeneration(server)
   // The lost successor has issued versions and fencing tokens, so this is a restore.
   await store.open(
     { ...place, generation },

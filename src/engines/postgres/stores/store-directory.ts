@@ -6,21 +6,14 @@ import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { loadDriver } from '../server.ts'
 import type { Warn } from '../warnings.ts'
-import {
-  createCatalogSql,
-  createStoreSql,
-  type Layout,
-  markOutdatedSql,
-  readCatalog,
-  removePlanSql,
-} from './catalog.ts'
+import { createCatalogSql, createStoreSql, type Layout, readCatalog, removePlanSql } from './catalog.ts'
 import { Host } from './host.ts'
+import { OutdatedCopies } from './outdated-copies.ts'
 import { type PlaceOn, Survey } from './survey.ts'
 
 /** Once a store is found, how long the other servers have to report a newer place of it. */
 const GRACE_MS = 250
 const CREATE_MS = 60_000
-const MARK_MS = 5_000
 /** How often an application asks again while a server does not respond, because that may return with a newer copy. */
 const RECHECK_MS = 5_000
 
@@ -31,7 +24,7 @@ export interface DirectoryOptions {
   /** Without it, any count is accepted, and no stores are created. */
   readonly count?: number
   readonly poolSize: number
-  /** An application passes it. The directory then watches for outdated copies, and marks them. */
+  /** An application passes it. The directory then watches for outdated copies, and seals them. */
   readonly warn?: Warn
 }
 
@@ -46,12 +39,12 @@ export class StoreDirectory {
   #hasSeenStores = false
   /** The newest place in which each store was seen open. */
   readonly #newest = new Map<number, PlaceOn>()
-  readonly #warn: Warn | undefined
+  readonly #outdated: OutdatedCopies | undefined
   #recheck: NodeJS.Timeout | undefined
   #isClosed = false
 
   private constructor({ servers, prefix, count, warn }: DirectoryOptions, hosts: readonly Host[]) {
-    this.#warn = warn
+    this.#outdated = warn && new OutdatedCopies(warn, () => this.#recheckLater())
     this.prefix = prefix
     this.servers = Object.keys(servers).sort()
     this.#count = count
@@ -97,12 +90,14 @@ export class StoreDirectory {
   async close(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#recheck)
+    await this.#outdated?.close()
     await Promise.all(this.#hosts.map((host) => host.close()))
   }
 
   #remember(survey: Survey): void {
     const count = layoutsIn(survey)[0]?.count ?? 0
     this.#hasSeenStores ||= count > 0
+    clearTimeout(this.#recheck)
     for (let store = 0; store < count; store++) {
       const [[found], known] = [survey.placesOf(store), this.#newest.get(store)]
       if (found?.state !== 'open') continue
@@ -112,22 +107,22 @@ export class StoreDirectory {
         survey.rulesOutNewerCopy(known.server)
       )
         this.#newest.set(store, found)
-      for (const outdated of survey.outdatedPlacesOf(store))
-        void this.#markOutdated(survey, outdated, found.server)
+      const newest = this.#newest.get(store)!
+      for (const place of survey.placesOf(store))
+        if (
+          place.state === 'open' &&
+          (place.server !== newest.server || place.generation < newest.generation)
+        )
+          this.#outdated?.fence(survey, place, newest)
     }
-    clearTimeout(this.#recheck)
-    if (this.#warn === undefined || this.#isClosed || survey.silentServers.length === 0) return
-    // The calls that need a survey report its errors.
-    this.#recheck = setTimeout(() => this.survey().catch(() => undefined), RECHECK_MS).unref()
+    if (survey.silentServers.length > 0) this.#recheckLater()
   }
 
-  /** A process that starts while `newer` is down then does not take the outdated copy for the store. */
-  async #markOutdated(survey: Survey, place: PlaceOn, newer: string): Promise<void> {
-    if (this.#warn === undefined || place.peer !== null) return
-    const run = survey.answers.get(place.server)!.host.runner(MARK_MS)
-    // A role that owns nothing may not mark it. `status` and the metrics report the copy in any case.
-    const marked = await run(markOutdatedSql(this.prefix, place, newer)).catch(() => [])
-    if (marked.length > 0) this.#warn({ event: 'store-copy-outdated' }, survey.statusOf(place.store).problem!)
+  #recheckLater(): void {
+    clearTimeout(this.#recheck)
+    if (this.#outdated === undefined || this.#isClosed) return
+    // The calls that need a survey report its errors.
+    this.#recheck = setTimeout(() => this.survey().catch(() => undefined), RECHECK_MS).unref()
   }
 
   async #ask(isEnough: (partial: Survey) => boolean): Promise<Survey> {

@@ -1,5 +1,4 @@
 import { messageOf } from '../../../foundation/error-details.ts'
-import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
 import type { Catalog, Copy, Place } from './catalog.ts'
 import type { Host } from './host.ts'
 
@@ -41,10 +40,10 @@ export class Survey {
   readonly servers: readonly string[]
   readonly answers = new Map<string, Answer>()
   readonly errors = new Map<string, unknown>()
-  readonly #prefix: string
+  readonly prefix: string
 
   constructor(servers: readonly string[], prefix: string) {
-    this.#prefix = prefix
+    this.prefix = prefix
     this.servers = servers
   }
 
@@ -52,7 +51,10 @@ export class Survey {
     return this.servers.filter((server) => !this.answers.has(server))
   }
 
-  /** Newest first. A server that was restored from a backup may claim a store that has since moved. */
+  /**
+   * Newest first. A server that was restored from a backup may claim a store that has since moved. Two servers that could
+   * not reach each other may have issued the same generation, and then all processes must prefer the same one.
+   */
   placesOf(store: number): readonly PlaceOn[] {
     const order = { open: 0, sealed: 1, arriving: 2, left: 3 }
     return [...this.answers]
@@ -60,7 +62,10 @@ export class Survey {
         const place = catalog.places.find((each) => each.store === store)
         return place === undefined ? [] : [{ ...place, server }]
       })
-      .sort((a, b) => b.generation - a.generation || order[a.state] - order[b.state])
+      .sort(
+        (a, b) =>
+          b.generation - a.generation || order[a.state] - order[b.state] || (a.server < b.server ? -1 : 1),
+      )
   }
 
   hostOf(store: number): Host | undefined {
@@ -85,10 +90,11 @@ export class Survey {
     )
   }
 
-  /** The places that a restore or a failover has brought back as `open`, although the store has left them. */
+  /** The places that a restore, a failover or the end of an outage has brought back as `open`, although the store has left them. */
   outdatedPlacesOf(store: number): PlaceOn[] {
-    const [newest, ...older] = this.placesOf(store)
-    return older.filter(({ state, generation }) => state === 'open' && generation < newest!.generation)
+    return this.placesOf(store)
+      .slice(1)
+      .filter(({ state }) => state === 'open')
   }
 
   /** The server whose copy has the most commits. */
@@ -101,12 +107,6 @@ export class Survey {
     const isSuperseded = ({ sealedAt }: Copy): boolean =>
       sealedAt !== null && copies.some((other) => other.sealedAt !== null && other.sealedAt > sealedAt)
     return copies.find((copy) => !isSuperseded(copy))?.server
-  }
-
-  adviceOnOutdated({ store, server }: PlaceOn): string {
-    const { schema, applicationSchema } = schemasOf(this.#prefix, store)
-    const removal = `drop schema ${schema}, ${applicationSchema} cascade; delete from ${catalogNameOf(this.#prefix)}.place where store = ${store}`
-    return `it is outdated, but may have rows that the open store lacks. Save those, and run on ${server}: ${removal}`
   }
 
   problemOf(server: string): string {
