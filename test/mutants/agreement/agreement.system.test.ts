@@ -1,12 +1,11 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { applyPatch } from '../apply-patch.ts'
-import { makeCopy, readSource } from '../mutated-copy.ts'
+import { makeCopy, prepareTest, readSource } from '../mutated-copy.ts'
 
 const folder = import.meta.dirname
-const root = resolve(folder, '../../..')
 
 /**
  * A patch begins with its title, the command that detects it (`simulate: OPTIONS` or `test: FILE OPTIONS`), and text
@@ -19,15 +18,6 @@ const mutants = readdirSync(folder)
     const [head, title, by, words, says] = /^title: (.+)\n(simulate|test): (.+)\nsays: (.+)\n\n/.exec(text)!
     return [title!, { by, words: words!.split(' '), says: says!, patch: text.slice(head.length) }] as const
   })
-
-/** Returns the command that runs a test on the copy. */
-function prepareTest(copy: string, file: string): readonly string[] {
-  for (const path of [file, 'test/engines', 'test/suites', 'bench'])
-    cpSync(join(root, path), join(copy, path), { recursive: true })
-  const test = { testTimeout: 200_000, hookTimeout: 200_000 }
-  writeFileSync(join(copy, 'vitest.config.js'), `export default ${JSON.stringify({ test })}`)
-  return ['node_modules/vitest/vitest.mjs', 'run']
-}
 
 describe('known bugs of protocols, two-phase commit and sagas, kept as patches', () => {
   test.for(mutants)('%s applies', ([, { patch }]) => {

@@ -79,6 +79,11 @@ export class Application {
     return Promise.all(STORES.map((store) => this.#place('idle', store)))
   }
 
+  /** The busy client asks every server for its stores. */
+  async reachServers(): Promise<void> {
+    await this.#clients.busy.status()
+  }
+
   async seeIdleProgress(): Promise<void> {
     await expect.poll(() => this.wakeIdleClient(), SLOW).not.toContain(false)
   }

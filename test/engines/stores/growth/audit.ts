@@ -63,17 +63,43 @@ export class Audit {
   /** An open store accepts writes only on its server, and any other store accepts none. */
   async checkWritableCopies(stores: readonly StoreStatus[]): Promise<void> {
     for (const { number, state, server } of stores) {
-      const writable = []
-      for (const [name, each] of Object.entries(this.#servers)) {
-        try {
-          await each.ask(`delete from dure_${number}_app.orders where false`)
-          writable.push(name)
-        } catch (error) {
-          if (!REFUSALS.includes((error as { code: string }).code)) throw error
-        }
-      }
+      const writable = await this.writableCopiesOf(number, Object.keys(this.#servers))
       expect(writable, `the writable copies of store ${number}`).toEqual(state === 'open' ? [server] : [])
     }
+  }
+
+  async writableCopiesOf(store: number, among: readonly string[]): Promise<string[]> {
+    const writable = []
+    for (const server of among) {
+      try {
+        await this.#servers[server]!.ask(`delete from dure_${store}_app.orders where false`)
+        writable.push(server)
+      } catch (error) {
+        if (!REFUSALS.includes((error as { code: string }).code)) throw error
+      }
+    }
+    return writable
+  }
+
+  /** The orders that the copy on `open` lacks, for each server whose copy has any. */
+  async divergedOrdersOf(
+    store: number,
+    open: string,
+    among: readonly string[],
+  ): Promise<Record<string, string[]>> {
+    const diverged: Record<string, string[]> = {}
+    for (const server of among.filter((each) => each !== open)) {
+      const orders = await this.#ordersOn(server, store)
+      const stored = new Set(await this.#ordersOn(open, store))
+      const own = orders.filter((name) => !stored.has(name))
+      if (own.length > 0) diverged[server] = own
+    }
+    return diverged
+  }
+
+  /** The operator has saved these orders from a copy, so the store may lack them. */
+  excuse(orders: readonly string[]): void {
+    for (const name of orders) this.#lost.add(name)
   }
 
   async checkMigrations(stores: readonly StoreStatus[]): Promise<void> {
@@ -100,6 +126,16 @@ export class Audit {
         await expect.poll(() => read(effects), { ...SLOW, message: `the effect "${kind}"` }).toEqual(orders)
       }
     }
+  }
+
+  /** Reads a copy, whether it is kept or not. */
+  async #ordersOn(server: string, store: number): Promise<string[]> {
+    const [table] = await this.#namesOn(
+      server,
+      `select oid::regclass::text as name from pg_class where relname = 'orders' and relkind = 'r'
+        and relnamespace in (to_regnamespace('dure_${store}_app'), to_regnamespace('dure_${store}_kept'))`,
+    )
+    return table === undefined ? [] : this.#namesOn(server, `select ${NAME} from ${table} order by 1`)
   }
 
   async #namesOn(server: string, query: string): Promise<string[]> {

@@ -24,6 +24,7 @@ test('the sequence of CI has the main faults', () => {
     { fault: expect.objectContaining({ kind: 'migration' }) },
     { fault: LAGGING_TARGET, keepSource: false },
     { kind: 'prune' },
+    { kind: 'outage' },
     { kind: 'restore', side: 'source', connectsFirst: true },
   ])
     expect(drawSequence(CI_SEED)).toContainEqual(expect.objectContaining(step))

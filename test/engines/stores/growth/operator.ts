@@ -24,7 +24,7 @@ export class Operator {
   }
 
   async status(): Promise<readonly StoreStatus[]> {
-    return JSON.parse((await this.#attempt('stores status --json')).stdout).stores
+    return JSON.parse((await this.attempt('stores status --json')).stdout).stores
   }
 
   move(command: MoveCommand): Promise<void> {
@@ -52,31 +52,34 @@ export class Operator {
     if (reopened.length > 0) stores = await this.status()
     const problems = stores.map(({ problem }) => problem).join()
     // It fails after it has sealed an outdated copy.
-    if (/rebalance|is moving/.test(problems)) await this.#attempt('stores rebalance --keep-source')
-    if (/stores prune/.test(problems)) await this.#removeOutdatedCopies()
+    if (/rebalance|is moving/.test(problems)) await this.attempt('stores rebalance --keep-source')
+    if (/stores prune|run on/.test(problems)) await this.#removeOutdatedCopies()
     return reopened
   }
 
   async run(line: string): Promise<void> {
-    const { code, stderr } = await this.#attempt(line)
+    const { code, stderr } = await this.attempt(line)
     expect(code, `dure ${line}: ${stderr}`).toBe(0)
   }
 
-  /** It saves none of their rows, so the audit finds any order that went to an outdated copy. */
-  async #removeOutdatedCopies(): Promise<void> {
-    await this.dump()
-    const { stderr } = await this.#attempt('stores prune')
-    for (const [, name, statements] of stderr.matchAll(/run on (\w+): (.*)/g))
-      await this.#servers[name!]!.ask(statements!, this.#databaseOn(name!))
-  }
-
-  async #attempt(line: string) {
-    const servers = Object.entries(this.urls).map((entry) => entry.join('='))
+  /** By default, the command names all servers. */
+  async attempt(line: string, names: readonly string[] = Object.keys(this.#servers)) {
+    const servers = Object.entries(this.urls)
+      .filter(([name]) => names.includes(name))
+      .map((entry) => entry.join('='))
     const ran = await runInProcess([...line.split(' '), '--timeout-ms', '60000'], {
       env: { DURE_POSTGRES_SERVERS: servers.join(' ') },
     })
     this.#transcript.push(`$ dure ${line}\n${ran.stdout}${ran.stderr}`.trim())
     return ran
+  }
+
+  /** It saves none of their rows, so the audit finds any order that went to an outdated copy. */
+  async #removeOutdatedCopies(): Promise<void> {
+    await this.dump()
+    const { stderr } = await this.attempt('stores prune')
+    for (const [, name, statements] of stderr.matchAll(/run on (\w+): (.*)/g))
+      await this.#servers[name!]!.ask(statements!, this.#databaseOn(name!))
   }
 
   #databaseOn(server: string): string {

@@ -56,6 +56,17 @@ export class ReplicatedServer {
     for (const node of [this.#primary, this.#standby]) await this.#nodes.start(node)
   }
 
+  /** To its clients, this is a network partition. */
+  async refuseConnections(): Promise<void> {
+    await this.ask(`alter database ${LIVE} allow_connections false`, 'postgres')
+    const terminate = `select pg_terminate_backend(pid) from pg_stat_activity where datname = '${LIVE}'`
+    await expect.poll(() => this.ask(terminate, 'postgres'), SLOW).toEqual([])
+  }
+
+  async acceptConnections(): Promise<void> {
+    await this.ask(`alter database ${LIVE} allow_connections true`, 'postgres')
+  }
+
   /** The standby gets all commits so far, and none after this returns. */
   async cutOffStandby(): Promise<void> {
     const [flushed] = await this.ask('select pg_current_wal_flush_lsn() as position')

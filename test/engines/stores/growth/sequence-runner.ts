@@ -5,8 +5,9 @@ import { Audit, COMMITS_TABLE } from './audit.ts'
 import { type Deployment, moveUnder } from './faults.ts'
 import type { Mutant } from './mover-process.ts'
 import { Operator } from './operator.ts'
+import { reopenDuringOutage } from './outage.ts'
 import type { Servers } from './replicated-server.ts'
-import { type MoveStep, SERVERS, type Side, type Step } from './sequence.ts'
+import { type MoveStep, type OutageStep, SERVERS, type Side, type Step } from './sequence.ts'
 
 /** Runs steps on new stores, and audits after each. A test that fails prints its steps and commands. */
 export class SequenceRunner {
@@ -57,6 +58,8 @@ export class SequenceRunner {
         return operator.dump()
       case 'prune':
         return this.#prune()
+      case 'outage':
+        return this.#outage(step)
       case 'restore':
         return this.#restore(this.#latestMove![step.side], step.connectsFirst)
     }
@@ -111,17 +114,29 @@ export class SequenceRunner {
     await this.#resume(name, [...reopened, ...restored])
   }
 
+  async #outage(step: OutageStep): Promise<void> {
+    const survivor = this.#serverAt(step.store, step.distance)
+    await reopenDuringOutage(this.#deployment, step, survivor)
+    await this.#repair()
+    const restored = this.#stores.filter(({ server }) => step.isRestored && server === survivor)
+    await this.#resume(step.isRestored ? survivor : undefined, [
+      step.store,
+      ...restored.map(({ number }) => number),
+    ])
+    expect(this.#stores[step.store]!.server).toBe(survivor)
+  }
+
   /** The idle client writes first, while an outdated copy would still accept its order. */
   async #repair(): Promise<number[]> {
     await this.#deployment.application.wakeIdleClient()
     return this.#deployment.operator.repair()
   }
 
-  /** The last step of the guide's procedure, after a server has lost commits. */
-  async #resume(rewound: string, restored: readonly number[]): Promise<void> {
+  /** The last step of the guide's procedure, after a reopen, or after the server `rewound` has lost commits. */
+  async #resume(rewound: string | undefined, restored: readonly number[]): Promise<void> {
     const { application, operator, audit } = this.#deployment
     const lostCount = await audit.checkOrders(await operator.status(), rewound)
-    this.#transcript.push(`Orders that ${rewound} has lost: ${lostCount}`)
+    if (rewound !== undefined) this.#transcript.push(`Orders that ${rewound} has lost: ${lostCount}`)
     await application.migrate()
     for (const store of new Set(restored)) await operator.run(`outbox resume --store ${store}`)
     await application.seeIdleProgress()

@@ -30,8 +30,22 @@ type Route =
 
 export type MoveStep = Route & { readonly keepSource: boolean; readonly fault: Fault }
 
+/** All servers but one go down, the operator reopens the store on that one, and the others return one by one. */
+export interface OutageStep {
+  readonly kind: 'outage'
+  readonly store: number
+  /** The server that stays up. At 0, the store is open there, and reopening it is needless. */
+  readonly distance: number
+  /** That server is restored from the latest dump, so it has no kept copy, but one that it takes for the store. */
+  readonly isRestored: boolean
+  /** A server that only refuses connections does not restart, so an idle process does not notice its outage. */
+  readonly how: 'refuse' | 'kill'
+  readonly returnsInReverse: boolean
+}
+
 export type Step =
   | MoveStep
+  | OutageStep
   | { readonly kind: 'migrate' | 'dump' | 'prune' }
   /** Restores a server of the latest move. The application gets the database before or after the repair. */
   | { readonly kind: 'restore'; readonly side: Side; readonly connectsFirst: boolean }
@@ -39,19 +53,37 @@ export type Step =
 /** The stores grow from two servers to three, go through some episodes, and shrink to two servers or one. */
 export function drawSequence(seed: number): Step[] {
   const random = new SeededRandom(seed)
-  return [
-    { kind: 'grow', keepSource: random.chance(0.5), fault: drawKilledMovers(random) },
-    ...Array.from({ length: EPISODES }, () =>
-      random.pick([drawDeploy, drawFailover, drawRestore])(random),
-    ).flat(),
-    {
-      kind: 'shrink',
-      store: random.pick(STORES),
-      distances: random.pick([[0], [0, 1]]),
-      keepSource: random.chance(0.5),
-      fault: drawLosslessFault(random),
-    },
-  ]
+  const grow: Step = { kind: 'grow', keepSource: random.chance(0.5), fault: drawKilledMovers(random) }
+  const episodes = Array.from({ length: EPISODES }, () =>
+    random.pick([drawDeploy, drawFailover, drawRestore])(random),
+  )
+  const shrink: Step = {
+    kind: 'shrink',
+    store: random.pick(STORES),
+    distances: random.pick([[0], [0, 1]]),
+    keepSource: random.chance(0.5),
+    fault: drawLosslessFault(random),
+  }
+  for (let count = random.pick([1, 1, 2]); count > 0; count--)
+    episodes.splice(random.integer(0, episodes.length), 0, drawOutage(random))
+  return [grow, ...episodes.flat(), shrink]
+}
+
+/** The store leaves kept copies on up to two servers, and is reopened on any server of that chain. */
+function drawOutage(random: SeededRandom): Step[] {
+  const move = { ...drawMove(random, { kind: 'none' }), keepSource: true }
+  const hops = random.pick([1, 2, 2])
+  const hopsBack = random.chance(0.1) ? 0 : random.pick([1, hops, hops])
+  const isRestored = hopsBack === hops && random.chance(0.3)
+  const outage: Step = {
+    kind: 'outage',
+    store: move.store,
+    distance: (hopsBack * (SERVERS.length - move.distance)) % SERVERS.length,
+    isRestored,
+    how: random.chance(0.3) ? 'kill' : 'refuse',
+    returnsInReverse: random.chance(0.5),
+  }
+  return [...(isRestored ? [{ kind: 'dump' } as const] : []), ...Array<Step>(hops).fill(move), outage]
 }
 
 function drawDeploy(random: SeededRandom): Step[] {
