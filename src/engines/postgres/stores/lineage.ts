@@ -1,5 +1,6 @@
 // Decides whether the open copy of a store has every commit of another copy. DESIGN.md gives the reasoning.
 
+import { serverError } from '../copy/copy-session.ts'
 import { isOriginalSql } from '../schema/origin.ts'
 import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
 import { keptSchemaOf } from './kept-copy.ts'
@@ -22,7 +23,7 @@ export const recordSealSql = (schema: string): string => `do $record$ declare
     execute format('comment on table "${schema}".origin is %L', array_to_string(seals[cardinality(seals) - ${SEALS_MAX - 1}:], ' '));
   end $record$`
 
-export interface Origin {
+interface Origin {
   /** A move keeps it. A reopen changes it, and so does the first client after a restore. */
   readonly id: string
   /** The copy was restored from a dump, and no client has opened it since. */
@@ -31,9 +32,11 @@ export interface Origin {
 
 export async function readOrigin(survey: Survey, { store, server }: PlaceOn): Promise<Origin> {
   const schema = `"${schemasOf(survey.prefix, store).schema}"`
-  const [row] = await survey.answers.get(server)!.host.runner(READ_MS)(
-    `select (select id::text from ${schema}.origin) as id, ${isOriginalSql(schema)} as is_original`,
-  )
+  const text = `select (select id::text from ${schema}.origin) as id, ${isOriginalSql(schema)} as is_original`
+  const run = survey.answers.get(server)!.host.runner(READ_MS)
+  const [row] = await run(text).catch((cause: unknown) => {
+    throw serverError(`the server ${server}`, cause)
+  })
   return { id: row!.id as string, isUntouched: row!.is_original === false }
 }
 

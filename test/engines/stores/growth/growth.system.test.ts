@@ -54,7 +54,7 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
     },
   )
 
-  test.for([
+  test.runIf(isLong).for([
     ['empties the source at once', LAGGING_TARGET],
     ['omits the seal', { kind: 'stall', at: 'verifying' }],
   ] as const)('fail the audit with a mutant that %s', async ([mutant, fault]) => {
