@@ -11,6 +11,8 @@ const SLOW = { timeout: 120_000 }
 const DIVERGED = 'may have rows that the open store lacks'
 const KEEP = { keepSource: true }
 
+const nameOf = (url: string) => new URL(url).pathname.slice(1)
+
 describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
   let server: PostgresServer
   beforeAll(() => (server = new PostgresServer('fsync = off\n')).start(), 60_000)
@@ -66,6 +68,18 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await expect.poll(() => started.stores.status().then(seals), SLOW).toHaveLength(2)
     expect([await query('table orders'), await stores.prune()]).toEqual([[{ id: 1 }], []])
     expect(await ask(servers.a, 'table dure_0_app.orders')).toEqual([{ id: 2 }])
+  })
+
+  test('is found by a process whose database no longer accepts connections', async () => {
+    const { servers, stores } = await openOne()
+    await stores.move(0, 'b', KEEP)
+    await stores.close()
+    const { query } = await openWatched(servers)
+    await reopenAlone(servers, 'a')
+    await ask(server.url, `alter database ${nameOf(servers.b)} allow_connections false`)
+    await expect
+      .poll(() => query('select current_database() as name'), SLOW)
+      .toEqual([{ name: nameOf(servers.a) }])
   })
 
   test('has one writable copy if two servers have issued the same generation', async () => {
@@ -181,7 +195,6 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await ask(backup, 'select dure_0.check_origin()')
     await stores.move(0, 'b')
     await query('insert into orders values (1)')
-    const nameOf = (url: string) => new URL(url).pathname.slice(1)
     for (const url of [servers.b, servers.a])
       await ask(server.url, `drop database ${nameOf(url)} with (force)`)
     await ask(server.url, `alter database ${nameOf(backup)} rename to ${nameOf(servers.a)}`)

@@ -52,6 +52,8 @@ export class StoreHome implements Server {
       throw this.#lost(`was on ${host.server}, which has been restarted or restored`)
     } catch (error) {
       if (connection !== undefined) await discard(connection)
+      // Whatever keeps this process from the server, the store may have been reopened on another one.
+      this.relocate()
       // The database or the role may have been dropped, because all stores have left.
       throw isConnectionRejected(error) ? this.#lost(`was on ${host.server}: ${messageOf(error)}`) : error
     }
