@@ -43,6 +43,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // Keys are listed by ranges of pages. Compiling the statements would add to the pause of every part.
   enable_tidscan: 'on',
   jit: 'off',
+  // With the default cost, each statement of a part scans the table instead of following the shard key's index.
+  random_page_cost: '1.1',
   'dure.moving': 'on',
 }
 
