@@ -3,11 +3,13 @@ import { type BlockContext, pause } from '../../blocks/core/block-context.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 
+/** How long decision rows are collected before they are deleted in one commit. */
+const BATCH_DELAY_MS = 500
 /**
- * How long decision rows are collected before they are deleted in one commit. It is short, because recovery cannot
- * confirm the branches of a row that a crash leaves behind on MySQL or MariaDB, and warns of each.
+ * The same for a process with branches that give no receipt, as on MySQL and MariaDB. Recovery cannot confirm those of a
+ * row that a crash leaves behind, and warns of each.
  */
-const BATCH_DELAY_MS = 10
+const UNCONFIRMABLE_DELAY_MS = 10
 const REMOVE_TIMEOUT_MS = 5_000
 
 /** Deletes the decision rows of transactions that have committed in every database. Recovery handles any left over. */
@@ -16,6 +18,7 @@ export class DecisionCleaner {
   readonly #task: BackgroundTask
   readonly #closing = new AbortController()
   #timeoutMs = REMOVE_TIMEOUT_MS
+  #delayMs = BATCH_DELAY_MS
   #ids: string[] = []
   #removing: Promise<void> | undefined
 
@@ -24,7 +27,8 @@ export class DecisionCleaner {
     this.#task = new BackgroundTask(context, { where: 'databases', action: 'remove finished decisions' })
   }
 
-  remove(id: string): void {
+  remove(id: string, { hasReceipts }: { readonly hasReceipts: boolean }): void {
+    if (!hasReceipts) this.#delayMs = UNCONFIRMABLE_DELAY_MS
     this.#ids.push(id)
     this.#removing ??= this.#removeAll().finally(() => (this.#removing = undefined))
   }
@@ -40,7 +44,7 @@ export class DecisionCleaner {
     const { runtime, store } = this.#context
     while (this.#ids.length > 0) {
       const hasRoom = this.#ids.length < limits.commitOperationsMax
-      if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#closing.signal)
+      if (hasRoom) await pause(runtime, this.#delayMs, this.#closing.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
       // A failed deletion is not retried, because two-phase commit recovery cleans up the remaining decision rows.

@@ -18,6 +18,7 @@ class Server {
   readonly committed: unknown[] = []
   readonly prepared = new Map<string, readonly unknown[]>()
   isDown = false
+  givesReceipts = false
 
   database(): SqlDatabase {
     const branches: SqlBranches = {
@@ -28,6 +29,7 @@ class Server {
           sql: { query: async (_: string, values: readonly unknown[]) => written.push(...values) } as never,
           prepare: async () => void this.prepared.set(id, written),
           rollback: async () => {},
+          ...(this.givesReceipts && { receipt: () => id }),
         }
       },
       finish: async (id, decision, check) => {
@@ -249,6 +251,20 @@ test('a crash does not make recovery doubt the transactions that had finished be
     await sleep(10_000)
     expect(unconfirmedIn(logger)).toEqual([])
     await survivor.dure.close()
+  }))
+
+test('decisions whose branches have receipts are deleted twice a second, and not one by one', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    shop.givesReceipts = bank.givesReceipts = true
+    const { dure } = start()
+    const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+    const countDecisions = async () => (await Array.fromAsync(decisions(dure.store))).length
+    for (let i = 0; i < 5; i++) await both.transact(() => sleep(20))
+    expect(await countDecisions()).toBe(5)
+    await sleep(500)
+    expect(await countDecisions()).toBe(0)
+    await dure.close()
   }))
 
 test.each([

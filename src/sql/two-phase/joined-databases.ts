@@ -142,8 +142,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
     for (const [name, branch] of branches) records[name] = { ...records[name], receipt: branch.receipt?.() }
     await this.#decide(handle, version)
+    const hasReceipts = [...branches.values()].every((branch) => branch.receipt !== undefined)
     // Delete the decision row only if every database has committed. Otherwise recovery needs it to finish the rest.
-    if (await this.#finish(handle, 'commit')) this.#cleaner.remove(id)
+    if (await this.#finish(handle, 'commit')) this.#cleaner.remove(id, { hasReceipts })
     return result
   }
 
