@@ -6,6 +6,7 @@ export interface IdCounter {
   readonly next: bigint
   /** Negative if the counter descends. */
   readonly step: bigint
+  /** `restart with` does not change it, so the counter need not have generated the values from here to `next`. */
   readonly start: bigint
   /** The last value that the counter may generate. */
   readonly end: bigint
@@ -23,13 +24,19 @@ export interface GeneratedColumn {
   readonly table: string
   /** The quoted column. */
   readonly column: string
-  /** The counter, or the reason why it cannot be read. */
-  readonly counter: IdCounter | string
+  /** Returns the counter, or the reason why it cannot be read. */
+  readonly readCounter: () => Promise<IdCounter | string>
   readonly runSql: (text: string) => Promise<readonly Readonly<Record<string, string | null>>[]>
 }
 
 /** Reports a column for which several shards may generate the same values. */
 type OnOverlap = (column: string, reason?: string) => void
+
+/** Calls `use` with the generated columns of each table of a shard. They are valid until it returns. */
+export type UseColumns = (
+  shard: string,
+  use: (columns: readonly GeneratedColumn[]) => Promise<void>,
+) => Promise<void>
 
 /**
  * Before a move, advances the target's counters past the values that the source has issued, and reports the columns
@@ -41,17 +48,18 @@ export async function passSourceCounters(
   isNew: boolean,
   onOverlap: OnOverlap,
 ): Promise<void> {
-  for (const { name, counter: own } of targets) {
+  for (const { name, readCounter } of targets) {
     const source = sources.find((each) => each.name === name)
     if (source === undefined) continue
-    const other = source.counter
+    const [own, other] = [await readCounter(), await source.readCounter()]
     if (typeof own === 'string') onOverlap(name, own)
     else if (typeof other === 'string') onOverlap(name, other)
     else {
       const last = await lastIssued(source, other, own, isNew)
       const failure = last === undefined ? undefined : await own.skipPast(last)
-      const next = last === undefined ? own.next : last + own.step
-      if (failure !== undefined || mayOverlap(other, { ...own, next }, isNew)) onOverlap(name, failure)
+      // Counters that have ranges never need to pass each other's values.
+      const isShared = last === undefined ? mayMeet(own, other) : !areInterleaved(own, other)
+      if (failure !== undefined || isShared) onOverlap(name, failure)
     }
   }
 }
@@ -62,14 +70,50 @@ export async function passArrivedRows(
   onOverlap: OnOverlap,
 ): Promise<void> {
   for (const target of targets) {
-    const { name, counter } = target
-    if (typeof counter === 'string') onOverlap(name, counter)
-    else if (!counter.followsRows) {
-      // A sequence that is still at 1 has no range of its own.
-      const last = await lastTaken(target, counter, { skipsGaps: abs(counter.next) === 1n })
-      if (last !== undefined) onOverlap(name, await counter.skipPast(last))
+    const { name, readCounter } = target
+    const before = await readCounter()
+    if (typeof before === 'string') onOverlap(name, before)
+    else if (!before.followsRows) {
+      const found = await lastStored(target, before, hasNoRange(before) ? before.end : nearEndOf(before))
+      if (found === undefined) continue
+      // The target keeps inserting. A value is not its own only if it is ahead of a counter that is read afterwards.
+      const after = await readCounter()
+      if (typeof after === 'string') onOverlap(name, after)
+      else if (ahead(after, found) >= 0n)
+        onOverlap(name, await after.skipPast(await lastBeforeGap(target, { ...after, next: found })))
     }
   }
+}
+
+/** Reports the columns for which a shard may soon generate a value that another one generates or stores. */
+export async function compareShards(
+  shards: readonly string[],
+  useColumns: UseColumns,
+  onOverlap: OnOverlap,
+): Promise<void> {
+  const counters: { readonly shard: string; readonly name: string; readonly counter: IdCounter }[] = []
+  const othersOf = (shard: string, name: string): readonly IdCounter[] =>
+    counters.filter((each) => each.name === name && each.shard !== shard).map(({ counter }) => counter)
+  for (const shard of shards)
+    await useColumns(shard, async (columns) => {
+      for (const { name, readCounter } of columns) {
+        const counter = await readCounter()
+        if (typeof counter === 'string') onOverlap(name, counter)
+        else {
+          if (othersOf(shard, name).some((other) => mayMeet(counter, other))) onOverlap(name)
+          counters.push({ shard, name, counter })
+        }
+      }
+    })
+  for (const shard of shards)
+    await useColumns(shard, async (columns) => {
+      for (const { name, table, column, runSql } of columns) {
+        const upcoming = othersOf(shard, name).map((other) => generatesSql(column, other, nearEndOf(other)))
+        if (upcoming.length === 0) continue
+        const found = await runSql(`select 1 from ${table} where ${upcoming.join(' or ')} limit 1`)
+        if (found.length > 0) onOverlap(name, `${shard} stores values that another shard has yet to generate`)
+      }
+    })
 }
 
 /** Returns the last value that `own` must skip because the source has issued or stores it. */
@@ -81,60 +125,71 @@ async function lastIssued(
 ): Promise<bigint | undefined> {
   const isInterleaved = areInterleaved(other, own)
   // The source keeps issuing ids between moves. Following it gains nothing, and can cost a table lock each time.
-  if (!isNew) return isInterleaved ? lastTaken(source, own, { skipsGaps: false }) : undefined
+  if (!isNew) return isInterleaved ? lastTaken(source, own) : undefined
   // If the source starts further on, its range begins there.
-  const isBelowRange =
-    !isInterleaved && ahead(own, other.start) > 0n && ahead(own, other.start) <= ahead(own, own.end)
-  const end = isBelowRange ? other.start - directionOf(own) : own.end
-  const lastRow = await lastTaken(source, { ...own, end }, { skipsGaps: isInterleaved })
-
-  // The source may have had a smaller step, so any value before its next one counts as issued.
-  const issued = ahead(own, other.next) - 1n
-  const isInRange =
+  const isBelowRange = !isInterleaved && other.start !== own.next && reaches(own, other.start)
+  const range = isBelowRange ? { ...own, end: other.start - directionOf(own) } : own
+  const distance = ahead(own, other.next)
+  const passesCounter =
     directionOf(other) === directionOf(own) &&
-    other.next !== other.start &&
-    issued >= 0n &&
-    issued <= ahead(own, end)
-  const gap = issued - ahead(own, lastRow ?? own.next - own.step)
-  if (!isInRange || gap <= 0n || (!isInterleaved && gap > rangeGapOf(own))) return lastRow
-  return own.next + (issued / abs(own.step)) * own.step
+    distance > 0n &&
+    reaches(range, other.next) &&
+    (isInterleaved || hasNoRange(own) || distance <= rangeGapOf(own))
+  if (!passesCounter) return lastTaken(source, range)
+  // The source may have had a smaller step, so any value before its next one counts as issued.
+  const last = own.next + ((distance - 1n) / abs(own.step)) * own.step
+  return (await lastTaken(source, { ...range, next: last + own.step })) ?? last
 }
 
-function mayOverlap(other: IdCounter, own: IdCounter, isNew: boolean): boolean {
-  if (areInterleaved(other, own)) return false
-  if (own.followsRows) return true
-  // The source has counted through the new shard's values, and may have deleted their rows.
-  if (isNew && covers(other.start, other.next, own.next)) return true
-  const canMeet = covers(own.next, own.end, other.next) || covers(other.next, other.end, own.next)
-  return canMeet && abs(other.next - own.next) <= rangeGapOf(own)
+/** Whether two counters may generate the same value before either has crossed a gap between ranges. */
+function mayMeet(one: IdCounter, other: IdCounter): boolean {
+  if (areInterleaved(one, other)) return false
+  if (one.followsRows) return true
+  const canMeet = [one.next, other.next].some((value) => reaches(one, value) && reaches(other, value))
+  return canMeet && abs(one.next - other.next) <= rangeGapOf(one)
 }
 
-/**
- * Returns the last value in a column that `counter` would generate. Unless `skipsGaps`, it ignores the values beyond a
- * gap that separates two ranges.
- */
-async function lastTaken(
+/** Returns the last stored value that `counter` would generate before it reaches a gap between ranges. */
+async function lastTaken(generated: GeneratedColumn, counter: IdCounter): Promise<bigint | undefined> {
+  // Look for a near value first, because every move would otherwise sort all rows of a distant range.
+  const near = await lastStored(generated, counter, nearEndOf(counter))
+  return near === undefined ? undefined : lastBeforeGap(generated, { ...counter, next: near })
+}
+
+/** Returns the last stored value that `counter` would generate, up to `end`. */
+async function lastStored(
   { table, column, runSql }: GeneratedColumn,
   counter: IdCounter,
-  { skipsGaps }: { readonly skipsGaps: boolean },
+  end: bigint,
 ): Promise<bigint | undefined> {
-  const { next, step, end } = counter
-  const direction = directionOf(counter)
-  const distance = `(cast(${column} as decimal(20)) - (${next})) * (${direction})`
-  const takenUpTo = (last: bigint): string => `select ${distance} as distance from ${table}
-    where ${column} between ${(step > 0n ? [next, last] : [last, next]).join(' and ')} and mod(${distance}, ${step}) = 0`
-  const gap = rangeGapOf(counter)
-  const gapEnd = ahead(counter, end) < gap ? end : next + gap * direction
-  // Look for a near value first, because every move would otherwise sort all rows of a distant range.
-  if (!skipsGaps && (await runSql(`${takenUpTo(gapEnd)} limit 1`)).length === 0) return undefined
   const [found] = await runSql(
-    skipsGaps
-      ? `select max(distance) as distance from (${takenUpTo(end)}) taken`
-      : `select min(distance) as distance from (
-          select distance, lead(distance) over (order by distance) as following from (${takenUpTo(end)}) taken
-        ) gaps where following is null or following - distance > ${gap}`,
+    `select max(${distanceSql(column, counter)}) as distance from ${table} where ${generatesSql(column, counter, end)}`,
   )
-  return found!.distance === null ? undefined : next + BigInt(found!.distance!) * direction
+  return found!.distance === null ? undefined : counter.next + BigInt(found!.distance!) * directionOf(counter)
+}
+
+/** Follows the stored values from `counter.next`, which is one of them, to the first gap between ranges. */
+async function lastBeforeGap(
+  { table, column, runSql }: GeneratedColumn,
+  counter: IdCounter,
+): Promise<bigint> {
+  const [found] = await runSql(`select min(distance) as distance from (
+    select distance, lead(distance) over (order by distance) as following from (
+      select ${distanceSql(column, counter)} as distance from ${table} where ${generatesSql(column, counter, counter.end)}
+      union all select 0
+    ) taken
+  ) gaps where following is null or following - distance > ${rangeGapOf(counter)}`)
+  return counter.next + BigInt(found!.distance!) * directionOf(counter)
+}
+
+const distanceSql = (column: string, counter: IdCounter): string =>
+  `(cast(${column} as decimal(20)) - (${counter.next})) * (${directionOf(counter)})`
+
+/** Builds the condition that `counter` would generate the value of a column, up to `end`. */
+function generatesSql(column: string, counter: IdCounter, end: bigint): string {
+  const { next, step } = counter
+  const bounds = step > 0n ? [next, end] : [end, next]
+  return `(${column} between ${bounds.join(' and ')} and mod(${distanceSql(column, counter)}, ${step}) = 0)`
 }
 
 /** Whether the steps of two counters keep them from ever generating the same value. */
@@ -144,11 +199,21 @@ const areInterleaved = (one: IdCounter, other: IdCounter): boolean =>
 const greatestCommonDivisor = (a: bigint, b: bigint): bigint =>
   b === 0n ? a : greatestCommonDivisor(b, a % b)
 
+/** A sequence that is still at 1 was not given a range, and `auto_increment` cannot keep one. */
+const hasNoRange = ({ next, followsRows }: IdCounter): boolean => followsRows || abs(next) === 1n
+
 /** How far a value lies ahead of a counter, in the counter's direction. */
 const ahead = (counter: IdCounter, value: bigint): bigint => (value - counter.next) * directionOf(counter)
 
-/** Whether a value lies between two bounds, which may be in either order. */
-const covers = (from: bigint, to: bigint, value: bigint): boolean => (value - from) * (value - to) <= 0n
+/** Whether a value lies between a counter and its end. An exhausted counter reaches none. */
+const reaches = (counter: IdCounter, value: bigint): boolean =>
+  ahead(counter, value) >= 0n && ahead(counter, value) <= ahead(counter, counter.end)
+
+/** The last value that is too near a counter to belong to another range. */
+function nearEndOf(counter: IdCounter): bigint {
+  const value = counter.next + counter.step * RANGE_GAP_STEPS
+  return reaches(counter, value) ? value : counter.end
+}
 
 const directionOf = ({ step }: IdCounter): bigint => (step > 0n ? 1n : -1n)
 const rangeGapOf = ({ step }: IdCounter): bigint => abs(step) * RANGE_GAP_STEPS

@@ -1,6 +1,8 @@
+import { errorText } from '../../blocks/core/error-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { newestVersion, type ShardStates } from './discover-map.ts'
 import { checkReferenceRows, refuseMisplaced } from './existing-rows.ts'
+import { compareShards, type UseColumns } from './id-counters.ts'
 import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
 import { waitForSearches } from './running-statements.ts'
 import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
@@ -24,6 +26,8 @@ export interface RebalancerDependencies {
 export class Rebalancer {
   readonly #dependencies: RebalancerDependencies
   readonly #dialect: ShardDialect
+  /** The columns that the current rebalance has reported. */
+  readonly #overlapping = new Set<string>()
 
   constructor(dependencies: RebalancerDependencies) {
     this.#dependencies = dependencies
@@ -32,6 +36,7 @@ export class Rebalancer {
 
   /** Spreads the hash slots over `shards`, and returns the resulting map. */
   async run(tables: ShardTables, shards: readonly string[], without: readonly string[]): Promise<StoredMap> {
+    this.#overlapping.clear()
     let stored = await this.#resolve(tables)
     const moves = movesTo(stored.map, shards)
     const { check, countRows, runningStatements } = this.#dialect
@@ -57,6 +62,7 @@ export class Rebalancer {
         warn: this.#dependencies.warn,
       })
     }
+    if (moves.length > 0 && shards.length > 1) await this.#compareIds(shards, tables)
     return stored
   }
 
@@ -70,12 +76,30 @@ export class Rebalancer {
   }
 
   #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
-    const onOverlap = (column: string, reason?: string) =>
+    return { ...move, tables, version, onOverlap: this.#reportOverlap }
+  }
+
+  readonly #reportOverlap: MoveContext['onOverlap'] = (column, reason) => {
+    this.#overlapping.add(column)
+    this.#dependencies.warn(
+      'shard-ids-overlap',
+      `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
+    )
+  }
+
+  /** Compares all shards, because two that exchange no rows can still generate the same ids. */
+  async #compareIds(shards: readonly string[], tables: ShardTables): Promise<void> {
+    const useColumns: UseColumns = (shard, use) => this.#dialect.useGenerated(shard, tables, use)
+    const onOverlap: MoveContext['onOverlap'] = (column, reason) => {
+      if (!this.#overlapping.has(column)) this.#reportOverlap(column, reason)
+    }
+    // All rows have moved, so the rebalance has succeeded even if this fails.
+    await compareShards(shards, useColumns, onOverlap).catch((error) =>
       this.#dependencies.warn(
         'shard-ids-overlap',
-        `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
-      )
-    return { ...move, tables, version, onOverlap }
+        `the rows have moved, but the generated ids of the shards could not be compared: ${errorText(error)}. Check that each shard has its own values`,
+      ),
+    )
   }
 
   async #reportUndrained(shard: string, map: ShardMap, tables: ShardTables): Promise<void> {

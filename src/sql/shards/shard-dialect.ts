@@ -2,6 +2,7 @@ import type { LogEventName } from '../../foundation/log-events.ts'
 import type { Position } from '../replicas/position.ts'
 import type { ShardState } from './discover-map.ts'
 import type { RowReader } from './existing-rows.ts'
+import type { GeneratedColumn } from './id-counters.ts'
 import type { RunningStatement } from './running-statements.ts'
 import type { ShardMap, SlotMove } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
@@ -42,6 +43,12 @@ export interface ShardDialect extends RowReader {
    * `table.column`, of the target's unique keys that do not include the shard key.
    */
   readonly check: (moving: MoveContext) => Promise<readonly string[]>
+  /** Calls `use` for each sharded table, with the columns whose values the shard generates. */
+  readonly useGenerated: (
+    shard: string,
+    tables: ShardTables,
+    use: (columns: readonly GeneratedColumn[]) => Promise<void>,
+  ) => Promise<void>
   /** Lists the statements of other connections on the shard's primary, as far as the user may see them. */
   readonly runningStatements: (shard: string) => Promise<readonly RunningStatement[]>
   /**

@@ -1,3 +1,4 @@
+import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, type Mock, test, vi } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
 import { tested } from '../tested-server.ts'
@@ -87,6 +88,95 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         const [row] = await b.query('select max(abs(id)) as id from orders where is_new = 1')
         expect(Number(row!.id)).toBeLessThan(1000)
       })
+
+      test('ranges that are set by "restart with" are not reported', async () => {
+        await a.query(
+          `${withSequence('maxvalue 3000')}; alter sequence ${sequence} restart with 2001; ${ORDERS}`,
+        )
+        await b.query(`${withSequence('maxvalue 2000')}; alter sequence ${sequence} restart with 1001`)
+        await using shop = open()
+        await shop.rebalance(tables)
+        await expectNewIds(shop, 1000)
+      })
+
+      test('a new shard that is still at 1 passes a distant counter, and is reported', async () => {
+        await a.query(
+          `${withSequence('start with 1')}; alter sequence ${sequence} restart with 5000001; ${STAYING}`,
+        )
+        await b.query(withSequence('start with 1'))
+        await using shop = open()
+        await shop.rebalance(tables)
+        expect(Math.min(...(await order(shop)))).toBeGreaterThan(5_000_000)
+        expect(overlaps()).toEqual([expect.stringContaining('orders.id')])
+      })
+
+      test('one row with the highest id does not exhaust the sequence of a new shard', async () => {
+        await a.query(`${withSequence('increment by 2 start with 2')}; ${ORDERS};
+          insert into orders (id, customer) values (2147483647, 1)`)
+        await b.query(withSequence('increment by 2 start with 3 maxvalue 2147483647'))
+        await using shop = open()
+        await shop.rebalance(tables)
+        await expectNewIds(shop, 40)
+      })
+
+      test('an exhausted source is drained, even if the user can only draw from its sequence', async () => {
+        await a.query(`${withSequence('maxvalue 20')}; ${ORDERS}`)
+        await b.query(withSequence('start with 21'))
+        const url = new URL(a.url)
+        if (isPostgres) {
+          url.username = 'drawing'
+          await a.query(`create role drawing login; grant all on orders to drawing;
+            grant usage, update on ${sequence} to drawing; grant create on database ${url.pathname.slice(1)} to drawing`)
+        }
+        await using shop = server.open(dure, { a: String(url), b: b.url })
+        await shop.rebalance(tables, { without: ['a'] })
+        await expectNewIds(shop, 20)
+      })
+
+      test.each([
+        [2, 1],
+        [3, 0],
+      ])('new shards that start with 2 and %i cause %i warnings', async (start, warnings) => {
+        const c = await server.create()
+        await a.query(`${withSequence('increment by 10')}; ${ORDERS}`)
+        await b.query(withSequence('increment by 10 start with 2'))
+        await c.query(withSequence(`increment by 10 start with ${start}`))
+        await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+        await shop.rebalance(tables)
+        expect(overlaps()).toHaveLength(warnings)
+      })
+
+      test('a stored id that an existing shard has yet to generate is reported', async () => {
+        const c = await server.create()
+        for (const [i, each] of [a, b, c].entries())
+          await each.query(withSequence(`increment by 10 start with ${i + 1}`))
+        await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+        await shop.rebalance(tables, { without: ['c'] })
+        await b.query('insert into orders (id) values (501)')
+        await shop.rebalance(tables)
+        expect(overlaps()).toEqual([expect.stringContaining('b stores values')])
+      })
+
+      test.runIf(isPostgres)('an insert on the target is not taken for a row that arrived', async () => {
+        await a.query(`${withSequence('increment by 2')}; ${ORDERS}`)
+        await b.query(withSequence('increment by 2 start with 2'))
+        const query = pg.Client.prototype.query as (...args: unknown[]) => unknown
+        let inserts = 0
+        // Insert after the target's counter was read, and before its rows are.
+        using _spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (
+          this: pg.Client,
+          ...args: [{ text?: string }]
+        ) {
+          if (!(b.url.endsWith(`/${this.database}`) && args[0].text?.includes('as distance')))
+            return query.apply(this, args)
+          inserts++
+          return b.query(STAYING).then(() => query.apply(this, args))
+        } as never)
+        await using shop = open()
+        await shop.rebalance(tables)
+        expect(inserts).toBeGreaterThan(0)
+        await expectNewIds(shop, 40)
+      })
     })
 
     test('equal counters are passed and reported, even if no row moves', async () => {
@@ -120,6 +210,25 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       expect(overlaps()[0]).toMatch(isPostgres ? /select and update on the sequence/ : /ALTER command denied/)
       expect(await b.query('select * from orders')).not.toEqual([])
     })
+
+    test.runIf(!isPostgres)(
+      'a write through a connection that predates the offsets is reported',
+      async () => {
+        for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
+        const setIncrement = (step: number) =>
+          server.administer(`set global auto_increment_increment = ${step}`)
+        await using earlier = open()
+        await order(earlier)
+        await using reset = new AsyncDisposableStack()
+        reset.defer(async () => void (await setIncrement(1)))
+        await setIncrement(2)
+        await using later = open()
+        await order(later)
+        expect(overlaps()).toEqual([])
+        await order(earlier)
+        expect(overlaps()).toEqual([expect.stringContaining('applies only to new connections')])
+      },
+    )
 
     describe.runIf(!isPostgres)('auto_increment with offsets', () => {
       /** Both shards are on one server, so each session gets the offset of its database. */

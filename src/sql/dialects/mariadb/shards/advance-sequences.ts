@@ -6,9 +6,11 @@ import {
   passSourceCounters,
 } from '../../../shards/id-counters.ts'
 import type { MoveContext } from '../../../shards/shard-dialect.ts'
-import { hexOf, quoted, type RunSql, type ShardedTable } from './sharded-tables.ts'
+import type { ShardTables } from '../../../shards/shard-options.ts'
+import { hexOf, quoted, type RunSql, readTables, type ShardedTable } from './sharded-tables.ts'
 
 const AUTO_INCREMENT_MAX = 2n ** 64n - 1n
+const ER_SEQUENCE_RUN_OUT = 4084
 /** The servers ignore an offset that exceeds the increment, so such a setting interleaves nothing. */
 const INTERLEAVING = `@@auto_increment_offset as first,
   if(@@auto_increment_offset > @@auto_increment_increment, 1, @@auto_increment_increment) as stride`
@@ -37,6 +39,14 @@ export async function advanceSequences(
   await passArrivedRows(await readGenerated(runSql, table), moving.onOverlap)
 }
 
+export async function useGenerated(
+  runSql: RunSql,
+  tables: ShardTables,
+  use: (columns: readonly GeneratedColumn[]) => Promise<void>,
+): Promise<void> {
+  for (const table of await readTables(runSql, tables)) await use(await readGenerated(runSql, table))
+}
+
 const whereTable = (name: string): string =>
   `where table_schema = database() and table_name = _utf8mb4 ${hexOf(name)}`
 
@@ -47,10 +57,17 @@ async function readGenerated(runSql: RunSql, { name }: ShardedTable): Promise<re
   for (const { name: column, preset, extra } of found) {
     const sequence = /^nextval\(((?:`[^`]+`\.)?`[^`]+`)\)$/.exec(preset ?? '')?.[1]
     if (sequence === undefined && !extra?.includes('auto_increment')) continue
-    const counter = await (sequence === undefined
-      ? readAutoIncrement(runSql, name)
-      : readSequence(runSql, sequence).catch((error) => `${sequence} cannot be read: ${errorText(error)}`))
-    columns.push({ name: `${name}.${column}`, table: quoted(name), column: quoted(column!), counter, runSql })
+    const readCounter = () =>
+      sequence === undefined
+        ? readAutoIncrement(runSql, name)
+        : readSequence(runSql, sequence).catch((error) => `${sequence} cannot be read: ${errorText(error)}`)
+    columns.push({
+      name: `${name}.${column}`,
+      table: quoted(name),
+      column: quoted(column!),
+      readCounter,
+      runSql,
+    })
   }
   return columns
 }
@@ -86,20 +103,25 @@ async function readSequence(runSql: RunSql, sequence: string): Promise<IdCounter
   const isLikeAutoIncrement = state!.step === '0'
   const step = BigInt(isLikeAutoIncrement ? state!.stride! : state!.step!)
   const start = BigInt(state!.start!)
+  const end = BigInt(state!.last!)
   // Only `nextval` shows how many of the cached values were used. An unused sequence stays unused.
-  const next =
-    state!.uncached === state!.start
-      ? start
-      : BigInt((await runSql(`select nextval(${sequence}) as drawn`))[0]!.drawn!) + step
+  const next = state!.uncached === state!.start ? start : ((await draw(runSql, sequence)) ?? end) + step
   return {
     next: isLikeAutoIncrement ? roundUp(next, step, BigInt(state!.first!)) : next,
     step,
     start,
-    end: BigInt(state!.last!),
+    end,
     followsRows: false,
     skipPast: (last) => failureOf(runSql, `select setval(${sequence}, ${last})`),
   }
 }
+
+/** Returns the next value of a sequence, or undefined if it is exhausted. */
+const draw = (runSql: RunSql, sequence: string): Promise<bigint | undefined> =>
+  runSql(`select nextval(${sequence}) as drawn`).then(
+    ([row]) => BigInt(row!.drawn!),
+    (error) => (error.errno === ER_SEQUENCE_RUN_OUT ? undefined : Promise.reject(error)),
+  )
 
 /** Returns the first value from `value` on that is `offset` plus a multiple of `step`. */
 const roundUp = (value: bigint, step: bigint, offset: bigint): bigint =>

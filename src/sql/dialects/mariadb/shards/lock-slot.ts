@@ -21,9 +21,11 @@ export async function tryLockSlot(
   runSql: (text: string) => Promise<Rows>,
   lockSql: string,
   { statementTimeout }: Flavor,
+  onMissedOffset: () => void,
 ): Promise<LockAttempt> {
   try {
     const [row] = await runSql(lockSql)
+    if (Number(row?.misses_offset) === 1) onMissedOffset()
     if (row !== undefined) return Number(row.is_owned) === 1 ? 'locked' : 'absent'
   } catch (error) {
     // With `innodb_snapshot_isolation`, this means that the slot has moved since the transaction's snapshot.

@@ -89,12 +89,16 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
 export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
+/** Whether the server interleaves its ids, but the session does not follow. `set global` leaves open sessions alone. */
+const MISSES_OFFSET = `@@global.auto_increment_increment > 1 and (@@auto_increment_increment, @@auto_increment_offset)
+  <> (@@global.auto_increment_increment, @@global.auto_increment_offset)`
+
 /**
  * Builds a query that locks the hash slot, so that its rows cannot move to another shard until the transaction ends.
  * `is_owned` is the condition of `hasSlotSql`. While the slot is moving, the query returns no row, unless it `waits`.
  */
 export const lockSlotSql = (slot: number, version: number, flavor: Flavor, waits: boolean): string =>
-  `select since <= ${version} as is_owned from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
+  `select since <= ${version} as is_owned, ${MISSES_OFFSET} as misses_offset from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
 
 /** Builds a query that returns a row for each of these hash slots that is not moving. */
 export const slotStatesSql = (slots: readonly number[], flavor: Flavor): string =>

@@ -28,6 +28,7 @@ import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
+import { useGenerated } from './advance-sequences.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { readSlots } from './lock-slot.ts'
 import { findTableIn } from './move-rows.ts'
@@ -111,6 +112,8 @@ export class ShardedMariadb implements AsyncDisposable {
       findTableIn: (shard, tables, slots) =>
         this.#onPrimary(shard, async (connection) => findTableIn(await sqlRunner(connection), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
+      useGenerated: (shard, tables, use) =>
+        this.#onPrimary(shard, async (connection) => useGenerated(await sqlRunner(connection), tables, use)),
       runningStatements: (shard) =>
         this.#onPrimary(shard, async (connection) => readStatements(await sqlRunner(connection))),
       move: (moving) =>
@@ -145,7 +148,13 @@ export class ShardedMariadb implements AsyncDisposable {
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
       const follow = () => this.#locks.follow(slot)
-      const of = { slot, flavor: this.#flavor, follow, serversOf: this.#serversOf }
+      const of = {
+        slot,
+        flavor: this.#flavor,
+        follow,
+        serversOf: this.#serversOf,
+        onMissedOffset: this.#reportMissedOffset,
+      }
       pool = delegateConnections(
         Object.create(this.#pool),
         (config) => new SlotConnection(of, this.#driver, config),
@@ -276,6 +285,12 @@ export class ShardedMariadb implements AsyncDisposable {
       rows.map(({ name }) => String(name)),
     )
   }
+
+  readonly #reportMissedOffset = (shard: string): void =>
+    this.#router.warn(
+      'shard-ids-overlap',
+      `a connection to ${shard} does not have the server's auto_increment_increment and auto_increment_offset, so it may generate the ids of another shard. "set global" applies only to new connections: restart this process`,
+    )
 
   #onBoth<Result>(
     moving: MoveContext,

@@ -27,6 +27,8 @@ export interface Slot {
   readonly flavor: Flavor
   readonly follow: () => Promise<LockingRoute>
   readonly serversOf: (shard: string) => MariadbServers
+  /** Reports a connection whose `auto_increment` settings differ from those of the shard's server. */
+  readonly onMissedOffset: (shard: string) => void
 }
 
 /**
@@ -226,10 +228,15 @@ export class SlotConnection extends CheckedOutConnection {
   }
 
   async #tryLock(): Promise<LockAttempt> {
-    const { slot, flavor } = this.#slot
+    const { slot, flavor, onMissedOffset } = this.#slot
     // If an identified connection were released, `kill query` would hit its next user instead of this wait.
     const lockSql = lockSlotSql(slot, this.#route!.version(), flavor, this.#identified === this.#held())
-    const found = await tryLockSlot((text) => this.#rowsOf(text), lockSql, flavor)
+    const found = await tryLockSlot(
+      (text) => this.#rowsOf(text),
+      lockSql,
+      flavor,
+      () => onMissedOffset(this.#route!.shard()),
+    )
     if (found === 'locked') return found
     await this.#held().run(own('rollback'))
     this.#drop(false)

@@ -5,6 +5,7 @@ import {
   passSourceCounters,
 } from '../../../shards/id-counters.ts'
 import type { MoveContext } from '../../../shards/shard-dialect.ts'
+import type { ShardTables } from '../../../shards/shard-options.ts'
 import { begin, type RunSql } from './move-session.ts'
 import { readTables, type ShardedTable } from './sharded-tables.ts'
 
@@ -23,6 +24,7 @@ from pg_attribute a join pg_sequence on seqrelid in (
 
 /** Up to this many values are skipped with `nextval`, because `setval` would set back a sequence that overtakes it. */
 const DRAWN_VALUES_MAX = 10_000n
+const SEQUENCE_EXHAUSTED = '2200H'
 
 /** Advances the target's sequences past the ids of the source. It runs in its own transactions, before a move. */
 export async function passSourceIds(from: RunSql, to: RunSql, moving: MoveContext): Promise<void> {
@@ -49,14 +51,25 @@ export async function advanceSequences(
   await passArrivedRows(await readGenerated(runSql, table), moving.onOverlap)
 }
 
+export async function useGenerated(
+  runSql: RunSql,
+  shard: string,
+  tables: ShardTables,
+  use: (columns: readonly GeneratedColumn[]) => Promise<void>,
+): Promise<void> {
+  await begin(runSql)
+  for (const table of await readTables(runSql, shard, tables)) await use(await readGenerated(runSql, table))
+  await runSql('rollback')
+}
+
 async function readGenerated(runSql: RunSql, table: ShardedTable): Promise<readonly GeneratedColumn[]> {
-  const columns: GeneratedColumn[] = []
-  for (const sequence of await runSql(SEQUENCES, [table.oid])) {
-    const column = sequence.name!
-    const counter = await readCounter(runSql, sequence)
-    columns.push({ name: `${table.name}.${column}`, table: table.relation, column, counter, runSql })
-  }
-  return columns
+  return (await runSql(SEQUENCES, [table.oid])).map((sequence) => ({
+    name: `${table.name}.${sequence.name}`,
+    table: table.relation,
+    column: sequence.name!,
+    readCounter: () => readCounter(runSql, sequence),
+    runSql,
+  }))
 }
 
 async function readCounter(
@@ -67,11 +80,12 @@ async function readCounter(
   if (may_read !== 't' && may_use !== 't') return refusal
   // Drop the values that this session has cached, so that `nextval` draws from the shared state.
   await runSql('discard sequences')
-  const [state] = await runSql(
+  const [state] =
     may_read === 't'
-      ? `select last_value, is_called from ${relation}`
-      : `select nextval(${oid}) as last_value, false as is_called`,
-  )
+      ? await runSql(`select last_value, is_called from ${relation}`)
+      : ((await draw(runSql, `select nextval(${oid}) as last_value, false as is_called`)) ?? [
+          { last_value: limits.last, is_called: 't' },
+        ])
   const step = BigInt(limits.step!)
   const next = BigInt(state!.last_value!) + (state!.is_called === 't' ? step : 0n)
   return {
@@ -83,11 +97,26 @@ async function readCounter(
     async skipPast(last) {
       const count = (last - next) / step + 1n
       if (count <= DRAWN_VALUES_MAX && may_use === 't')
-        await runSql(`select count(nextval(${oid})) from generate_series(1, ${count})`)
+        await draw(runSql, `select count(nextval(${oid})) from generate_series(1, ${count})`)
       else if (may_set === 't')
-        await runSql(`select setval(${oid}, ${last}) where nextval(${oid}) ${step > 0n ? '<' : '>'} ${last}`)
+        await draw(
+          runSql,
+          `select setval(${oid}, ${last}) where nextval(${oid}) ${step > 0n ? '<' : '>'} ${last}`,
+        )
       else return refusal
       return undefined
     },
   }
+}
+
+/** Runs a statement that calls `nextval`. Returns undefined if the sequence is exhausted, which must not stop a move. */
+async function draw(runSql: RunSql, text: string): Promise<Awaited<ReturnType<RunSql>> | undefined> {
+  await runSql('savepoint drawing')
+  const rows = await runSql(text).catch(async (error) => {
+    if (error.code !== SEQUENCE_EXHAUSTED) throw error
+    await runSql('rollback to drawing')
+    return undefined
+  })
+  await runSql('release drawing')
+  return rows
 }

@@ -30,6 +30,7 @@ import type { PostgresServers } from '../replicas/postgres-servers.ts'
 import { ReportQuery, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { RoutedClient } from '../replicas/routed-client.ts'
+import { useGenerated } from './advance-sequences.ts'
 import { postgresGrammar } from './grammar.ts'
 import { checkGroupedTypes } from './grouped-types.ts'
 import { checkJsonGroups } from './json-groups.ts'
@@ -109,6 +110,8 @@ export class ShardedDatabase implements AsyncDisposable {
       findTableIn: (shard, tables, slots) =>
         this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), tables, slots)),
       check: (moving) => this.#onBoth(moving, checkMove),
+      useGenerated: (shard, tables, use) =>
+        this.#onPrimary(shard, (client) => useGenerated(sqlRunner(client), shard, tables, use)),
       runningStatements: (shard) => this.#onPrimary(shard, (client) => readStatements(sqlRunner(client))),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
