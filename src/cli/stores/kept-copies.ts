@@ -44,15 +44,16 @@ export async function reopenStore(
     return writeJson(context, {
       store,
       server,
-      ...(typeof reopened === 'string' ? { reopened: false } : { reopened: true, ...reopened }),
+      ...(reopened === 'promoted' ? { reopened: false, promoted: true } : { reopened: true, ...reopened }),
     })
-  if (reopened === 'unchanged') return report.unchanged(store, server)
-  if (reopened === 'settled')
+  if (reopened === 'promoted') {
+    report.line('good', 'promoted', `store ${store} is open on ${server}, and now outranks every other copy`)
     return report.line(
-      'good',
-      'settled',
-      `store ${store} is open on ${server}, after an interrupted move was ended or an outdated copy was sealed`,
+      'warn',
+      'missing',
+      'the commits of any newer copy that is lost, or is on a server that this command has not named',
     )
+  }
   const since =
     reopened.sealedAt === null ? `this copy was last open` : `it left ${server} at ${reopened.sealedAt}`
   report.line('good', 'reopened', `store ${store} on ${server}`)

@@ -2,7 +2,7 @@ import { schemasOf } from '../../engines/postgres/schema/store-schemas.ts'
 import { movesToBalance, type PlannedMove } from '../../engines/postgres/stores/balance.ts'
 import { checkMove } from '../../engines/postgres/stores/checks/check-move.ts'
 import type { Side } from '../../engines/postgres/stores/checks/obstacles.ts'
-import { obstaclesOfOldCopy } from '../../engines/postgres/stores/lineage.ts'
+import { obstaclesOfOldCopy, readStoreStatus } from '../../engines/postgres/stores/lineage.ts'
 import { Mover } from '../../engines/postgres/stores/move-store.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -54,7 +54,7 @@ export async function rebalanceStores(context: CommandContext, options: Rebalanc
   await using found = await findStores(named)
   using report = new MoveReport(context, options)
   const mover = new Mover(found.directory, report.warn)
-  const homes = dryRun ? currentHomes(found) : await mover.settleAll(found.count, report.moveOptions())
+  const homes = dryRun ? await currentHomes(found) : await mover.settleAll(found.count, report.moveOptions())
   for (const [store, home] of homes.entries())
     if (!dryRun && found.survey.statusOf(store).state === 'moving') report.reopened(store, home)
 
@@ -101,11 +101,12 @@ async function previewMove(
 }
 
 /** A plan needs the server of every store. That of a store that is moving is not decided yet. */
-function currentHomes({ survey, count }: FoundStores): string[] {
-  return survey.status(count).stores.map(({ server, problem }) => {
-    if (problem === undefined) return server!
-    throw new DureError('unavailable', `the moves cannot be planned, because ${problem}`, { retryable: true })
-  })
+async function currentHomes({ survey, count }: FoundStores): Promise<string[]> {
+  const { stores } = survey.status(count)
+  const troubled = stores.find(({ problem }) => problem !== undefined)
+  if (troubled === undefined) return stores.map(({ server }) => server!)
+  const { problem } = await readStoreStatus(survey, troubled.number)
+  throw new DureError('unavailable', `the moves cannot be planned, because ${problem}`, { retryable: true })
 }
 
 export function requireServer({ servers }: StoreServers, server: string): void {

@@ -31,7 +31,12 @@ export async function showStores(context: CommandContext, options: GlobalOptions
   const style = context.styles.stderr
   const summary = `${open.length} of ${counted(stores.length, 'store')} ${open.length === 1 ? 'is' : 'are'} open`
   const notices = noticesOf(status).map(({ text, tone }) => style(tone, printable(redactPasswords(text))))
-  if (open.some(({ keptCopies, problem }) => keptCopies !== undefined && problem === undefined))
+  for (const { notice } of stores) if (notice !== undefined) notices.push(printable(notice))
+  if (
+    open.some(
+      ({ keptCopies, problem, notice }) => keptCopies !== undefined && (problem ?? notice) === undefined,
+    )
+  )
     notices.push('Run dure stores prune after the next backup, to remove the kept copies')
   say(context, ['', ...notices, style('quiet', summary)].join('\n'))
 }

@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { exitCodes } from '../../../src/cli/exit-code.ts'
+import { StoreDirectory } from '../../../src/engines/postgres/stores/store-directory.ts'
 import { isLong } from '../../suites/size.ts'
 import { ask } from '../ask.ts'
 import { connect, createDatabase } from '../postgres-databases.ts'
@@ -32,13 +33,18 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     for (const url of Object.values(servers))
       if ((await ask(url, hasCatalog)).length > 0) await expect.poll(() => ask(url, recent), SLOW).toEqual([])
     const { stderr } = await dure({ [name]: servers[name]! }, `stores reopen 0 ${name}`)
-    expect(stderr).toMatch(/^reopened.*\nmissing/)
+    expect(stderr).toMatch(/^(reopened|promoted).*\nmissing/)
   }
 
-  async function restoredFrom(url: string) {
+  async function restoredFrom(url: string, ...flags: string[]) {
     const copy = await createDatabase(server.url)
-    runPostgresProgram('psql', [copy], runPostgresProgram('pg_dump', [url]))
+    runPostgresProgram('psql', [copy], runPostgresProgram('pg_dump', [...flags, url]))
     return copy
+  }
+
+  async function replace(url: string, by: string) {
+    await ask(server.url, `drop database ${nameOf(url)} with (force)`)
+    await ask(server.url, `alter database ${nameOf(by)} rename to ${nameOf(url)}`)
   }
 
   /** Earlier releases record no seals. */
@@ -172,21 +178,119 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await stores.close()
     const restored = { a, b: await restoredFrom(servers.b) }
     await reopenAlone(restored, 'a')
-    expect((await dure(restored, 'stores reopen 0 a')).stderr).toMatch(/^settled/)
     expect((await dure(restored, 'stores prune')).stderr).toContain(DIVERGED)
     expect(await ask(restored.b, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
   })
 
-  test('is left alone if reopen says "unchanged", so its successor stays the store', async () => {
-    const { servers, stores } = await openOne()
-    const a = await restoredFrom(servers.a)
-    // Once a client has opened it, the copy looks like one after a failover.
-    await ask(a, 'select dure_0.check_origin()')
+  test('outranks its successor even if it was open and unmarked, and prune keeps that successor', async () => {
+    const { servers, stores, query } = await openOne()
     await stores.move(0, 'b', KEEP)
-    const before = await ask(a, 'table dure_stores.place')
-    expect((await dure({ a }, 'stores reopen 0 a')).stderr).toMatch(/^unchanged/)
-    expect(await ask(a, 'table dure_stores.place')).toEqual(before)
-    expect((await dure({ a, b: servers.b }, 'stores status')).stderr).toContain('an outdated copy on a')
+    await query('insert into orders values (1)')
+    await stores.close()
+    await reopenAlone(servers, 'a')
+    await ask(servers.a, 'insert into dure_0_app.orders values (2)')
+    const history = await ask(servers.b, 'select history from dure_0.state')
+    await reopenAlone(servers, 'b')
+    // It does not count as restored, which would pause its outbox.
+    expect(await ask(servers.b, 'select history from dure_0.state')).toEqual(history)
+    for (const line of ['status', 'rebalance --dry-run', 'rebalance', 'prune']) {
+      const { stderr } = await dure(servers, `stores ${line}`)
+      expect(stderr).toContain(DIVERGED)
+      expect(stderr).not.toContain('prune removes it')
+    }
+    expect(await ask(servers.a, 'table dure_0_app.orders')).toEqual([{ id: 2 }])
+    const { stdout } = await dure(servers, 'stores reopen 0 b --json')
+    expect(JSON.parse(stdout)).toEqual({ store: 0, server: 'b', reopened: false, promoted: true })
+  })
+
+  test('keeps a successor that was restored without its comments', async () => {
+    const { servers, stores, query } = await openOne()
+    await stores.move(0, 'b', KEEP)
+    await query('insert into orders values (1)')
+    await stores.close()
+    const b = await restoredFrom(servers.b, '--no-comments')
+    await reopenAlone(servers, 'a')
+    expect((await dure({ a: servers.a, b }, 'stores prune')).stderr).toContain(DIVERGED)
+    expect(await ask(b, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
+  })
+
+  test('is not assumed after a restore: the copy of an unfinished move of 0.7.0 goes only if the source has its seal', async () => {
+    const { servers, stores, query } = await openOne()
+    const earlier = await restoredFrom(servers.a)
+    await query('insert into orders values (1)')
+    let dumps: string[] = []
+    await stores.move(0, 'b', {
+      onProgress: ({ step }) => {
+        if (step === 'verifying')
+          dumps = [servers.a, servers.b, servers.b].map((url) => runPostgresProgram('pg_dump', [url]))
+      },
+    })
+    const { sealed, spare, b } = await createServers(server.url, 'sealed', 'spare', 'b')
+    for (const [i, url] of [sealed, spare, b].entries()) runPostgresProgram('psql', [url], dumps[i]!)
+    await forgetSeals(sealed, spare, b)
+    await dure({ a: sealed, b: spare }, 'stores rebalance')
+    expect(await ask(spare, `select from pg_class where relname = 'orders'`)).toEqual([])
+
+    // With its id and a row of its own in `origin`, the source looks like a standby that was behind.
+    await ask(earlier, 'select dure_0.record_origin((select id from dure_0.origin))')
+    for (const line of ['rebalance', 'prune', 'move 0 b'])
+      expect((await dure({ a: earlier, b }, `stores ${line}`)).stderr).toContain('run on b')
+    expect(await ask(b, 'table dure_0_kept.orders')).toEqual([{ id: 1 }])
+  })
+
+  test.for(['0.8.0', '0.7.0'])(
+    'is not assumed if the target of a move of %s was restored without comments',
+    async (release) => {
+      const { servers, stores } = await openOne()
+      await stores.move(0, 'b', KEEP)
+      await stores.close()
+      if (release === '0.7.0') await forgetSeals(servers.a)
+      const restored = { ...servers, b: await restoredFrom(servers.b, '--no-comments') }
+      const clean = { code: 0, stderr: expect.stringContaining('Run dure stores prune') }
+      expect(await dure(restored, 'stores status')).toMatchObject(clean)
+      await dure(restored, 'stores move 0 c')
+      expect(await dure(restored, 'stores status')).toMatchObject(clean)
+
+      await forgetSeals(servers.c)
+      const status = await dure(restored, 'stores status')
+      expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining('nothing proves') })
+      expect((await dure(restored, 'stores prune')).stderr).toContain('nothing proves')
+      // Versions show a divergence even without a history.
+      await ask(servers.c, 'insert into dure_0.timeline values (0, -1, 1e15)')
+      expect((await dure(restored, 'stores status')).code).toBe(exitCodes.no)
+    },
+  )
+
+  test('is not needed if a process has sealed a copy, and then finds its successor lost', async () => {
+    const { servers, stores, query, warnings } = await openOne()
+    const dumps = { a: await restoredFrom(servers.a), b: await restoredFrom(servers.b) }
+    await stores.move(0, 'b')
+    await replace(servers.a, dumps.a)
+    await expect.poll(() => stores.status().then(() => warnings.join()), SLOW).toContain('now sealed')
+    // The process does not know this database yet.
+    expect(await dure({ a: servers.a, b: dumps.b }, 'stores status')).toMatchObject({
+      code: exitCodes.unavailable,
+      stderr: expect.stringContaining('is sealed on a'),
+    })
+    await replace(servers.b, dumps.b)
+    await query('insert into orders values (1)')
+    expect(await ask(servers.a, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
+  })
+
+  test('is looked for five seconds after a server was silent, however often the process has asked since', async () => {
+    const { servers, stores } = await openOne()
+    await stores.close()
+    const named = { ...servers, b: `${servers.b}_down` }
+    const directory = await StoreDirectory.open({ servers: named, prefix: 'dure', poolSize: 1, warn() {} })
+    onTestFinished(() => (vi.useRealTimers(), directory.close()))
+    const survey = vi.spyOn(directory, 'survey')
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    for (const ms of [3_000, 2_000]) {
+      await directory.survey()
+      vi.advanceTimersByTime(ms)
+    }
+    expect(survey).toHaveBeenCalledTimes(3)
+    await survey.mock.results[2]!.value
   })
 
   test('serves a process that has used its lost successor', async () => {

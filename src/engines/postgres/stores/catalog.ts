@@ -35,10 +35,12 @@ export interface Copy {
   /** When a kept copy was sealed, unless an earlier release did that. */
   readonly sealedAt: string | null
   readonly isSealed: boolean
+  /** An application has sealed it as outdated, and so may also unseal it. */
+  readonly isFenced: boolean
   /** When a move sealed these rows. It is later than `sealedAt` if a move that was undone has replaced a kept copy. */
   readonly frozenAt: string | null
-  /** The seals that this copy has passed through, oldest first. See `lineage.ts`. */
-  readonly seals: readonly string[]
+  /** See `history.ts`. */
+  readonly history: readonly string[]
 }
 
 export interface Catalog {
@@ -48,6 +50,12 @@ export interface Catalog {
   readonly places: readonly Place[]
   readonly copies: readonly Copy[]
 }
+
+/** In the error of a seal, these words tell an application's seal from an operator's. */
+export const FENCE_WORDS = 'a process has sealed this outdated copy'
+
+/** An SQL condition on the row of `pg_proc` for a store's function `sealed`. */
+export const isFenceSql = (row: string): string => `strpos(${row}.prosrc, '${FENCE_WORDS}') > 0`
 
 const catalogOf = (prefix: string): string => `"${catalogNameOf(prefix)}"`
 
@@ -70,8 +78,9 @@ export async function readCatalog(run: RunSql, prefix: string): Promise<Catalog 
     'places', array(select place from ${catalog}.place order by store),
     'copies', array(
       select json_build_object('store', store, 'isKept', kept.oid is not null, 'sealedAt', obj_description(kept.oid, 'pg_namespace'),
-        'isSealed', coalesce(${refusesWritesSql('seal')}, false), 'frozenAt', obj_description(seal.oid, 'pg_proc'),
-        'seals', coalesce(string_to_array(obj_description(origin.oid, 'pg_class'), ' '), '{}'))
+        'isSealed', coalesce(${refusesWritesSql('seal')}, false), 'isFenced', coalesce(${isFenceSql('seal')}, false),
+        'frozenAt', obj_description(seal.oid, 'pg_proc'),
+        'history', coalesce(string_to_array(obj_description(origin.oid, 'pg_class'), ' '), '{}'))
       from ${catalog}.place join pg_namespace as own on own.nspname = '${prefix}_' || store || '_app'
         left join pg_namespace as kept on kept.nspname = '${prefix}_' || store || '_kept'
         left join pg_namespace as dure on dure.nspname = '${prefix}_' || store

@@ -3,67 +3,112 @@
 import { serverError } from '../copy/copy-session.ts'
 import { isOriginalSql } from '../schema/origin.ts'
 import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
+import type { Copy } from './catalog.ts'
+import { type Step, stepsOf } from './history.ts'
 import { keptSchemaOf } from './kept-copy.ts'
 import type { PlaceOn, StoreStatus, StoresStatus, Survey } from './survey.ts'
 
-/** Every survey reads the list. A copy whose seal has dropped out of it is left to the operator. */
-const SEALS_MAX = 64
 const READ_MS = 5_000
+/** The generation of a copy that an undone move has left without a proof. No move has led from it to the store. */
+export const NEVER_OPEN = -1
 
-/**
- * Belongs in the transaction in which a move seals a store. It adds `TIME/ORIGIN` to the store's list of seals. That is a
- * comment, so every role can read it without a lock, and movers of every release copy it.
- */
-export const recordSealSql = (schema: string): string => `do $record$ declare
-    sealed_at constant text := to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"');
-    seals constant text[] := string_to_array(obj_description('"${schema}".origin'::regclass, 'pg_class'), ' ')
-      || concat(sealed_at, '/', (select id from "${schema}".origin));
-  begin
-    execute format('comment on function "${schema}".sealed is %L', sealed_at);
-    execute format('comment on table "${schema}".origin is %L', array_to_string(seals[cardinality(seals) - ${SEALS_MAX - 1}:], ' '));
-  end $record$`
+/** `contained` needs a proof, and `diverged` needs evidence. Only a contained copy may be removed. */
+export type Lineage = 'contained' | 'diverged' | 'unproven'
 
-interface Origin {
-  /** A move keeps it. A reopen changes it, and so does the first client after a restore. */
-  readonly id: string
+interface Side extends PlaceOn {
+  readonly copy: Copy
+  readonly steps: readonly Step[]
+  /** The id in `origin`. A move keeps it, and the first client after a restore changes it. */
+  readonly origin: string
   /** The copy was restored from a dump, and no client has opened it since. */
   readonly isUntouched: boolean
+  readonly version: number
+  /** The versions strictly between these pairs were skipped in a restore or a failover. */
+  readonly gaps: readonly (readonly [number, number])[]
 }
 
-export async function readOrigin(survey: Survey, { store, server }: PlaceOn): Promise<Origin> {
-  const schema = `"${schemasOf(survey.prefix, store).schema}"`
-  const text = `select (select id::text from ${schema}.origin) as id, ${isOriginalSql(schema)} as is_original`
-  const run = survey.answers.get(server)!.host.runner(READ_MS)
+async function readSide(survey: Survey, place: PlaceOn, copy: Copy): Promise<Side> {
+  const schema = `"${schemasOf(survey.prefix, place.store).schema}"`
+  const text = `select json_build_object('origin', (select id from ${schema}.origin), 'isUntouched', ${isOriginalSql(schema)} is false,
+    'version', (select coalesce(max(commits), 0) from ${schema}.state),
+    'gaps', array(select json_build_array(after, until) from ${schema}.timeline))::text as side`
+  const run = survey.answers.get(place.server)!.host.runner(READ_MS)
   const [row] = await run(text).catch((cause: unknown) => {
-    throw serverError(`the server ${server}`, cause)
+    throw serverError(`the server ${place.server}`, cause)
   })
-  return { id: row!.id as string, isUntouched: row!.is_original === false }
+  return { ...place, copy, steps: stepsOf(copy), ...JSON.parse(row!.side as string) }
 }
 
-/** Whether the copy at `place` is proven to have no commit that the one at `open` lacks. */
-export async function isContained(survey: Survey, place: PlaceOn, open: PlaceOn): Promise<boolean> {
-  const copy = survey.copyOn(place.server, place.store)
-  if (copy === undefined) return true
-  const inherited = survey.copyOn(open.server, open.store)?.seals ?? []
-  if (place.state === 'open') {
-    // It may have taken writes at any time, unless it is still what its dump was.
-    const { id, isUntouched } = await readOrigin(survey, place)
-    if (!isUntouched) return false
-    const hasLaterSeal = inherited.some((seal) => seal.endsWith(`/${id}`) && !copy.seals.includes(seal))
-    return hasLaterSeal || id === (await readOrigin(survey, open)).id
-  }
-  const seal = copy.seals.find((each) => each.startsWith(`${copy.frozenAt}/`))
-  if (seal !== undefined) return inherited.includes(seal)
-  // A mover before 0.8.0 has sealed it, and recorded nothing.
-  if (place.peer === open.server && place.generation === open.generation) return true
-  return (await readOrigin(survey, place)).id === (await readOrigin(survey, open)).id
+/** How the copy at `place` relates to the store, which is open at `open`. */
+export async function lineageOf(survey: Survey, place: PlaceOn, open: PlaceOn): Promise<Lineage> {
+  const [copy, openCopy] = [place, open].map(({ server, store }) => survey.copyOn(server, store))
+  if (copy === undefined) return 'contained'
+  if (openCopy === undefined) return 'diverged'
+  const isItsSeal = ({ at, reopenedAs }: Step): boolean => at === copy.frozenAt && reopenedAs === undefined
+  if (place.state !== 'open' && stepsOf(openCopy).some(isItsSeal)) return 'contained'
+
+  const [other, store] = await Promise.all([readSide(survey, place, copy), readSide(survey, open, openCopy)])
+  if (lacksVersion(store, other.version)) return 'diverged'
+  if (other.state === 'open') return isEarlierDump(other, store) ? 'contained' : 'diverged'
+  if (hasLedTo(other, store)) return 'contained'
+  if (wasPassedOver(other, store)) return 'diverged'
+  // A recorded seal that the store does not know rules out the weaker proof.
+  if (other.steps.some(isItsSeal))
+    return other.steps.some((step) => hasStep(store, step)) ? 'diverged' : 'unproven'
+  const wasOpen = other.state === 'left' ? other.generation !== NEVER_OPEN : isAsItLeft(other)
+  return wasOpen && hasSameOrigin(other, store) ? 'contained' : 'unproven'
+}
+
+const hasStep = ({ steps }: Side, { text }: Step): boolean => steps.some((step) => step.text === text)
+
+const lacksVersion = (store: Side, version: number): boolean =>
+  version > store.version || store.gaps.some(([after, until]) => after < version && version < until)
+
+/** The id of a store that has just been restored is still that of its dump, and says nothing about later commits. */
+const hasSameOrigin = (other: Side, store: Side): boolean =>
+  other.origin === store.origin && !store.isUntouched
+
+/** False for the rows that an undone move has brought. */
+const isAsItLeft = ({ copy, state }: Side): boolean =>
+  copy.isKept ? copy.frozenAt === copy.sealedAt : state === 'left'
+
+/** Whether the store has been at the place that the move of this copy has opened. Places are rows, which every dump has. */
+function hasLedTo(other: Side, store: Side): boolean {
+  const { state, peer, generation } = other
+  if (state !== 'left' || !isAsItLeft(other)) return false
+  // A reopen can issue the same generation as a move that it has not seen.
+  if (store.steps.some(({ reopenedAs }) => reopenedAs === generation)) return false
+  return [...store.steps, store].some((each) => each.server === peer && each.generation === generation)
+}
+
+/** Whether a reopen has lifted the store over this copy's generation. */
+const wasPassedOver = (other: Side, store: Side): boolean =>
+  store.steps.some(
+    (step) =>
+      step.reopenedAs !== undefined &&
+      step.generation <= other.generation &&
+      other.generation <= step.reopenedAs &&
+      !hasStep(other, step),
+  )
+
+/** An outdated copy may have taken writes at any time, unless it is still what its dump was. */
+function isEarlierDump(other: Side, store: Side): boolean {
+  if (!other.isUntouched || wasPassedOver(other, store)) return false
+  const isLaterSeal = (step: Step): boolean =>
+    step.reopenedAs === undefined &&
+    step.origin === other.origin &&
+    step.generation >= other.generation &&
+    !hasStep(other, step)
+  return store.steps.some(isLaterSeal) || hasSameOrigin(other, store)
 }
 
 /** What to do about a copy that is not contained in the open one. */
-export function adviceOnDiverged(survey: Survey, { store, server, state }: PlaceOn): string {
+export function adviceOn(survey: Survey, { store, server, state }: PlaceOn, lineage: Lineage): string {
   const { schema, applicationSchema } = schemasOf(survey.prefix, store)
   const kept = survey.copyOn(server, store)?.isKept ? [keptSchemaOf(schema)] : []
   const removal = `drop schema ${[schema, applicationSchema, ...kept].join(', ')} cascade; delete from ${catalogNameOf(survey.prefix)}.place where store = ${store}`
+  if (lineage === 'unproven')
+    return `nothing proves that the open store has all rows of this copy. Compare them, and run on ${server}: ${removal}`
   const cause = state === 'open' ? 'it is outdated, but' : 'the store was reopened or restored, so this copy'
   return `${cause} may have rows that the open store lacks. Save those, and run on ${server}: ${removal}`
 }
@@ -72,32 +117,34 @@ export function adviceOnDiverged(survey: Survey, { store, server, state }: Place
 export async function obstaclesOfOldCopy(survey: Survey, store: number, target: string): Promise<string[]> {
   const [open, ...others] = survey.placesOf(store)
   const place = others.find(({ server }) => server === target)
-  if (place === undefined || (await isContained(survey, place, open!))) return []
-  return [`the move would replace the copy on ${target}: ${adviceOnDiverged(survey, place)}`]
+  if (place === undefined) return []
+  const lineage = await lineageOf(survey, place, open!)
+  if (lineage === 'contained') return []
+  return [`the move would replace the copy on ${target}: ${adviceOn(survey, place, lineage)}`]
 }
 
 /** The status of all stores, which also reports the copies that `prune` would refuse to remove. */
 export async function readStatus(survey: Survey, count: number): Promise<StoresStatus> {
   const { servers, stores } = survey.status(count)
-  return { servers, stores: await Promise.all(stores.map((store) => withDivergedCopies(survey, store))) }
+  return { servers, stores: await Promise.all(stores.map(({ number }) => readStoreStatus(survey, number))) }
 }
 
-async function withDivergedCopies(survey: Survey, status: StoreStatus): Promise<StoreStatus> {
-  const { number, state } = status
+export async function readStoreStatus(survey: Survey, number: number): Promise<StoreStatus> {
+  let status = survey.statusOf(number)
   const [open, ...others] = survey.placesOf(number)
-  if (state !== 'open' || open!.peer !== null) return status
+  if (status.state !== 'open' || open!.peer !== null) return status
   for (const place of others) {
     // The status must not fail for a role that may not read `origin`. `prune` checks again, and reports such an error.
-    if (await isContained(survey, place, open!).catch(() => true)) continue
+    const lineage = await lineageOf(survey, place, open!).catch(() => 'contained' as const)
+    if (lineage === 'contained') continue
     const { server } = place
     const warning = survey.copyOn(server, number)!.isSealed
       ? ''
       : ', which accepts writes until a rebalance seals it'
     const kind = place.state === 'open' ? 'an outdated' : 'a sealed'
-    return {
-      ...status,
-      problem: `store ${number} has ${kind} copy on ${server}${warning}: ${adviceOnDiverged(survey, place)}`,
-    }
+    const text = `store ${number} has ${kind} copy on ${server}${warning}: ${adviceOn(survey, place, lineage)}`
+    if (lineage === 'diverged') return { ...status, problem: text }
+    status = { notice: text, ...status }
   }
   return status
 }

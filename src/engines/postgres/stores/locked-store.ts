@@ -4,9 +4,8 @@ import type { RunSql } from '../schema/migration.ts'
 import { type StoreSchemas, schemasOf } from '../schema/store-schemas.ts'
 import { type Sealing, seal, unsealSql } from '../seal.ts'
 import { type Catalog, putPlaceSql, readCatalog } from './catalog.ts'
+import { adoptSealSql, recordSealSql } from './history.ts'
 import { dropKeptSchemaSql, emptySql, isHiddenSql } from './kept-copy.ts'
-import { recordSealSql } from './lineage.ts'
-import { outdatedMessageOf } from './outdated-copies.ts'
 import { Standbys } from './standbys.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import { type LockOptions, StoreSession } from './store-session.ts'
@@ -110,7 +109,12 @@ export class LockedStore implements AsyncDisposable {
   seal(place: PlaceOn, signal: AbortSignal | undefined): Promise<void> {
     const { schema } = this.schemas
     // A mover of 0.6.0 that has brought the store back here has left the remains of a kept copy.
-    return this.#seal(place, this.#sealing, `${dropKeptSchemaSql(schema)}; ${recordSealSql(schema)}`, signal)
+    return this.#seal(
+      place,
+      this.#sealing,
+      `${dropKeptSchemaSql(schema)}; ${recordSealSql(schema, place)}`,
+      signal,
+    )
   }
 
   /** Unseals a copy. */
@@ -132,12 +136,16 @@ export class LockedStore implements AsyncDisposable {
     const [newest, ...older] = survey.placesOf(number)
     if (newest === undefined) return undefined
     const isNoLongerOutdated = newest.peer !== null && survey.hostOf(number) !== undefined
-    if (newest.state === 'sealed' || isNoLongerOutdated) await this.open(newest)
+    // The seal proves later that the copy on the target has nothing of its own.
+    if (newest.state === 'sealed')
+      await this.open(newest, { firstSql: adoptSealSql(this.schemas.schema, newest) })
+    else if (isNoLongerOutdated) await this.open(newest)
     const arriving = older.find(({ state, move }) => state === 'arriving' && move === newest.move)
     if (newest.state === 'left' && arriving !== undefined) await this.#finishMove(arriving, newest.generation)
     const [current] = survey.placesOf(number)
     // The data of an outdated copy stays, for an operator.
-    const sealing = { ...this.schemas, message: outdatedMessageOf(number) }
+    const message = `store ${number} has moved, and this copy is outdated: dure stores status shows where it is`
+    const sealing = { ...this.schemas, message }
     for (const place of survey.outdatedPlacesOf(number)) {
       if (place.peer !== null && survey.copyOn(place.server, number)?.isSealed) continue
       await this.#seal({ ...place, peer: current!.server }, sealing, dropKeptSchemaSql(this.schemas.schema))

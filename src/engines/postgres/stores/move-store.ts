@@ -10,7 +10,7 @@ import { obstaclesError } from './checks/obstacles.ts'
 import { compareChecksums, readChecksums } from './checksums.ts'
 import { type CopyOptions, prepareCopy, rehearseCopy } from './copy-schemas.ts'
 import { keptSchemaOf, markKeptSql } from './kept-copy.ts'
-import { obstaclesOfOldCopy } from './lineage.ts'
+import { obstaclesOfOldCopy, readStoreStatus } from './lineage.ts'
 import { LockedStore } from './locked-store.ts'
 import { cleanUp, keptBecause, pruneCopy, type ReopenResult, reopenCopy } from './old-copies.ts'
 import { watchForSilence } from './silence.ts'
@@ -246,9 +246,11 @@ export class Mover {
 
   async #settle(store: LockedStore, { keepSource }: MoveOptions): Promise<PlaceOn> {
     const open = await store.settle()
-    const { problem } = store.survey.statusOf(store.number)
-    if (open === undefined || problem !== undefined)
+    // A kept copy with rows of its own stops no move, but the advice on an outdated one depends on its lineage.
+    if (open === undefined || store.survey.statusOf(store.number).problem !== undefined) {
+      const { problem } = await readStoreStatus(store.survey, store.number)
       throw new DureError('unavailable', problem!, { retryable: true })
+    }
     const hasMoved = store.survey
       .placesOf(store.number)
       .some(({ state, move }) => state === 'left' && move !== null)

@@ -1,12 +1,12 @@
 // Decides what happens to the copies of a store other than the open one: they are kept, emptied or reopened.
 
-import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { isPrivilegeError } from '../schema/migration.ts'
 import type { Warn } from '../warnings.ts'
+import { recordReopenSql } from './history.ts'
 import { dropKeptSchemaSql, hideSql, markKeptSql, unhideSql } from './kept-copy.ts'
-import { adviceOnDiverged, isContained, readOrigin } from './lineage.ts'
+import { adviceOn, lineageOf, NEVER_OPEN } from './lineage.ts'
 import type { LockedStore } from './locked-store.ts'
 import type { PlaceOn } from './survey.ts'
 
@@ -24,19 +24,20 @@ export async function cleanUp(
     let mustKeep = keepSource || copy?.isKept === true
     try {
       // The store may have been reopened from an older copy while this move was unfinished.
-      const isDiverged = !(await isContained(store.survey, place, open))
-      mustKeep ||= isDiverged
-      if (copy === undefined || (place.state === 'arriving' && !copy.isKept && !isDiverged)) {
+      const lineage = await lineageOf(store.survey, place, open)
+      const isContained = lineage === 'contained'
+      mustKeep ||= !isContained
+      if (copy === undefined || (place.state === 'arriving' && !copy.isKept && isContained)) {
         await store.empty(left)
         continue
       }
       // Hidden first, so that it serves no stale read during the wait for the standbys.
       await store.putWhenUnused(
-        left,
+        place.state === 'arriving' && !isContained ? { ...left, generation: NEVER_OPEN } : left,
         `${copy.isKept ? '' : markKeptSql(store.schemas)}; ${hideSql(store.schemas)}`,
       )
-      if (isDiverged)
-        warn({ event: 'store-copy-kept' }, keptBecause(left, adviceOnDiverged(store.survey, left)))
+      if (!isContained)
+        warn({ event: 'store-copy-kept' }, keptBecause(left, adviceOn(store.survey, left, lineage)))
     } catch (error) {
       // Hiding needs CREATE on the database, and emptying does not.
       const isDenied = isPrivilegeError((error as Error).cause)
@@ -73,8 +74,8 @@ export const keptBecause = ({ store, server }: Pick<PlaceOn, 'store' | 'server'>
 export async function pruneCopy(store: LockedStore, place: PlaceOn, open: PlaceOn): Promise<void> {
   const { schema } = store.schemas
   if (place.server === open.server) return store.put(open, dropKeptSchemaSql(schema))
-  if (!(await isContained(store.survey, place, open)))
-    throw new DureError('unavailable', adviceOnDiverged(store.survey, place))
+  const lineage = await lineageOf(store.survey, place, open)
+  if (lineage !== 'contained') throw new DureError('unavailable', adviceOn(store.survey, place, lineage))
   // Pruning is the operator's decision, and must be possible with a role that cannot see the standbys.
   const risk = await store.standbysOf(open.server).catchUp()
   if (risk?.isObserved) throw new DureError('unavailable', risk.reason)
@@ -86,8 +87,8 @@ export interface Reopened {
   readonly sealedAt: string | null
 }
 
-/** A store that needs no reopening is `settled` if the command has ended an interrupted move or sealed an outdated copy. */
-export type ReopenResult = Reopened | 'settled' | 'unchanged'
+/** A copy that was already open is `promoted`: it now outranks those on servers that the command has not named. */
+export type ReopenResult = Reopened | 'promoted'
 
 /** Makes the copy on `server` the store, because its successor is lost. */
 export async function reopenCopy(store: LockedStore, server: string): Promise<ReopenResult> {
@@ -100,19 +101,18 @@ export async function reopenCopy(store: LockedStore, server: string): Promise<Re
       'If that server is lost, make sure that it stays down, and leave it out of the servers of this command'
     throw refusal('unavailable', `${survey.problemOf(silent)}, and may have the store open. ${advice}`)
   }
-  const catalogs = () => survey.servers.map((each) => store.catalogOf(each))
-  const [before, [found]] = [catalogs(), survey.placesOf(number)]
   const open = await store.settle()
   if (open !== undefined && open.server !== server)
     throw refusal('invalid', `it is open on ${open.server}: use dure stores move`)
+  const generation = await store.nextGeneration(server)
   if (open !== undefined) {
-    // Only a copy that is marked as outdated, or has just been restored, can have a successor that it must outrank.
-    const isMarked = found!.state === 'open' && found!.peer !== null
-    if (!isMarked && !(await readOrigin(survey, open)).isUntouched)
-      return isDeepStrictEqual(catalogs(), before) ? 'unchanged' : 'settled'
+    // No catalog lists the servers, so one that is not named may have a later generation, which processes may remember.
+    const firstSql = `${recordReopenSql(schemas.schema, open, generation)}; select "${schemas.schema}".check_origin()`
+    await store.put({ ...open, generation }, firstSql)
+    return 'promoted'
   }
 
-  const [copy, newest] = [survey.copyOn(server, number), open?.server ?? survey.newestCopyOf(number)]
+  const [copy, newest] = [survey.copyOn(server, number), survey.newestCopyOf(number)]
   if (copy === undefined)
     throw refusal(
       'invalid',
@@ -120,11 +120,13 @@ export async function reopenCopy(store: LockedStore, server: string): Promise<Re
     )
   if (newest !== server) throw refusal('invalid', `${newest} has a newer copy: name that server`)
   const place = survey.placesOf(number).find((each) => each.server === server)!
-  const generation = await store.nextGeneration(server)
   // The lost successor has issued versions and fencing tokens, so this is a restore.
   await store.open(
     { ...place, generation },
-    { firstSql: unhideSql(schemas), lastSql: `select "${schemas.schema}".mark_restored()` },
+    {
+      firstSql: `${unhideSql(schemas)}; ${recordReopenSql(schemas.schema, place, generation)}`,
+      lastSql: `select "${schemas.schema}".mark_restored()`,
+    },
   )
   await store.settle()
   return { sealedAt: copy.sealedAt }

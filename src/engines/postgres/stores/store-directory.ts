@@ -97,7 +97,7 @@ export class StoreDirectory {
   #remember(survey: Survey): void {
     const count = layoutsIn(survey)[0]?.count ?? 0
     this.#hasSeenStores ||= count > 0
-    clearTimeout(this.#recheck)
+    if (survey.silentServers.length > 0) this.#recheckLater()
     for (let store = 0; store < count; store++) {
       const [[found], known] = [survey.placesOf(store), this.#newest.get(store)]
       if (found?.state !== 'open') continue
@@ -108,6 +108,7 @@ export class StoreDirectory {
       )
         this.#newest.set(store, found)
       const newest = this.#newest.get(store)!
+      if (newest === found) this.#outdated?.release(survey, found)
       for (const place of survey.placesOf(store))
         if (
           place.state === 'open' &&
@@ -115,14 +116,16 @@ export class StoreDirectory {
         )
           this.#outdated?.fence(survey, place, newest)
     }
-    if (survey.silentServers.length > 0) this.#recheckLater()
   }
 
+  /** Other surveys do not postpone it, because they may not wait for a slow server. */
   #recheckLater(): void {
-    clearTimeout(this.#recheck)
     if (this.#outdated === undefined || this.#isClosed) return
-    // The calls that need a survey report its errors.
-    this.#recheck = setTimeout(() => this.survey().catch(() => undefined), RECHECK_MS).unref()
+    this.#recheck ??= setTimeout(() => {
+      this.#recheck = undefined
+      // The calls that need a survey report its errors.
+      this.survey().catch(() => this.#recheckLater())
+    }, RECHECK_MS).unref()
   }
 
   async #ask(isEnough: (partial: Survey) => boolean): Promise<Survey> {

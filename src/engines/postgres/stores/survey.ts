@@ -22,6 +22,8 @@ export interface StoreStatus {
   readonly server?: string
   /** Why the store is not open, or what else needs an operator. */
   readonly problem?: string
+  /** Names a copy that `prune` keeps for lack of a proof, although nothing suggests that it has rows of its own. */
+  readonly notice?: string
   /** The sealed copies that moves have kept, if there are any. Each has all commits until `sealedAt`, an ISO 8601 time. */
   readonly keptCopies?: readonly { readonly server: string; readonly sealedAt?: string }[]
 }
@@ -139,6 +141,10 @@ export class Survey {
       return { number, state: 'moving', server: from!, problem }
     }
     if (this.hostOf(number) !== undefined) {
+      if (peer !== null && this.copyOn(server, number)?.isSealed) {
+        const problem = `store ${number} is sealed on ${server}, because ${peer} had a newer copy, which is lost. A rebalance opens it`
+        return { ...unavailable(problem), server }
+      }
       const problem = problemOfOpen(newest, older)
       return { number, state: 'open', server, ...(problem !== undefined && { problem }) }
     }
@@ -168,7 +174,7 @@ export class Survey {
 
 function problemOfOpen({ store, server, peer }: PlaceOn, older: readonly PlaceOn[]): string | undefined {
   if (peer !== null)
-    return `store ${store} may be sealed on ${server}, because ${peer} had a newer copy, which is lost. A rebalance opens it`
+    return `store ${store} is marked as outdated on ${server}, because ${peer} had a newer copy, which is lost. A rebalance removes the mark`
   const outdated = older.find(({ state }) => state === 'open')
   if (outdated === undefined) return undefined
   return `store ${store} has an outdated copy on ${outdated.server}, as after a restore. After a rebalance it is sealed, and dure stores prune removes it`

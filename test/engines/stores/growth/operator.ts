@@ -50,7 +50,7 @@ export class Operator {
       reopened.push(number)
     }
     if (reopened.length > 0) stores = await this.status()
-    const problems = stores.map(({ problem }) => problem).join()
+    const problems = stores.flatMap(({ problem, notice }) => [problem, notice]).join()
     // It fails after it has sealed an outdated copy.
     if (/rebalance|is moving/.test(problems)) await this.attempt('stores rebalance --keep-source')
     if (/stores prune|run on/.test(problems)) await this.#removeOutdatedCopies()

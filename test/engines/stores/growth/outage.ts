@@ -4,7 +4,6 @@ import type { Deployment } from './faults.ts'
 import { LIVE, RESTORED, SLOW } from './replicated-server.ts'
 import { type OutageStep, SERVERS } from './sequence.ts'
 
-const PLACES = 'select * from dure_stores.place order by store'
 /** Generations follow the clock, and quick moves can take them a few seconds ahead of it. */
 const FUTURE_PLACES = `select from dure_stores.place where generation >= extract(epoch from now() - '2026-01-01Z')::int`
 
@@ -36,7 +35,7 @@ export async function reopenDuringOutage(
   }
 }
 
-/** The command is repeated, as after a lost response, so at least one run finds nothing to do. */
+/** The command is repeated, as after a lost response, so at least one run finds the store open. */
 async function reopen({ servers, operator }: Deployment, step: OutageStep, survivor: string): Promise<void> {
   const server = servers[survivor]!
   const database = step.isRestored ? RESTORED : LIVE
@@ -44,15 +43,14 @@ async function reopen({ servers, operator }: Deployment, step: OutageStep, survi
     await server.loseAndRestore()
     operator.restoring = survivor
   }
-  for (const isNeeded of [step.distance !== 0, false]) {
-    const before = await server.ask(PLACES, database)
+  const place = `select generation from dure_stores.place where store = ${step.store}`
+  const generation = async () => Number((await server.ask(place, database))[0]!.generation)
+  for (const outcome of [/^(reopened|promoted).*\nmissing/, /^promoted.*\nmissing/]) {
+    const before = await generation()
     const { code, stderr } = await operator.attempt(`stores reopen ${step.store} ${survivor}`, [survivor])
     expect(code, stderr).toBe(0)
-    if (stderr.startsWith('unchanged'))
-      expect(await server.ask(PLACES, database), 'reopen says "unchanged", but has changed a place').toEqual(
-        before,
-      )
-    expect(stderr).toMatch(isNeeded ? /^reopened.*\nmissing/ : /^unchanged/)
+    expect(stderr).toMatch(outcome)
+    expect(await generation(), 'the reopened copy does not outrank the others').toBeGreaterThan(before)
   }
   operator.restoring = undefined
   if (step.isRestored) await server.renameRestored()
