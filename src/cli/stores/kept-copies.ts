@@ -15,7 +15,7 @@ export async function pruneStores(context: CommandContext, options: GlobalOption
     if (fields.event === 'store-copy-kept') context.exitCode = exitCodes.no
     report.warn(fields, message)
   })
-  const pruned = await mover.prune(found.count, context.shell.interrupted)
+  const pruned = await mover.prune(found.count, context.shell.interrupted, report.warn)
   for (const { store, server } of pruned) {
     if (options.json) await writeJson(context, { store, server, pruned: true })
     else report.line('good', 'pruned', `the copy of store ${store} on ${server}`)

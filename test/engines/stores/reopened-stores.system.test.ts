@@ -252,9 +252,12 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
       expect(await dure(restored, 'stores status')).toMatchObject(clean)
 
       await forgetSeals(servers.c)
-      const status = await dure(restored, 'stores status')
-      expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining('nothing proves') })
-      expect((await dure(restored, 'stores prune')).stderr).toContain('nothing proves')
+      for (const line of ['stores status', 'stores prune'])
+        expect(await dure(restored, line)).toMatchObject({
+          code: 0,
+          stderr: expect.stringContaining('nothing proves'),
+        })
+      expect(await ask(servers.a, 'table dure_0_kept.orders')).toEqual([])
       // Versions show a divergence even without a history.
       await ask(servers.c, 'insert into dure_0.timeline values (0, -1, 1e15)')
       expect((await dure(restored, 'stores status')).code).toBe(exitCodes.no)
@@ -262,7 +265,9 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
   )
 
   test('is not needed if a process has sealed a copy, and then finds its successor lost', async () => {
-    const { servers, stores, query, warnings } = await openOne()
+    const servers = await createServers(server.url, 'a', 'b')
+    const { stores, query, migrate, warnings } = await openWatched(servers, { count: 2 })
+    await migrate('create table orders (id int)')
     const dumps = { a: await restoredFrom(servers.a), b: await restoredFrom(servers.b) }
     await stores.move(0, 'b')
     await replace(servers.a, dumps.a)
@@ -282,7 +287,10 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await stores.close()
     const named = { ...servers, b: `${servers.b}_down` }
     const directory = await StoreDirectory.open({ servers: named, prefix: 'dure', poolSize: 1, warn() {} })
-    onTestFinished(() => (vi.useRealTimers(), directory.close()))
+    onTestFinished(() => {
+      vi.useRealTimers()
+      return directory.close()
+    })
     const survey = vi.spyOn(directory, 'survey')
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     for (const ms of [3_000, 2_000]) {

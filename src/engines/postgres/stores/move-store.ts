@@ -129,10 +129,14 @@ export class Mover {
     }
   }
 
-  /** Removes the kept and outdated copies of stores that are open elsewhere. It warns of each copy that stays. */
+  /**
+   * Removes the kept and outdated copies of stores that are open elsewhere. It warns of each copy that stays, and uses
+   * `notify` for one that only lacks a proof.
+   */
   async prune(
     count: number,
     signal?: AbortSignal,
+    notify: Warn = this.#warn,
   ): Promise<{ readonly store: number; readonly server: string }[]> {
     const survey = await this.#directory.survey()
     const warn = (message: string): void => this.#warn({ event: 'store-copy-kept' }, message)
@@ -142,7 +146,10 @@ export class Mover {
       for (const { server } of prunablePlacesOf(survey, store)) {
         if (signal?.aborted) throw aborted(signal)
         try {
-          if (await this.#pruneOne(store, server, survey, signal)) pruned.push({ store, server })
+          const { isPruned, notice } = await this.#pruneOne(store, server, survey, signal)
+          if (isPruned) pruned.push({ store, server })
+          if (notice !== undefined)
+            notify({ event: 'store-copy-kept' }, keptBecause({ store, server }, notice))
         } catch (error) {
           warn(keptBecause({ store, server }, messageOf(error)))
         }
@@ -156,8 +163,12 @@ export class Mover {
     return await reopenCopy(store, server)
   }
 
-  /** Returns false if another process has removed or replaced the copy. */
-  async #pruneOne(number: number, server: string, before: Survey, signal?: AbortSignal): Promise<boolean> {
+  async #pruneOne(
+    number: number,
+    server: string,
+    before: Survey,
+    signal?: AbortSignal,
+  ): Promise<{ readonly isPruned: boolean; readonly notice?: string | undefined }> {
     if (before.hostOf(number) === undefined)
       throw new DureError('unavailable', before.statusOf(number).problem!)
     await using store = await this.#lock(number, signal)
@@ -167,8 +178,10 @@ export class Mover {
     if (open.generation !== before.placesOf(number)[0]!.generation)
       throw new DureError('unavailable', 'the store has moved just now')
     const place = prunablePlacesOf(store.survey, number).find((each) => each.server === server)
-    if (place !== undefined) await pruneCopy(store, place, open)
-    return place !== undefined
+    // Another process has removed or replaced the copy.
+    if (place === undefined) return { isPruned: false }
+    const notice = await pruneCopy(store, place, open)
+    return { isPruned: notice === undefined, notice }
   }
 
   #lock(number: number, signal?: AbortSignal): Promise<LockedStore> {

@@ -70,16 +70,26 @@ async function emptyIfSafe(store: LockedStore, left: PlaceOn, open: PlaceOn): Pr
 export const keptBecause = ({ store, server }: Pick<PlaceOn, 'store' | 'server'>, reason: string): string =>
   `the sealed copy of store ${store} on ${server} is kept: ${reason}`
 
-/** Empties a kept or outdated copy. Errors: `unavailable`, with the reason, if that could lose rows. */
-export async function pruneCopy(store: LockedStore, place: PlaceOn, open: PlaceOn): Promise<void> {
+/**
+ * Empties a kept or outdated copy. Returns the reason if it stays only for lack of a proof.
+ *
+ * Errors: `unavailable`, with the reason, if removing it would probably lose rows.
+ */
+export async function pruneCopy(
+  store: LockedStore,
+  place: PlaceOn,
+  open: PlaceOn,
+): Promise<string | undefined> {
   const { schema } = store.schemas
-  if (place.server === open.server) return store.put(open, dropKeptSchemaSql(schema))
+  if (place.server === open.server) return void (await store.put(open, dropKeptSchemaSql(schema)))
   const lineage = await lineageOf(store.survey, place, open)
-  if (lineage !== 'contained') throw new DureError('unavailable', adviceOn(store.survey, place, lineage))
+  if (lineage === 'unproven') return adviceOn(store.survey, place, lineage)
+  if (lineage === 'diverged') throw new DureError('unavailable', adviceOn(store.survey, place, lineage))
   // Pruning is the operator's decision, and must be possible with a role that cannot see the standbys.
   const risk = await store.standbysOf(open.server).catchUp()
   if (risk?.isObserved) throw new DureError('unavailable', risk.reason)
   await store.empty({ ...place, state: 'left', peer: open.server, move: null })
+  return undefined
 }
 
 /** What a reopened copy lacks: all commits since `sealedAt`, which is null for a copy that a restore has brought back. */

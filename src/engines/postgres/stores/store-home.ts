@@ -129,7 +129,7 @@ export class StoreHome implements Server {
     if (found.generation < this.directory.generationOf(store)) {
       const { server } = found.host
       const outages = survey.silentServers.map((silent) => survey.problemOf(silent)).join('; ')
-      const advice = `restore the server of the newer copy. If that is lost, run dure stores reopen ${store} ${server}, and restart this process if that changes nothing`
+      const advice = `restore the server of the newer copy. If that is lost, run dure stores reopen ${store} ${server}`
       throw new NoServerError(`the copy of store ${store} on ${server} is outdated: ${outages || advice}`)
     }
     if (found.host !== last?.host) last?.host.endShared()
