@@ -2,10 +2,9 @@
 
 import { serverError } from '../copy/copy-session.ts'
 import { isOriginalSql } from '../schema/origin.ts'
-import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
+import { schemasOf } from '../schema/store-schemas.ts'
 import type { Copy } from './catalog.ts'
 import { type Step, stepsOf } from './history.ts'
-import { keptSchemaOf } from './kept-copy.ts'
 import type { PlaceOn, StoreStatus, StoresStatus, Survey } from './survey.ts'
 
 const READ_MS = 5_000
@@ -103,14 +102,13 @@ function isEarlierDump(other: Side, store: Side): boolean {
 }
 
 /** What to do about a copy that is not contained in the open one. */
-export function adviceOn(survey: Survey, { store, server, state }: PlaceOn, lineage: Lineage): string {
-  const { schema, applicationSchema } = schemasOf(survey.prefix, store)
-  const kept = survey.copyOn(server, store)?.isKept ? [keptSchemaOf(schema)] : []
-  const removal = `drop schema ${[schema, applicationSchema, ...kept].join(', ')} cascade; delete from ${catalogNameOf(survey.prefix)}.place where store = ${store}`
-  if (lineage === 'unproven')
-    return `nothing proves that the open store has all rows of this copy. Compare them, and run on ${server}: ${removal}`
-  const cause = state === 'open' ? 'it is outdated, but' : 'the store was reopened or restored, so this copy'
-  return `${cause} may have rows that the open store lacks. Save those, and run on ${server}: ${removal}`
+export function adviceOn(survey: Survey, place: PlaceOn, lineage: Lineage): string {
+  if (place.state === 'open') return survey.adviceOnOutdated(place)
+  const finding =
+    lineage === 'unproven'
+      ? 'nothing proves that the open store has all rows of this copy. Compare them'
+      : 'the store was reopened or restored, so this copy may have rows that the open store lacks. Save those'
+  return `${finding}, and ${survey.removalOf(place)}`
 }
 
 /** A move replaces the copy that its target has, so that must be contained in the open one. */

@@ -1,6 +1,8 @@
 import { messageOf } from '../../../foundation/error-details.ts'
+import { catalogNameOf, schemasOf } from '../schema/store-schemas.ts'
 import type { Catalog, Copy, Place } from './catalog.ts'
 import type { Host } from './host.ts'
+import { keptSchemaOf } from './kept-copy.ts'
 
 /** The result of `stores.status()`. It is plain JSON. */
 export interface StoresStatus {
@@ -109,6 +111,17 @@ export class Survey {
     const isSuperseded = ({ sealedAt }: Copy): boolean =>
       sealedAt !== null && copies.some((other) => other.sealedAt !== null && other.sealedAt > sealedAt)
     return copies.find((copy) => !isSuperseded(copy))?.server
+  }
+
+  adviceOnOutdated(place: PlaceOn): string {
+    return `it is outdated, but may have rows that the open store lacks. Save those, and ${this.removalOf(place)}`
+  }
+
+  /** Tells an operator how to drop a copy. */
+  removalOf({ store, server }: PlaceOn): string {
+    const { schema, applicationSchema } = schemasOf(this.prefix, store)
+    const kept = this.copyOn(server, store)?.isKept ? [keptSchemaOf(schema)] : []
+    return `run on ${server}: drop schema ${[schema, applicationSchema, ...kept].join(', ')} cascade; delete from ${catalogNameOf(this.prefix)}.place where store = ${store}`
   }
 
   problemOf(server: string): string {
