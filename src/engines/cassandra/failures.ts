@@ -2,6 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
 import type { Driver } from './connect.ts'
 import type { Settings } from './options.ts'
+import type { Bucket } from './session.ts'
 
 /**
  * Records an attempt's error as the call's latest problem, or throws if the error is permanent, such as a wrong
@@ -45,5 +46,5 @@ export function mayLackTable(driver: Driver, error: unknown): boolean {
 
 export const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code
 
-export const tooManyTombstones = ({ table }: Settings, bucket: number): string =>
+export const tooManyTombstones = ({ table }: Settings, bucket: Bucket): string =>
   `Cassandra serves single keys of bucket ${bucket} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": list a narrower range, clear the keyspace, or lower the table's gc_grace_seconds so that compaction removes the tombstones`

@@ -4,7 +4,7 @@ const TURN_MS_MAX = 1_000
 type Settled<Response> = { readonly value: Response } | { readonly error: unknown }
 
 export interface PaxosRequest<Response> {
-  readonly bucket: number
+  readonly bucket: number | string
   /** Set for a read. Waiting requests with the same value are sent once, and share the response. */
   readonly identity?: string | undefined
   readonly send: () => Promise<Response>
@@ -22,7 +22,7 @@ interface Waiter<Response> extends PaxosRequest<Response> {
  */
 export class PaxosQueue<Response> {
   /** The waiters of each bucket that has a statement in flight. */
-  readonly #waiting = new Map<number, Set<Waiter<Response>>>()
+  readonly #waiting = new Map<number | string, Set<Waiter<Response>>>()
 
   /** Returns a function that withdraws the request: unless it was already sent, it never will be. */
   add(request: PaxosRequest<Response>, settle: Waiter<Response>['settle']): () => void {
@@ -34,7 +34,7 @@ export class PaxosQueue<Response> {
     return () => waiters.delete(waiter)
   }
 
-  async #drain(bucket: number, waiters: Set<Waiter<Response>>): Promise<void> {
+  async #drain(bucket: number | string, waiters: Set<Waiter<Response>>): Promise<void> {
     // The iterator of a Set also visits the waiters that are added meanwhile.
     for (const next of waiters) {
       const { identity } = next

@@ -9,10 +9,13 @@ import type { ConsistencyLevel, Settings } from './options.ts'
 import { PaxosQueue } from './paxos-queue.ts'
 import { hasTable } from './schema.ts'
 
+/** The key of a Cassandra partition: a number, or the key prefix of an entity in a table with `partitionAt`. */
+export type Bucket = number | Buffer
+
 export interface Statement {
   readonly text: string
   readonly values: unknown[]
-  readonly bucket: number
+  readonly bucket: Bucket
   readonly level: ConsistencyLevel
   /**
    * Whether the statement is a plain write or a lightweight transaction; omitted for a read. Every write is idempotent,
@@ -21,6 +24,8 @@ export interface Statement {
   readonly writes?: 'plainly' | 'conditionally'
   /** For a scan: a read of a single key of the same bucket, which passes too few tombstones to be aborted. */
   readonly probe?: Statement
+  /** For a statement without a LIMIT: the number of rows to fetch, and the `pageState` of the previous result. */
+  readonly page?: { readonly fetchSize: number; readonly pageState?: string }
 }
 
 /** The result of one attempt; undefined if the call timed out first. */
@@ -42,8 +47,12 @@ export class Session {
     this.#driver = driver
   }
 
-  /** Retries a statement until it gets a response or the call times out. */
   async execute(call: Call, statement: Statement): Promise<readonly types.Row[]> {
+    return (await this.resultOf(call, statement)).rows ?? []
+  }
+
+  /** Retries a statement until it gets a response or the call times out. */
+  async resultOf(call: Call, statement: Statement): Promise<types.ResultSet> {
     let tookMs = 0
     let isBucketReadable = false
     for (let attempt = 0; ; attempt++) {
@@ -55,7 +64,7 @@ export class Session {
       const ended = await this.#send(connection, call, statement)
       tookMs = leftMs - call.remainingMs
       if (ended === undefined) continue
-      if ('value' in ended) return ended.value.rows ?? []
+      if ('value' in ended) return ended.value
       const { error } = ended
       if (this.#provesNoWrite(error, statement)) call.isOutcomeUnknown = wasUnknown
       await this.#refuseUnfitCluster(connection.client, call, error)
@@ -99,8 +108,9 @@ export class Session {
       prepare: true,
       consistency: consistencies[driverLevel(this.settings, level)],
       serialConsistency: consistencies[driverLevel(this.settings, 'serial')],
-      // Every statement has its own LIMIT, so the driver's paging is disabled.
+      // Most statements have their own LIMIT, so the driver's paging is disabled.
       fetchSize: 0,
+      ...statement.page,
     }
     const send = async () => {
       if (writes !== undefined) call.isOutcomeUnknown = true
@@ -109,7 +119,10 @@ export class Session {
     if (level !== 'serial' && writes !== 'conditionally') return call.waitForShared(send())
     const identity = writes ? undefined : JSON.stringify([text, values])
     return call.wait<Attempt>(call.remainingMs, (settle) =>
-      this.#paxos.add({ bucket, identity, send }, settle),
+      this.#paxos.add(
+        { bucket: typeof bucket === 'number' ? bucket : bucket.toString('latin1'), identity, send },
+        settle,
+      ),
     )
   }
 
