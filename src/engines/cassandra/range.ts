@@ -5,6 +5,7 @@ import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
+import { readPages } from './pages.ts'
 import { versionOf, WHERE_KEY } from './rows.ts'
 import type { Statement } from './session.ts'
 
@@ -23,13 +24,9 @@ interface Head {
   readonly rest: AsyncIterator<StoredRow> | undefined
 }
 
-const PAGE_SIZE = 1_000
 export const BUCKET_CONCURRENCY = 32
-/**
- * A range read fetches each bucket (Cassandra partition) in pages, and doubles the page size until a page has this many
- * bytes. It holds one page of every bucket in memory.
- */
-const PAGE_BYTES = 32 << 10
+/** The merge may need only the first row of a bucket. */
+const FIRST_PAGE_ROWS = 2
 const NO_VALUE = new Uint8Array(0)
 
 /**
@@ -93,7 +90,7 @@ async function* rowsOf(
   { from, to }: KeyRange,
   wanted: 'keys' | 'values',
 ): AsyncGenerator<StoredRow> {
-  const { limit = Number.POSITIVE_INFINITY, pageSize = PAGE_SIZE, reverse = false } = options
+  const { limit = Number.POSITIVE_INFINITY, pageSize, reverse = false } = options
   // The row of a deleted key may remain. Its value is null, and so is the write time of that value.
   const columns = `key, ${wanted === 'values' ? 'value' : 'writetime(value) as value'}, version, ttl(value) as seconds`
   const probe = {
@@ -102,29 +99,22 @@ async function* rowsOf(
     bucket,
     level,
   }
-  let size = Math.min(2, limit, pageSize)
-  while (to === undefined || compareBytes(from, to) < 0) {
-    const [before, end] = to === undefined ? ['', []] : ['and key < ?', [Buffer.from(to)]]
+  const fetch = async (count: number, last: types.Row | undefined) => {
+    const start = last === undefined || reverse ? from : after(last.key)
+    const stop = last !== undefined && reverse ? last.key : to
+    if (stop !== undefined && compareBytes(start, stop) >= 0) return []
+    const [before, end] = stop === undefined ? ['', []] : ['and key < ?', [Buffer.from(stop)]]
     const text = `select ${columns} from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`
-    const rows = await execute({
-      text,
-      values: [bucket, Buffer.from(from), ...end, size],
-      bucket,
-      level,
-      probe,
-    })
-    let sizeBytes = 0
+    return execute({ text, values: [bucket, Buffer.from(start), ...end, count], bucket, level, probe })
+  }
+  const hasValues = wanted === 'values'
+  const firstRows = Math.min(FIRST_PAGE_ROWS, limit)
+  for await (const rows of readPages({ fetch, hasValues, firstRows, rowsMax: pageSize })) {
     for (const row of rows) {
-      sizeBytes += row.key.length
       if (row.value === null) continue
-      const value = wanted === 'values' ? new Uint8Array(row.value) : NO_VALUE
-      sizeBytes += value.length
+      const value = hasValues ? new Uint8Array(row.value) : NO_VALUE
       const expiry = options.withExpiry && row.seconds !== null && remainingTtl(row.seconds * 1_000)
       yield { key: new Uint8Array(row.key), value, version: versionFromNumber(versionOf(row)), ...expiry }
     }
-    if (rows.length < size) return
-    if (reverse) to = rows.at(-1)!.key
-    else from = after(rows.at(-1)!.key)
-    if (sizeBytes < PAGE_BYTES) size = Math.min(2 * size, pageSize)
   }
 }
