@@ -121,7 +121,9 @@ export async function pendingRemovals(
 }
 
 async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptions): Promise<boolean> {
-  for await (const _ of store.range(prefixRange(prefix), { ...call, limit: 1, valueBytesMax: 0 })) return true
+  const [range, options] = [prefixRange(prefix), { ...call, valueBytesMax: 0 }]
+  for await (const _ of store.scan?.(range, options) ?? store.range(range, { ...options, limit: 1 }))
+    return true
   return false
 }
 
@@ -160,6 +162,14 @@ async function* batchesOf(
   batchKeys = BATCH_KEYS,
 ): AsyncIterable<Uint8Array[]> {
   const { to } = prefixRange(prefix)
+  if (store.scan !== undefined) {
+    // A scan holds no snapshot, and has no order in which a second one could continue.
+    const keys: Uint8Array[] = []
+    for await (const { key } of store.scan({ from: prefix, to }, { ...call, valueBytesMax: 0 }))
+      if (keys.push(key) === batchKeys) yield keys.splice(0)
+    if (keys.length > 0) yield keys
+    return
+  }
   for (let from = prefix; ; ) {
     const keys: Uint8Array[] = []
     for await (const { key } of store.range({ from, to }, { ...call, limit: PAGE_KEYS, valueBytesMax: 0 }))

@@ -1,3 +1,5 @@
+import { text } from '../../foundation/bytes.ts'
+import { isResourceName } from '../../foundation/resource-name.ts'
 import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -33,6 +35,18 @@ export async function* keyspacesWithKeys(
   options: ReadOptions,
   skipped: Iterable<string> = [],
 ): AsyncGenerator<string> {
+  if (store.scan !== undefined) {
+    const names = new Set<string>()
+    for await (const { key } of store.scan(prefixRange(new Uint8Array(0)), {
+      ...options,
+      valueBytesMax: 0,
+    })) {
+      const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))
+      if (isResourceName(name)) names.add(name)
+    }
+    for (const name of skipped) names.delete(name)
+    return yield* [...names].sort()
+  }
   const bounds = [undefined, ...[...skipped].sort()]
   for (const [i, after] of bounds.entries()) {
     // Skip the internal rows of queues, locks and other blocks: unlike keyspace names, their keys do not start with a

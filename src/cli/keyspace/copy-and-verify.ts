@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { keyspaceExists } from '../../blocks/keyspace/admin.ts'
 import { settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
-import { compareBytes, text } from '../../foundation/bytes.ts'
+import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount } from '../../foundation/text/counted.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
@@ -17,7 +17,6 @@ import { describeSettings } from './describe-settings.ts'
 import {
   convert,
   type Entry,
-  entriesOf,
   missingParts,
   type Side,
   shapeOf,
@@ -25,6 +24,7 @@ import {
   writeEntry,
 } from './keyspace-entries.ts'
 import { type Expiries, readExpiries } from './keyspace-expiries.ts'
+import { convertedOrKept, pairs } from './pair-entries.ts'
 
 const CONCURRENT_WRITES = 64
 /** On an engine that commits one key at a time. They may run one after another, and each has the call's timeout. */
@@ -78,14 +78,14 @@ export async function copyAndVerify(
   const own = mayExpire ? await readExpiries(store, from, call) : undefined
   const other = await readExpiries(targetStore, to, call)
   const holdsTtls = shapeOf(after) === 'value'
-  const deadlinesMs = (holdsTtls && own?.deadlinesMs) || NO_DEADLINES
+  const deadlinesMs = holdsTtls && own ? own.deadlinesMs : NO_DEADLINES
   const source = { store, name: from, shape: shapeOf(before), call, deadlinesMs }
   const target = {
     store: targetStore,
     name: to,
     shape: shapeOf(after),
     call,
-    deadlinesMs: other?.deadlinesMs ?? NO_DEADLINES,
+    deadlinesMs: other ? other.deadlinesMs : NO_DEADLINES,
   }
   const indexAdvice =
     targetStore.guarantees.commit === 'key'
@@ -133,7 +133,7 @@ function lostExpiries(
     return [
       `TTLs and leases cannot be read until every member is upgraded: keys of ${from} that would expire are permanent in ${to}`,
     ]
-  const { size } = found.deadlinesMs
+  const size = found.deadlinesMs?.size ?? 0
   return [
     ...(size > 0 && !holdsTtls
       ? [
@@ -149,29 +149,6 @@ const clearing = (source: Side, target: Side): string =>
   `dure keyspace clear ${target.name}${source.store === target.store ? '' : ' --cassandra ADDRESS (the address of --to)'}`
 
 const named = ({ key }: Entry): string => JSON.stringify(printable(text(key)))
-
-/**
- * Merge-joins the source and target keyspaces by key. Yields `[source entry, target entry]`, with undefined for a side
- * that lacks the key. Only the target entry has been normalized with `convert`.
- */
-async function* pairs(
-  source: Side,
-  target: Side,
-): AsyncGenerator<readonly [Entry | undefined, Entry | undefined]> {
-  const [left, right] = [entriesOf(source), entriesOf(target)]
-  let [own, other] = [(await left.next()).value, (await right.next()).value]
-  while (own !== undefined || other !== undefined) {
-    const order = own === undefined ? 1 : other === undefined ? -1 : compareBytes(own.key, other.key)
-    yield [order <= 0 ? own : undefined, order >= 0 ? convertedOrKept(other!, target) : undefined]
-    if (order <= 0) own = (await left.next()).value
-    if (order >= 0) other = (await right.next()).value
-  }
-}
-
-function convertedOrKept(entry: Entry, target: Side): Entry {
-  const converted = convert(entry, target)
-  return typeof converted === 'string' ? entry : converted
-}
 
 /**
  * Checks, before anything is written, that the target keyspace can hold every source key and that its current data is a
@@ -231,7 +208,7 @@ async function transfer(
       if (expires) expiring++
       // Always write a key that has a TTL, even if the target has it: the TTL may have been renewed since an earlier
       // run copied the key.
-      const hasTtl = expires || ttlMsOf(target, entry) !== undefined
+      const hasTtl = expires || (other !== undefined && ttlMsOf(target, other) !== undefined)
       if (hasTtl || other === undefined || missingParts(entry, other).length > 0) batch.push(entry)
       if (batch.length === batchKeys) await flush()
       report(++done)

@@ -8,6 +8,7 @@ import type {
   ValueChange,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { scanRange } from '../../ports/key-value/scan-range.ts'
 
 const PAGE_KEYS = 100
 /**
@@ -29,8 +30,11 @@ export interface Side {
   readonly name: string
   readonly shape: Shape
   readonly call: CallOptions
-  /** The expiry time of each key that has a TTL. See `Expiries`. */
-  readonly deadlinesMs: ReadonlyMap<string, number>
+  /**
+   * The expiry time of each key that has a TTL. See `Expiries`. Undefined if each entry carries its own instead, so that
+   * memory does not grow with the keyspace.
+   */
+  readonly deadlinesMs: ReadonlyMap<string, number> | undefined
 }
 
 /**
@@ -40,15 +44,42 @@ export interface Side {
 export interface Entry {
   readonly key: Uint8Array
   readonly parts: readonly Uint8Array[]
+  /** When the key expires, if its `Side` has no `deadlinesMs`. */
+  readonly deadlineMs?: number
 }
 
-/** The keys of a keyspace with their values or siblings, in key order. Each page is a new read, so that no snapshot expires. */
-export async function* entriesOf({ store, name, shape, call }: Side): AsyncGenerator<Entry, undefined> {
+function entryOf({ key, value, ttlMs }: StoredRow, prefix: Uint8Array): Entry {
+  const expiry = ttlMs !== undefined && { deadlineMs: performance.now() + ttlMs }
+  return { key: key.subarray(prefix.length), parts: [value], ...expiry }
+}
+
+/** Reads one key of a keyspace, without its siblings. */
+export async function findEntry(side: Side, key: Uint8Array): Promise<Entry | undefined> {
+  const { store, name, call, deadlinesMs } = side
+  const prefix = keyspacePrefix(name)
+  const from = concatBytes([prefix, key])
+  if (from.length > limits.keyBytesMax) return undefined
+  if (deadlinesMs !== undefined) {
+    const stored = await store.get(from, call)
+    return stored.exists ? { key, parts: [stored.value] } : undefined
+  }
+  // Only a range reports a TTL.
+  const only = { from, to: concatBytes([from, Uint8Array.of(0)]) }
+  for await (const row of store.range(only, { ...call, withExpiry: true })) return entryOf(row, prefix)
+  return undefined
+}
+
+/**
+ * The keys of a keyspace with their values or siblings, in key order unless the store has `scan`. Each page is a new
+ * read, so that no snapshot expires.
+ */
+export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {
+  const { store, name, shape, call, deadlinesMs } = side
   const [prefix, to] = [keyspacePrefix(name), keyspaceEnd(name)]
   if (store.guarantees.commit === 'key') {
     // Such an engine reads no snapshot, and on Cassandra each new read queries every bucket.
-    for await (const { key, value } of store.range({ from: prefix, to }, call))
-      yield { key: key.subarray(prefix.length), parts: [value] }
+    const options = { ...call, withExpiry: deadlinesMs === undefined }
+    for await (const row of scanRange(store, { from: prefix, to }, options)) yield entryOf(row, prefix)
     return
   }
   for (let from = prefix; ; ) {
@@ -67,7 +98,8 @@ export async function* entriesOf({ store, name, shape, call }: Side): AsyncGener
 }
 
 /** The entry as the target stores it, or the reason why the target cannot hold it. */
-export function convert({ key, parts }: Entry, { name, shape }: Side): Entry | string {
+export function convert(entry: Entry, { name, shape }: Side): Entry | string {
+  const { key, parts } = entry
   if (keyspacePrefix(name).length + key.length > limits.keyBytesMax)
     return 'is too long for the new keyspace name'
   if (shape === 'siblings') {
@@ -75,7 +107,7 @@ export function convert({ key, parts }: Entry, { name, shape }: Side): Entry | s
     return sizeBytes > SIBLING_BYTES_MAX ? 'has a value that is too large for siblings' : { key, parts }
   }
   if (parts.length > 1) return `has ${parts.length} siblings, which a put of one value resolves`
-  if (shape === 'value') return { key, parts }
+  if (shape === 'value') return entry
   const value = parseJson(parts[0]!)
   if (shape === 'counter')
     return Number.isSafeInteger(value) ? { key, parts: [utf8(`${value}`)] } : 'is not a whole number'
@@ -114,8 +146,8 @@ export function missingParts(entry: Entry, other: Entry | undefined): readonly U
 export const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 /** The key's remaining TTL, clamped to the allowed range. Undefined if the key does not expire. */
-export function ttlMsOf({ deadlinesMs }: Side, { key }: Entry): number | undefined {
-  const deadlineMs = deadlinesMs.size === 0 ? undefined : deadlinesMs.get(characters(key))
+export function ttlMsOf({ deadlinesMs }: Side, entry: Entry): number | undefined {
+  const deadlineMs = deadlinesMs?.size ? deadlinesMs.get(characters(entry.key)) : entry.deadlineMs
   if (deadlineMs === undefined) return undefined
   return Math.min(limits.ttlMsMax, Math.max(limits.ttlMsMin, Math.ceil(deadlineMs - performance.now())))
 }

@@ -6,8 +6,11 @@ import { characters } from './keyspace-entries.ts'
 
 /** The keys of a keyspace that are removed automatically. */
 export interface Expiries {
-  /** When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. */
-  readonly deadlinesMs: ReadonlyMap<string, number>
+  /**
+   * When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. Undefined for a
+   * store with `scan`, which may have more keys than fit in memory: its entries carry their deadlines.
+   */
+  readonly deadlinesMs: ReadonlyMap<string, number> | undefined
   readonly hasLeases: boolean
 }
 
@@ -17,6 +20,7 @@ export async function readExpiries(
   keyspace: string,
   call: CallOptions,
 ): Promise<Expiries | undefined> {
+  if (store.scan !== undefined) return { deadlinesMs: undefined, hasLeases: false }
   const prefix = keyspacePrefix(keyspace)
   const rows = store.range(prefixRange(prefix), { ...call, valueBytesMax: 0, withExpiry: true })
   const deadlinesMs = new Map<string, number>()

@@ -17,6 +17,7 @@ test('an address and the environment give the options of the engine', () => {
     username: 'app',
     password: 'secret',
   })
+  expect(parseCassandraAddress(`${node}?partitionAt=/`, {}).partitionAt).toBe('/')
   expect(parseCassandraAddress(`${node}?tls=true`, {}).tls).toEqual({})
 })
 
@@ -26,6 +27,7 @@ test.for([
   ['cassandra://127.0.0.1', 'endpoints is'],
   [`${node}?copy=1`, 'has the parameter "copy"'],
   [`${node}?copies=many`, 'copies is "many"'],
+  [`${node}?partitionAt=`, 'partitionAt is ""'],
   [`${node}?tls=yes`, 'use true or false'],
   [`${node}?tls=false&servername=db`, 'omit one of them'],
   [`${node}?ca=missing.pem`, 'cannot be read'],

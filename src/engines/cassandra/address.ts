@@ -34,6 +34,7 @@ const parameters = new Map<string, (text: string, name: string) => unknown>([
   ['dataCenter', asText],
   ['copies', asCount],
   ['buckets', asCount],
+  ['partitionAt', asText],
   ['write', asCount],
   ['read', asCount],
   ['localQuorum', asBoolean],

@@ -11,6 +11,7 @@ import type {
   PutOptions,
   RangeOptions,
   ReadOptions,
+  ScanOptions,
   Stored,
   StoredRow,
   Transaction,
@@ -30,15 +31,16 @@ import {
 } from '../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type Call, Calls } from '../core/call.ts'
+import { BLOCK_ROW, entityOfRange, isAlwaysEmpty } from './entities.ts'
+import { entityDeletion, readEntity } from './entity-range.ts'
 import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
 import { BUCKET_CONCURRENCY, readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'
 import type { Session, Statement } from './session.ts'
-import { rangeDeletions, type Write, writeConditionally, writeLastWins } from './writes.ts'
+import { scanEntities, scanRows, type TokenScan } from './token-scan.ts'
+import { nextTimestamp, rangeDeletions, type Write, writeConditionally, writeLastWins } from './writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
-/** The first byte of the keys that queues, sagas and Dure's other building blocks use for their own rows. */
-const BLOCK_ROW = '+'.charCodeAt(0)
 const isOwnLease = (): boolean => false
 
 /** Implements `KeyValueStore` on Cassandra, with single-key operations only. */
@@ -46,6 +48,8 @@ export class CassandraStore implements KeyValueStore {
   readonly guarantees: Guarantees
   /** Only in last-write-wins mode: a plain delete would bypass Paxos, and let versions repeat. */
   readonly eraseRange?: (range: KeyRange, options?: CallOptions) => Promise<void>
+  /** Only with `partitionAt`, where `range` stays within one entity. */
+  readonly scan?: (range: KeyRange, options?: ScanOptions) => AsyncIterable<StoredRow>
   readonly #session: Session
   readonly #levels: Settings['levels']
   readonly #calls = new Calls('no Cassandra node responded')
@@ -66,6 +70,7 @@ export class CassandraStore implements KeyValueStore {
     }
     const level = this.#levels?.write
     if (level !== undefined) this.eraseRange = (range, options) => this.#eraseRange(range, level, options)
+    if (session.settings.partitionAt !== undefined) this.scan = (range, options) => this.#scan(range, options)
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
@@ -101,7 +106,11 @@ export class CassandraStore implements KeyValueStore {
     validateRange(range, options)
     const level = this.#readLevel(options)
     const execute = (statement: Statement) => this.#execute(statement, options)
-    yield* readRange({ execute, settings: this.#session.settings, level, options }, range)
+    const { settings } = this.#session
+    const scan = { execute, settings, level, options }
+    yield* settings.partitionAt === undefined
+      ? readRange(scan, range)
+      : readEntity(scan, range, settings.partitionAt)
   }
 
   async commit(transaction: Transaction, options?: CallOptions): Promise<CommitResult> {
@@ -152,14 +161,45 @@ export class CassandraStore implements KeyValueStore {
     return this.#calls.run(options, (call) => this.#session.execute(call, statement))
   }
 
+  async *#scan(range: KeyRange, options: ScanOptions = {}): AsyncIterable<StoredRow> {
+    validateRange(range, options)
+    const level = this.#readLevel(options)
+    // A lightweight transaction is acknowledged once a quorum has applied it, so a QUORUM read sees it.
+    const scan = this.#tokenScan(level === 'serial' ? 'quorum' : level, options)
+    if (!isAlwaysEmpty(range)) yield* scanRows(scan, range)
+  }
+
+  #tokenScan(level: ConsistencyLevel, options: ScanOptions): TokenScan {
+    const resultOf = (statement: Statement) =>
+      this.#calls.run(options, (call) => this.#session.resultOf(call, statement))
+    return { resultOf, settings: this.#session.settings, level, options }
+  }
+
+  /** Yields the statements that delete a range. They share one timestamp, so keys that are written meanwhile stay. */
+  async *#deletions(
+    range: KeyRange,
+    level: ConsistencyLevel,
+    options: CallOptions,
+  ): AsyncIterable<Statement[]> {
+    const { settings } = this.#session
+    if (settings.partitionAt === undefined) return yield rangeDeletions(settings, range, level)
+    if (isAlwaysEmpty(range)) return
+    const write = { timestamp: nextTimestamp(), level }
+    // A range within one entity needs no scan, which that entity's tombstones could abort.
+    const only = entityOfRange(range, settings.partitionAt)
+    const scan = this.#tokenScan(this.#readLevel(), options)
+    for await (const entities of only ? [[only]] : scanEntities(scan, range))
+      yield entities.map((entity) => entityDeletion(settings, entity, range, write))
+  }
+
   async #eraseRange(range: KeyRange, level: ConsistencyLevel, options: CallOptions = {}): Promise<void> {
     validateRange(range, options)
-    const statements = rangeDeletions(this.#session.settings, range, level)
     try {
-      while (statements.length > 0)
-        await Promise.all(
-          statements.splice(0, BUCKET_CONCURRENCY).map((each) => this.#execute(each, options)),
-        )
+      for await (const statements of this.#deletions(range, level, options))
+        while (statements.length > 0)
+          await Promise.all(
+            statements.splice(0, BUCKET_CONCURRENCY).map((each) => this.#execute(each, options)),
+          )
     } catch (cause) {
       if (!(cause instanceof DureError)) throw cause
       // Even if this bucket's deletion failed, those of other buckets may have taken effect.

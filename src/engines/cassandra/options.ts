@@ -35,6 +35,11 @@ export interface CassandraOptions {
    * table is created, so plan one per 100 MB. A range read queries all of them.
    */
   readonly buckets?: number
+  /**
+   * A separator, such as `'/'`, that gives each entity its own Cassandra partition instead of `buckets`. An entity is a
+   * key's text up to its first separator. A list must then stay within one entity. It is fixed when the table is created.
+   */
+  readonly partitionAt?: string
   /** The user, if Cassandra has authentication enabled. */
   readonly username?: string
   /** The password of `username`. */
@@ -54,6 +59,7 @@ export interface Settings extends CassandraOptions {
   readonly keyspace: string
   readonly copies: number
   readonly localQuorum: boolean
+  /** Unused with `partitionAt`. */
   readonly buckets: number
   /** The table name, as written in a statement. */
   readonly table: string
@@ -73,6 +79,7 @@ const names: Names<CassandraOptions> = {
   write: true,
   read: true,
   buckets: true,
+  partitionAt: true,
   username: true,
   password: true,
   tls: true,
@@ -81,7 +88,7 @@ const REPLICATION_FACTOR_MAX = 99
 const BUCKETS_MAX = 65_536
 
 export function settingsOf(options: CassandraOptions): Settings {
-  checkNames('the options of cassandra', options, names)
+  checkNames('the options of cassandra', options, names, undefined, ['partitionAt'])
   const {
     endpoints,
     dataCenter = 'datacenter1',
@@ -110,6 +117,7 @@ export function settingsOf(options: CassandraOptions): Settings {
     refuseArgument(`localQuorum is ${described(localQuorum)}`, 'pass true or false')
   checkCount('copies', copies, REPLICATION_FACTOR_MAX)
   checkCount('buckets', buckets, BUCKETS_MAX)
+  if (options.partitionAt !== undefined) checkPartitionAt(options)
   const replication = { copies, localQuorum }
   const levels =
     write === undefined && read === undefined
@@ -124,6 +132,21 @@ export const portOf = (endpoint: string): number => Number(/^[^\s/@]+:(\d+)$/.ex
 
 const isEndpoint = (given: unknown): boolean =>
   typeof given === 'string' && portOf(given) > 0 && portOf(given) < 65_536
+
+function checkPartitionAt({ partitionAt, buckets }: CassandraOptions): void {
+  if (typeof partitionAt !== 'string' || partitionAt === '' || !partitionAt.isWellFormed()) {
+    refuseArgument(
+      `partitionAt is ${described(partitionAt)}`,
+      "pass the text that ends the entity in a key, such as '/' for the key user-1/age",
+    )
+  }
+  if (buckets !== undefined) {
+    refuseArgument(
+      'both partitionAt and buckets are given',
+      'omit buckets, because partitionAt gives each entity its own partition',
+    )
+  }
+}
 
 function checkCount(name: string, count: number, most: number): void {
   if (Number.isInteger(count) && count >= 1 && count <= most) return

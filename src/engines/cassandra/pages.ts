@@ -25,25 +25,39 @@ const ROWS_MIN = 2
 
 /** Yields the rows of a query in pages. The number of rows in a page follows the size of the rows before it. */
 export async function* readPages(paging: Paging): AsyncGenerator<readonly types.Row[]> {
-  const { fetch, hasValues, rowsMax = ROWS_MAX, firstRows = rowsMax } = paging
-  const countMax = hasValues ? Math.min(rowsMax, VALUE_ROWS_MAX) : rowsMax
+  const { fetch, hasValues, firstRows = Number.POSITIVE_INFINITY } = paging
+  const countMax = countMaxOf(paging)
   let count = Math.min(firstRows, countMax)
   for (let last: types.Row | undefined; ; ) {
-    const { rows, sizeBytes, isLast } = pageOf(await fetch(count, last), count, hasValues)
+    const { rows, isLast } = pageOf(await fetch(count, last), count, hasValues)
     yield rows
     if (isLast) return
     last = rows.at(-1)
-    const fitting = Math.max(ROWS_MIN, Math.floor((PAGE_BYTES * rows.length) / sizeBytes))
-    count = Math.min(2 * count, fitting, countMax)
+    count = Math.min(2 * count, fittingCount(rows, hasValues), countMax)
   }
 }
 
+/** The most rows that a request may ask for. */
+export const countMaxOf = ({
+  hasValues,
+  rowsMax = ROWS_MAX,
+}: Pick<Paging, 'hasValues' | 'rowsMax'>): number => (hasValues ? Math.min(rowsMax, VALUE_ROWS_MAX) : rowsMax)
+
+/** How many rows like these make a page. */
+export function fittingCount(rows: readonly types.Row[], hasValues: boolean): number {
+  const sizeBytes = rows.reduce((sum, row) => sum + sizeOf(row, hasValues), 0)
+  return Math.max(ROWS_MIN, Math.floor((PAGE_BYTES * rows.length) / Math.max(1, sizeBytes)))
+}
+
+const sizeOf = ({ key, value }: types.Row, hasValues: boolean): number =>
+  key.length + (hasValues && value !== null ? value.length : 0)
+
 function pageOf(response: readonly types.Row[], count: number, hasValues: boolean) {
   let [kept, sizeBytes] = [0, 0]
-  for (const { key, value } of response) {
+  for (const row of response) {
     if (kept >= ROWS_MIN && sizeBytes >= PAGE_BYTES_MAX) break
-    sizeBytes += key.length + (hasValues && value !== null ? value.length : 0)
+    sizeBytes += sizeOf(row, hasValues)
     kept++
   }
-  return { rows: response.slice(0, kept), sizeBytes, isLast: kept === response.length && kept < count }
+  return { rows: response.slice(0, kept), isLast: kept === response.length && kept < count }
 }

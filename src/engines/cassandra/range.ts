@@ -7,7 +7,7 @@ import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
 import { readPages } from './pages.ts'
 import { versionOf, WHERE_KEY } from './rows.ts'
-import type { Statement } from './session.ts'
+import type { Bucket, Statement } from './session.ts'
 
 export interface Scan {
   readonly execute: (statement: Statement) => Promise<readonly types.Row[]>
@@ -84,11 +84,12 @@ export async function* readRange(scan: Scan, range: KeyRange): AsyncGenerator<St
 const after = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0)
 
 /** The rows of one bucket that have a value. With `keys`, each value is returned as empty. */
-async function* rowsOf(
+export async function* rowsOf(
   { execute, settings: { table }, level, options }: Scan,
-  bucket: number,
+  bucket: Bucket,
   { from, to }: KeyRange,
   wanted: 'keys' | 'values',
+  firstRowsMax = FIRST_PAGE_ROWS,
 ): AsyncGenerator<StoredRow> {
   const { limit = Number.POSITIVE_INFINITY, pageSize, reverse = false } = options
   // The row of a deleted key may remain. Its value is null, and so is the write time of that value.
@@ -108,7 +109,7 @@ async function* rowsOf(
     return execute({ text, values: [bucket, Buffer.from(start), ...end, count], bucket, level, probe })
   }
   const hasValues = wanted === 'values'
-  const firstRows = Math.min(FIRST_PAGE_ROWS, limit)
+  const firstRows = Math.min(firstRowsMax, limit)
   for await (const rows of readPages({ fetch, hasValues, firstRows, rowsMax: pageSize })) {
     for (const row of rows) {
       if (row.value === null) continue

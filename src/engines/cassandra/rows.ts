@@ -3,8 +3,9 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
 import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
+import { entityOf } from './entities.ts'
 import type { ConsistencyLevel } from './options.ts'
-import type { Session } from './session.ts'
+import type { Bucket, Session } from './session.ts'
 
 export const WHERE_KEY = 'where bucket = ? and key = ?'
 
@@ -12,8 +13,8 @@ export const WHERE_KEY = 'where bucket = ? and key = ?'
  * Returns the primary key of the row that stores `key`: its bucket and the key. These are the parameters of
  * `WHERE_KEY`.
  */
-export const primaryKeyOf = ({ settings }: Session, key: Uint8Array): [number, Buffer] => [
-  checksum(key) % settings.buckets,
+export const primaryKeyOf = ({ settings }: Session, key: Uint8Array): [Bucket, Buffer] => [
+  settings.partitionAt === undefined ? checksum(key) % settings.buckets : entityOf(key, settings.partitionAt),
   Buffer.from(key),
 ]
 

@@ -9,12 +9,14 @@ const FIND_TABLE = "select comment from system_schema.tables where keyspace_name
 const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
 /**
- * The table's comment, by which a client with other options is rejected. A different bucket count would hide existing
+ * The table's comment, by which a client with other options is rejected. Other partitions would hide existing
  * keys, plain writes must not be mixed with lightweight transactions, and the Paxos quorums of all clients must overlap.
  */
-function layoutOf({ buckets, levels, localQuorum, dataCenter }: Settings): string {
+function layoutOf({ buckets, partitionAt, levels, localQuorum, dataCenter }: Settings): string {
   const strong = localQuorum ? `strong in ${dataCenter}` : 'strong'
-  return `dure 1: ${buckets} buckets, ${levels === undefined ? strong : 'newest write stays'}`
+  const partitions =
+    partitionAt === undefined ? `${buckets} buckets` : `partitionAt ${JSON.stringify(partitionAt)}`
+  return `dure 1: ${partitions}, ${levels === undefined ? strong : 'newest write stays'}`
 }
 
 const createKeyspace = ({ keyspace, dataCenter, copies }: Settings): string =>
@@ -23,7 +25,7 @@ const createKeyspace = ({ keyspace, dataCenter, copies }: Settings): string =>
 
 const createTable = (settings: Settings): string =>
   `create table if not exists ${settings.table}
-  (bucket int, key blob, value blob, version bigint, writers blob, primary key (bucket, key))
+  (bucket ${settings.partitionAt === undefined ? 'int' : 'blob'}, key blob, value blob, version bigint, writers blob, primary key (bucket, key))
   with comment = ${quoted(layoutOf(settings))}`
 
 /** The statements that `prepareSchema` runs on an empty cluster, as a script. */
@@ -63,6 +65,7 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
     return found
   }
 
+  if (settings.partitionAt !== undefined) await checkPartitioner(client)
   const { replication } = await findOrMake(FIND_KEYSPACE, () => {
     // Refuse before creating the keyspace, whose replication factor would then rule out the remedy.
     checkNodeCount(settings, localHosts(client, settings).length)
@@ -76,10 +79,20 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
   if (comment !== layout) {
     refuseArgument(
       `the options specify "${layout}", but the table ${table} was created as "${comment}"`,
-      'pass the original buckets, write, read, localQuorum and dataCenter, or name another keyspace',
+      'pass the original buckets, partitionAt, write, read, localQuorum and dataCenter, or name another keyspace and fill it with dure keyspace copy',
     )
   }
   return replicas
+}
+
+/** A scan divides the tokens of this partitioner, which is Cassandra's default. */
+async function checkPartitioner(client: Client): Promise<void> {
+  const { partitioner } = (await client.execute('select partitioner from system.local')).first()
+  if (partitioner.endsWith('Murmur3Partitioner')) return
+  refuseArgument(
+    `partitionAt needs the Murmur3Partitioner, and the cluster has ${partitioner}`,
+    'use buckets',
+  )
 }
 
 /** Refuses fewer replicas than `copies`. More are fine, so that programs still start after the factor was raised. */

@@ -108,7 +108,7 @@ export async function writeConditionally(
  */
 let lastMicros = 0
 
-function nextTimestamp(): number {
+export function nextTimestamp(): number {
   lastMicros = Math.max(lastMicros + 1, Date.now() * 1_000)
   return lastMicros
 }

@@ -1,5 +1,6 @@
 import { keyspaceEnd, keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { scanRange } from '../../ports/key-value/scan-range.ts'
 import type { Entry } from '../formats/entry-line.ts'
 
 export interface Scan extends ReadOptions {
@@ -12,7 +13,7 @@ export interface Scan extends ReadOptions {
 const BATCH_ROWS_MAX = 256
 const BATCH_BYTES_MAX = 1 << 20
 
-/** Yields all entries of a keyspace in key order, in batches. */
+/** Yields all entries of a keyspace in batches, in key order if the store has one. */
 export async function* scanKeyspace(
   store: KeyValueStore,
   { keyspace, hasSiblings, read, withExpiry, ...options }: Scan,
@@ -24,7 +25,7 @@ export async function* scanKeyspace(
   }
   let rows: Entry[] = []
   let sizeBytes = 0
-  for await (const row of store.range({ from, to: keyspaceEnd(keyspace) }, { ...options, withExpiry })) {
+  for await (const row of scanRange(store, { from, to: keyspaceEnd(keyspace) }, { ...options, withExpiry })) {
     sizeBytes += row.value.length
     if (rows.push(row) < BATCH_ROWS_MAX && sizeBytes < BATCH_BYTES_MAX) continue
     yield await complete(rows)

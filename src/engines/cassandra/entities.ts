@@ -1,0 +1,39 @@
+import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
+import { isResourceName } from '../../foundation/resource-name.ts'
+import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
+
+/** The first byte of the keys that queues, sagas and Dure's other building blocks use for their own rows. */
+export const BLOCK_ROW = '+'.charCodeAt(0)
+
+/**
+ * Returns the partition key of `key` in a table with `partitionAt`: the key through its first separator, or all of it if
+ * it has none. It includes the name of the keyspace, in which a separator does not count.
+ */
+export function entityOf(key: Uint8Array, separator: string): Buffer {
+  const bytes = Buffer.from(key)
+  return bytes.subarray(0, entityLength(bytes, separator))
+}
+
+function entityLength(key: Buffer, separator: string): number | undefined {
+  const nameEnd = key.indexOf(0)
+  const hasKeyspace = nameEnd > 0 && isResourceName(key.toString('latin1', 0, nameEnd))
+  const at = key.indexOf(separator, hasKeyspace ? nameEnd + 1 : 0)
+  return at < 0 ? undefined : at + Buffer.byteLength(separator)
+}
+
+/** Whether a range can have no rows: it has no keys, or only those of other blocks, which the store refuses to write. */
+export function isAlwaysEmpty({ from, to }: KeyRange): boolean {
+  if (to === undefined) return false
+  const isOfBlocks = from[0] === BLOCK_ROW && compareBytes(to, Uint8Array.of(BLOCK_ROW + 1)) <= 0
+  return isOfBlocks || compareBytes(from, to) >= 0
+}
+
+/** Returns the partition key that all keys of a range share, or undefined if they may have several. */
+export function entityOfRange({ from, to }: KeyRange, separator: string): Buffer | undefined {
+  const entity = entityOf(from, separator)
+  // A prefix that could still become the name of a keyspace does not decide where the search for the separator starts.
+  const isPrefix = entityLength(entity, separator) !== undefined && !isResourceName(entity.toString('latin1'))
+  const end = isPrefix ? prefixEnd(entity) : Uint8Array.of(...from, 0)
+  const isWithin = end === undefined || (to !== undefined && compareBytes(to, end) <= 0)
+  return from.length > 0 && isWithin ? entity : undefined
+}
