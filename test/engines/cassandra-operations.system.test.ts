@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { CassandraCluster, findCassandra } from '../../bench/contenders/cassandra/cassandra-cluster.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type CassandraOptions, cassandra } from '../../src/entries/cassandra.ts'
-import { open } from '../../src/entries/index.ts'
+import { absent, open } from '../../src/entries/index.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const jars = findCassandra()
@@ -22,6 +22,7 @@ const lastWins = { keyspace: 'last_wins', write: 1, read: 1 }
 const { consistencies, responseErrorCodes } = driver.types
 /** Each deleted key leaves one tombstone. */
 const TOMBSTONES_MAX = 300
+const TOMBSTONES_WARNED = 100
 
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, i) => `${i}`.padStart(4, '0'))
 const keysOf = async (entries: AsyncIterable<{ readonly key: string }>): Promise<string[]> =>
@@ -56,7 +57,10 @@ describe.runIf(jars)('operating on one node of a real Cassandra', { timeout: 300
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
-    const settings = { tombstone_failure_threshold: TOMBSTONES_MAX }
+    const settings = {
+      tombstone_warn_threshold: TOMBSTONES_WARNED,
+      tombstone_failure_threshold: TOMBSTONES_MAX,
+    }
     cluster = await CassandraCluster.start({ jars: jars!, directory, isShortLived: true, nodes: 1, settings })
     admin = new driver.Client({ contactPoints: [...cluster.endpoints], localDataCenter: 'datacenter1' })
   }, 500_000)
@@ -145,6 +149,144 @@ describe.runIf(jars)('operating on one node of a real Cassandra', { timeout: 300
       code: 0,
     })
     expect(await keysOf(rows.list(call))).toEqual([])
+  })
+
+  /** Opens a store whose warnings are collected. */
+  async function loggingClient(options: Partial<CassandraOptions>) {
+    const warnings: Record<string, unknown>[] = []
+    const collect = (fields: object, message: string) => void warnings.push({ ...fields, message })
+    const engine = cassandra({ endpoints: cluster.endpoints, copies: 1, buckets: 1, ...options })
+    return { warnings, store: await open({ engine, logger: { warn: collect, error: collect } }) }
+  }
+
+  test("Cassandra's tombstone warning is logged once, with the keyspace and the remedy", async () => {
+    const { warnings, store } = await loggingClient({ ...lastWins, keyspace: 'warned' })
+    await using _ = store
+    const rows = store.keyspace('sessions', eventual)
+    await rows.put('live', 1, call)
+    await keysOf(rows.list(call))
+    expect(warnings).toEqual([])
+    await Promise.all(numbered(TOMBSTONES_WARNED + 1).map((key) => rows.delete(key, call)))
+    for (const _ of [1, 2]) expect(await keysOf(rows.list(call))).toEqual(['live'])
+    expect(warnings).toMatchObject([
+      {
+        event: 'too-many-tombstones',
+        keyspace: 'sessions',
+        message: expect.stringMatching(/101 tombstone.*gc_grace_seconds/),
+      },
+    ])
+  })
+
+  test('a large bucket is announced', async () => {
+    const options = { ...lastWins, keyspace: 'large' }
+    await putWith(options)
+    // The late timestamp keeps the row when the node refreshes its estimates.
+    await admin.execute(
+      `insert into system.size_estimates (keyspace_name, table_name, range_start, range_end, mean_partition_size)
+      values ('large', 'items', '1', '2', 250000000) using timestamp ${2 ** 53}`,
+    )
+    const { warnings, store } = await loggingClient(options)
+    await using _ = store
+    for (const key of ['a', 'b']) await store.keyspace('rows', eventual).get(key, call)
+    await expect
+      .poll(() => warnings, { timeout: call.timeoutMs })
+      .toMatchObject([{ event: 'bucket-too-large', message: expect.stringMatching(/250 MB.*partitionAt/) }])
+  })
+
+  test('keyspaces that have too many expired keys to be scanned are listed and deleted', async () => {
+    await using store = await client({ ...lastWins, keyspace: 'expired' })
+    for (const name of ['a', 'se', 'ses-1', 'users']) await store.keyspace(name, eventual).put('kim', 1, call)
+    // Neither `old-1` nor `old-2` is over the limit, but a scan that passes both is.
+    const expiring = { 'old-1': 100, 'old-2': 100, ses: 151, sessions: 151 }
+    for (const [name, count] of Object.entries(expiring)) {
+      const rows = store.keyspace(name, eventual)
+      await Promise.all(numbered(count).map((key) => rows.put(key, 1, { ...call, ttlMs: 100 })))
+    }
+    const last = store.keyspace('sessions', eventual)
+    await last.put('last', 1, { ...call, ttlMs: 100 })
+    await expect
+      .poll(async () => (await last.get('last', call)).exists, { timeout: call.timeoutMs })
+      .toBe(false)
+    const address = addressOf('expired', 'buckets=1&write=1&read=1')
+    const listed = async () =>
+      (await dure('keyspace', 'list', '--json', '--cassandra', address)).stdout.match(/(?<="name":")[^"]+/g)
+
+    expect(await listed()).toEqual(['a', 'se', 'ses', 'ses-1', 'sessions', 'users'])
+    expect(await store.deleteKeyspace('sessions', call)).toBe(true)
+    expect(await dure('keyspace', 'delete', 'ses', '--yes', '--cassandra', address)).toMatchObject({
+      code: 0,
+    })
+    expect(await listed()).toEqual(['a', 'se', 'ses-1', 'users'])
+  })
+
+  test.for([false, true])(
+    'pages shrink when large values follow small ones (reverse: %s)',
+    async (reverse) => {
+      await using store = await client({ ...lastWins, keyspace: 'mixed' })
+      const rows = store.keyspace<string>('rows', eventual)
+      const keys = numbered(700)
+      const isLarge = (i: number) => i >= 300 && i < 400
+      await Promise.all(keys.map((key, i) => rows.put(key, isLarge(i) ? 'x'.repeat(70_000) : '', call)))
+      const largeValues: number[] = []
+      intercept(async (send) => {
+        const result = await send()
+        largeValues.push(result.rows.filter(({ value }) => value?.length > 70_000).length)
+        return result
+      })
+      expect(await keysOf(rows.list({ ...call, reverse }))).toEqual(reverse ? keys.toReversed() : keys)
+      expect(Math.max(...largeValues)).toBeLessThanOrEqual(64)
+      // Only the page that meets the first large value, and the one that is sized by it, have more than two.
+      expect(largeValues.filter((count) => count > 2)).toHaveLength(2)
+    },
+  )
+
+  describe('a table with default_time_to_live', () => {
+    const DEFAULT_SECONDS = 10_000
+    const ofKey = (key: string) =>
+      `where bucket = 0 and key = 0x${Buffer.from(`rows\0${key}`).toString('hex')}`
+    beforeAll(async () => {
+      await putWith({ keyspace: 'expiring' })
+      await admin.execute(`alter table expiring.items with default_time_to_live = ${DEFAULT_SECONDS}`, [], {
+        readTimeout: call.timeoutMs,
+      })
+    }, 120_000)
+
+    test('keeps a version as long as its value, and still removes the rows of keys that are gone', async () => {
+      await using store = await client({ keyspace: 'expiring' })
+      const rows = store.keyspace('rows')
+      for (const key of ['kept', 'deleted']) await rows.put(key, 1, call)
+      await rows.delete('deleted', call)
+      await rows.put('short', 1, { ...call, ttlMs: 5_000_000 })
+      await rows.put('long', 1, { ...call, ttlMs: 50_000_000 })
+      const ttlsOf = async (key: string) => {
+        const text = `select ttl(value) as value, ttl(version) as version from expiring.items ${ofKey(key)}`
+        return (await admin.execute(text)).first()
+      }
+      const near = (seconds: number) => expect.closeTo(seconds, -3)
+      expect(await ttlsOf('kept')).toMatchObject({ value: null, version: null })
+      expect(await ttlsOf('deleted')).toMatchObject({ version: near(DEFAULT_SECONDS) })
+      expect(await ttlsOf('short')).toMatchObject({ value: near(5_000), version: near(DEFAULT_SECONDS) })
+      expect(await ttlsOf('long')).toMatchObject({ value: near(50_000), version: near(50_000) })
+    })
+
+    test('a value whose version has expired can be compared, written and deleted', async () => {
+      await using store = await client({ keyspace: 'expiring' })
+      const rows = store.keyspace('rows')
+      for (const key of ['a', 'b', 'c']) {
+        await rows.put(key, 'old', call)
+        await admin.execute(`delete version, writers from expiring.items ${ofKey(key)} if exists`)
+      }
+      await expect(rows.put('a', 'new', { ...call, ifVersion: absent })).rejects.toMatchObject({
+        code: 'comparison-failed',
+      })
+      const { version } = await rows.get('a', call)
+      expect(await Array.fromAsync(rows.list({ ...call, prefix: 'a' }))).toMatchObject([{ version }])
+      await rows.put('a', 'new', { ...call, ifVersion: version })
+      await rows.put('b', 'new', call)
+      await rows.delete('c', call)
+      const found = await Promise.all(['a', 'b', 'c'].map((key) => rows.get(key, call)))
+      expect(found.map(({ value }) => value)).toEqual(['new', 'new', undefined])
+    })
   })
 
   test('read failures that also hit single keys are retried, and not blamed on tombstones', async () => {

@@ -19,6 +19,7 @@ import {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
+import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
@@ -93,7 +94,10 @@ export async function deleteKeyspace(
   )
 }
 
-/** Whether a keyspace has settings, keys, index rows or a projection's checkpoint, or is being removed. */
+/**
+ * Whether a keyspace has settings, keys, index rows or a projection's checkpoint, or is being removed. It also counts
+ * if it has too many deleted or expired keys to be scanned, because deleting it is the remedy.
+ */
 export async function keyspaceExists(
   store: KeyValueStore,
   name: string,
@@ -103,8 +107,13 @@ export async function keyspaceExists(
   for (const key of [settingsKey(name), removalKey(name)])
     if ((await store.get(key, call)).exists) return true
   for (const prefix of [keyspacePrefix(name), new IndexKeys(name).prefix])
-    if (await hasKeys(store, prefix, call)) return true
+    if (await hasKeys(store, prefix, call).catch(trueIfScanAborted)) return true
   return (await viewOwner(store, name, call)) !== undefined
+}
+
+function trueIfScanAborted(error: unknown): true {
+  if (error instanceof ScanAbortedError) return true
+  throw error
 }
 
 /** Returns the keyspaces whose data the nodes are still removing after a clear or a delete, by name. */

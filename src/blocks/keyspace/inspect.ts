@@ -10,6 +10,7 @@ import { decodeIndexes, type StoredIndex } from './indexes/catalog.ts'
 import { Duplicates } from './indexes/duplicates.ts'
 import { IndexCall } from './indexes/index-call.ts'
 import { IndexLayout, PENDING, restOf, slotOf } from './indexes/index-layout.ts'
+import { keyspaceNames } from './keyspace-names.ts'
 
 export const UNINDEXED_ROWS_MAX = 1_000
 
@@ -48,12 +49,8 @@ export async function* keyspacesWithKeys(
     return yield* [...names].sort()
   }
   const bounds = [undefined, ...[...skipped].sort()]
-  for (const [i, after] of bounds.entries()) {
-    // Skip the internal rows of queues, locks and other blocks: unlike keyspace names, their keys do not start with a
-    // letter.
-    for await (const name of listNames(store, '', options, after, bounds[i + 1]))
-      if (/^[a-z]/.test(name)) yield name
-  }
+  for (const [i, after] of bounds.entries())
+    yield* keyspaceNames(store, options, { after, before: bounds[i + 1] })
 }
 
 /** The definitions of a keyspace's indexes, in one read. */

@@ -23,7 +23,7 @@ export function cassandra(options: CassandraOptions): Engine {
   const settings = settingsOf(options)
   return {
     name: 'cassandra',
-    open: async () => new CassandraStore(new Session(await load(), settings)),
+    open: async ({ log } = {}) => new CassandraStore(new Session(await load(), settings, log)),
   }
 }
 

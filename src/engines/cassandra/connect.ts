@@ -1,6 +1,7 @@
 import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls'
 import type { Client } from 'cassandra-driver'
+import { readDefaultTtl } from './default-ttl.ts'
 import { portOf, type Settings } from './options.ts'
 import { prepareSchema } from './schema.ts'
 
@@ -10,6 +11,7 @@ export interface Connection {
   readonly client: Client
   /** The number of replicas from which quorums were formed when the client connected. At least `copies`. */
   readonly replicas: number
+  readonly defaultTtlSeconds: number
 }
 
 const RECONNECT_MS = 1_000
@@ -32,7 +34,8 @@ export async function connect(driver: Driver, settings: Settings): Promise<Conne
   })
   try {
     await client.connect()
-    return { client, replicas: await prepareSchema(client, settings) }
+    const replicas = await prepareSchema(client, settings)
+    return { client, replicas, defaultTtlSeconds: await readDefaultTtl(client, settings) }
   } catch (error) {
     await client.shutdown()
     throw error

@@ -46,5 +46,8 @@ export function mayLackTable(driver: Driver, error: unknown): boolean {
 
 export const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code
 
+export const TOMBSTONE_ADVICE =
+  "list a narrower range, clear the keyspace, or lower the table's gc_grace_seconds so that compaction removes the tombstones"
+
 export const tooManyTombstones = ({ table }: Settings, bucket: Bucket): string =>
-  `Cassandra serves single keys of bucket ${bucket} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": list a narrower range, clear the keyspace, or lower the table's gc_grace_seconds so that compaction removes the tombstones`
+  `Cassandra serves single keys of bucket ${bucket} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": ${TOMBSTONE_ADVICE}`

@@ -30,9 +30,16 @@ export async function readRow(
 }
 
 /**
+ * The version of a value that has outlived its own: before 0.8.0, a table's `default_time_to_live` removed only the
+ * version. It is higher than any that the key had.
+ */
+const LOST_VERSION = 2 ** 40
+
+/**
  * Returns the row's version, or 0 if there is no row. A deleted key may still have a row, with a version but no value.
  */
-export const versionOf = (row: types.Row | undefined): number => row?.version?.toNumber() ?? 0
+export const versionOf = (row: types.Row | undefined): number =>
+  row === undefined ? 0 : (row.version?.toNumber() ?? LOST_VERSION)
 
 export function storedOf(row: types.Row | undefined): Stored {
   if (row === undefined || row.value === null) return { exists: false, value: undefined, version: absent }

@@ -1,9 +1,11 @@
 import type { Client, types } from 'cassandra-driver'
 import { backoffMs } from '../../foundation/backoff.ts'
+import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
 import type { Call } from '../core/call.ts'
 import { type Connection, connect, type Driver } from './connect.ts'
 import { codeOf, mayLackTable, recordFailure, tooManyTombstones } from './failures.ts'
 import { driverLevel, overlappingLevel } from './levels.ts'
+import { type EngineLog, LimitWarnings } from './limit-warnings.ts'
 import { nodeCount, tooFewNodes } from './node-count.ts'
 import type { ConsistencyLevel, Settings } from './options.ts'
 import { PaxosQueue } from './paxos-queue.ts'
@@ -39,12 +41,19 @@ export class Session {
   readonly settings: Settings
   readonly #driver: Driver
   readonly #paxos = new PaxosQueue<types.ResultSet>()
+  readonly #warnings: LimitWarnings
   #connecting: Promise<Connection> | undefined
   #connection: Connection | undefined
 
-  constructor(driver: Driver, settings: Settings) {
+  constructor(driver: Driver, settings: Settings, log?: EngineLog) {
     this.settings = settings
     this.#driver = driver
+    this.#warnings = new LimitWarnings(settings, log)
+  }
+
+  /** The table's `default_time_to_live` when the store connected, which its first statement does. */
+  get defaultTtlSeconds(): number {
+    return this.#connection?.defaultTtlSeconds ?? 0
   }
 
   async execute(call: Call, statement: Statement): Promise<readonly types.Row[]> {
@@ -64,7 +73,11 @@ export class Session {
       const ended = await this.#send(connection, call, statement)
       tookMs = leftMs - call.remainingMs
       if (ended === undefined) continue
-      if ('value' in ended) return ended.value
+      if ('value' in ended) {
+        this.#warnings.forwardTombstones(ended.value.info.warnings, statement.values)
+        this.#warnings.checkSize(connection.client)
+        return ended.value
+      }
       const { error } = ended
       if (this.#provesNoWrite(error, statement)) call.isOutcomeUnknown = wasUnknown
       await this.#refuseUnfitCluster(connection.client, call, error)
@@ -75,7 +88,7 @@ export class Session {
       const { probe, bucket } = statement
       if (probe === undefined || codeOf(error) !== this.#driver.types.responseErrorCodes.readFailure) continue
       if (isBucketReadable)
-        throw call.error('invalid', tooManyTombstones(this.settings, bucket), { cause: error })
+        throw new ScanAbortedError('invalid', tooManyTombstones(this.settings, bucket), { cause: error })
       await this.execute(call, probe)
       isBucketReadable = true
     }

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { CommitResult, KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
+import { versionTtlSeconds } from './default-ttl.ts'
 import type { ConsistencyLevel, Settings } from './options.ts'
 import { primaryKeyOf, readRow, storedOf, versionOf, WHERE_KEY } from './rows.ts'
 import { backOff, type Session, type Statement } from './session.ts'
@@ -56,22 +57,23 @@ export async function writeConditionally(
     if (value === null && !exists) return { committed: true, version: found, existed: [false] }
     const before = versionOf(row)
     const version = versionFromNumber(before + 1)
-    const earlier: Buffer[] = row === undefined ? [] : [row.writers]
+    const earlier: Buffer[] = row?.writers ? [row.writers] : []
     const writers = Buffer.concat([writer, ...earlier]).subarray(0, WRITERS_MAX * WRITER_BYTES)
-    // Only the value gets the TTL, so that no version repeats. An expiry leaves the version as it is, so it needs a
-    // condition of its own.
+    // Only the value gets the write's TTL, so that no version repeats. An expiry leaves the version as it is, so it
+    // needs a condition of its own.
     const text = `begin batch
       update ${table} using ttl ? set value = ? ${WHERE_KEY};
-      update ${table} set version = ?, writers = ? ${WHERE_KEY} if version = ? ${exists ? 'and value != null' : ''};
+      update ${table} using ttl ? set version = ?, writers = ? ${WHERE_KEY} if version = ? ${exists ? 'and value != null' : ''};
       apply batch`
     const values = [
       ttlSeconds(ttlMs),
       value,
       ...primaryKey,
+      versionTtlSeconds(session.defaultTtlSeconds, value === null ? 'deleted' : ttlSeconds(ttlMs)),
       version,
       writers,
       ...primaryKey,
-      row === undefined ? null : before,
+      row?.version ?? null,
     ]
     const [response] = await session.execute(call, {
       text,
