@@ -43,8 +43,8 @@ export async function externalLagMetrics(
 ): Promise<Metric[]> {
   const samples = readConcurrently(externalGroups(store, options), async (rows) => {
     try {
-      const { start, end } = await unlessAborted(
-        log.extent(rows.topic, { allowPartial: true }),
+      const { start, end, withheld } = await unlessAborted(
+        log.extent(rows.topic, { allowPartial: true, findWithheld: true }),
         options.signal,
       )
       const [partition] = leaderless(end)
@@ -54,7 +54,7 @@ export async function externalLagMetrics(
             `the lag omits partition ${partition} of ${rows.topic}, which has no leader or too few replicas`,
           ),
         )
-      const reading = groupState(store, log, rows, { start, end: readableEnd(end) }, options)
+      const reading = groupState(store, log, rows, { start, end: readableEnd(end), withheld }, options)
       const lag = await unlessAborted(reading, options.signal)
       return lagMetrics(lag, { topic: rows.topic, group: rows.group }, runtime.clock.wallMs())
     } catch (error) {

@@ -162,6 +162,50 @@ export function describeInteroperability(broker: () => string): void {
       expect(events[1]!.publishedAtMs).toBe(1_000)
     })
 
+    test('an event behind an open transaction counts as lag, and is awaited', async ({ expect }) => {
+      await using kafka = await connect()
+      await kafka.create('withheld')
+      const topic = kafka.dure.topic<number>('withheld', { key: () => 'own' })
+      const last = kafka.dure.projection<number, number>('last', {
+        from: topic,
+        version: 1,
+        handle: ({ key, data }, rows) => rows.put(key, data),
+      })
+      await using _group = await topic.subscribe('group', () => {})
+      await using _projection = await last.run()
+      const lag = async () => (await topic.groups())[0]!.events
+      const begin = async (producer: string) => {
+        const transaction = await kafka.transactional(producer).beginTransaction()
+        await transaction.send({ messages: [{ topic: 'withheld', value: Buffer.from('0') }] })
+        return transaction
+      }
+      const open = await begin('withheld-open')
+      await last.upTo('end')
+      expect(await lag()).toBe(0)
+      await topic.publish(1, call)
+      expect(await lag()).toBe(1)
+      await expect(last.upTo('end', { waitMs: 100 })).rejects.toMatchObject({ code: 'not-acquired' })
+      await (await begin('withheld-committed')).commit()
+      await expect.poll(lag, patiently).toBe(2)
+      await open.abort()
+      await last.upTo('end')
+      expect((await last.get('own')).value).toBe(1)
+      await expect.poll(lag, patiently).toBe(0)
+    })
+
+    test('a binary key keeps its bytes, and headers can be forwarded', async ({ expect }) => {
+      await using kafka = await connect()
+      await kafka.create('binary')
+      const [key, value] = [Buffer.from([0, 0x80]), Buffer.from('1')]
+      await kafka.producer.send({ messages: [{ topic: 'binary', key, value }] })
+      await kafka.send('binary', { value: '2', headers: { traceparent: 'a', ce_id: 'b', tenant: 'acme' } })
+      const topic = kafka.dure.topic<number>('binary')
+      const [binary, traced] = await all(topic.read({ follow: false }))
+      expect(binary!.keyBytes).toEqual(Uint8Array.of(0, 0x80))
+      await topic.publish(3, { ...call, headers: traced!.headers })
+      expect((await all(topic.read({ follow: false })))[2]!.headers).toEqual({ tenant: 'acme' })
+    })
+
     test('records without keys are handled concurrently', async ({ expect }) => {
       await using kafka = await connect()
       await kafka.create('keyless')

@@ -24,6 +24,6 @@ export interface WorkerHealth {
   readonly sinceMs: number
   /** The worker's latest error. Absent while its state is `running`. */
   readonly error?: string
-  /** Present while the outbox or a consumer group is far behind, or a projection is being built. It does not affect `isHealthy`. */
+  /** Present while the outbox or a consumer group is far behind, a projection is being built, or an open Kafka transaction withholds events. It does not affect `isHealthy`. */
   readonly warning?: string
 }

@@ -43,7 +43,13 @@ export class Outbox {
     this.log = {
       ...log,
       read: (topic, options) =>
-        log.read(topic, { ...options, onRounded: ({ id }) => this.#warnOfRounding(topic, id) }),
+        log.read(topic, {
+          ...options,
+          onRounded: ({ id }) => this.#warnOfRounding(topic, id),
+          onBinaryKey: ({ id }) => this.#warnOfBinaryKey(topic, id),
+          onStall: (description) =>
+            logOf(context).warn({ event: 'events-withheld', where: `topic ${topic}` }, description),
+        }),
     }
   }
 
@@ -85,6 +91,15 @@ export class Outbox {
       await Promise.all([...this.#topics].map((topic) => this.#drain(topic, deadline.signal)))
     await relay.close(deadline.signal)
     for (const timer of timers) timer.cancel()
+  }
+
+  #warnOfBinaryKey(topic: string, id: string): void {
+    const where = `topic ${topic}`
+    logOf(this.#context).warnOnce(
+      { event: 'key-not-utf8', where, id },
+      `${where}: the key of event ${id} is not UTF-8, so different keys can have the same event.key: use event.keyBytes`,
+      `binary key ${topic}`,
+    )
   }
 
   #warnOfRounding(topic: string, id: string): void {

@@ -17,6 +17,7 @@ export function relayedLog(
     enqueue: external.enqueue,
     history: external.history,
     wasThrottled: external.wasThrottled,
+    stallOf: external.stallOf,
     read: (topic, options) => external.read(topic, options),
     extent: (topic, options) => external.extent(topic, options),
     trim: (topic, before, options) => external.trim(topic, before, options),

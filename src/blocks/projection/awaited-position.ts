@@ -1,6 +1,6 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
-import { isAtLeast, leaderless } from '../../ports/event-log/position.ts'
+import { isAtLeast, later, leaderless } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime, unlessAborted } from '../core/block-context.ts'
 import { backlogOf } from '../outbox/backlog.ts'
@@ -25,6 +25,8 @@ export class AwaitedPosition {
   /** The end of the outbox at the first read. Later transactions do not prolong the wait. */
   #outboxEnd: LogPosition | undefined
   #obstacle: string | undefined
+  /** The position after the awaited events that were behind an open transaction at the first read. */
+  #withheldEnd: LogPosition = []
 
   constructor(source: Source, cursor: string, runtime: BlockRuntime, waitMs = Number.POSITIVE_INFINITY) {
     this.#runtime = runtime
@@ -46,19 +48,22 @@ export class AwaitedPosition {
       this.#obstacle = 'some of its events still wait in the outbox'
       return undefined
     }
-    const { end } = (await this.#extentInTime(call)) ?? {}
+    const { end, withheld } = (await this.#extentInTime(call)) ?? {}
     if (end === undefined) {
       this.#obstacle = 'its log does not respond'
       return undefined
     }
     const [partition] = leaderless(end)
     this.#obstacle = partition === undefined ? undefined : `its partition ${partition} has no leader`
-    if (partition === undefined) this.#position = end
+    if (partition !== undefined) return undefined
+    this.#withheldEnd = withheld?.end ?? []
+    this.#position = later(end, this.#withheldEnd)
     return this.#position
   }
 
   /** Throws `invalid` for a checkpoint that is past the end because the Kafka topic was recreated. */
   async isReachedBy(checkpoint: LogPosition): Promise<boolean> {
+    if (isAtLeast(checkpoint, this.#withheldEnd)) this.#withheldEnd = []
     if (this.#position === undefined || !isAtLeast(checkpoint, this.#position)) return false
     if (this.#isExternalEnd && !isAtLeast(this.#position, checkpoint))
       await verifyCheckpoint(this.#source, { position: checkpoint, token: undefined })
@@ -76,7 +81,7 @@ export class AwaitedPosition {
         ? this.#runtime.timer(leftMs, () => late.resolve(undefined))
         : undefined
     try {
-      const extent = log.extent(name, { ...call, allowPartial: true })
+      const extent = log.extent(name, { ...call, allowPartial: true, findWithheld: true })
       return await unlessAborted(Promise.race([extent, late.promise]), signal)
     } catch (error) {
       throw signal?.aborted ? aborted(signal) : error
@@ -86,8 +91,11 @@ export class AwaitedPosition {
   }
 
   timeoutMessage(projection: string, waitMs: number, diagnosis: string | undefined): string {
-    const reason =
-      this.#obstacle ?? diagnosis ?? 'check that a process runs it, and see `dure projection list`'
+    const advice =
+      this.#withheldEnd.length > 0
+        ? 'some of its events were behind an open Kafka transaction of another producer, which must end first'
+        : 'check that a process runs it, and see `dure projection list`'
+    const reason = this.#obstacle ?? diagnosis ?? advice
     return `projection ${projection} did not reach ${this.#goal} within ${waitMs} ms: ${reason}`
   }
 

@@ -1,4 +1,5 @@
 import { checksum } from '../../foundation/checksum.ts'
+import { exactKeyOf } from '../../ports/event-log/event-key.ts'
 import type { EventLog, EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { countBetween, later } from '../../ports/event-log/position.ts'
 
@@ -6,8 +7,8 @@ import { countBetween, later } from '../../ports/event-log/position.ts'
 const WINDOW_EVENTS = 5_000
 
 /** Other producers may reuse an id, so a duplicate must also have the same time, key and data. */
-const fingerprintOf = ({ id, key, timeMs, data }: LogEvent): string =>
-  `${timeMs} ${checksum(data)} ${id} ${key}`
+const fingerprintOf = (event: LogEvent): string =>
+  `${event.timeMs} ${checksum(event.data)} ${event.id} ${exactKeyOf(event)}`
 
 /**
  * Recognizes the events that an external log holds twice, because the outbox relay has repeated a batch. It stores

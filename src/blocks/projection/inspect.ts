@@ -17,6 +17,7 @@ import {
 } from '../core/rows/projection-checkpoints.ts'
 import { electionOf } from '../keyspace/view-keyspace.ts'
 import { queueRange } from '../lock/waiter.ts'
+import { oldestOf } from '../topic/group/storage/lag.ts'
 import { isInExternalLog, logOf, omitted } from '../topic/inspect.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
 import { readCopies } from './checkpoint-copy.ts'
@@ -124,10 +125,15 @@ export async function lagOfVersion(
   if (topic === '') return { behind: 0 }
   const log = await logOf(store, defaultLog, topic, options)
   if (await isOutside(store, log, { topic, position }, options)) return { behind: 0, isExternal: true }
-  const { start, end } = await log.extent(topic, { ...options, allowPartial: true })
-  const oldestAtMs = await oldestTimeOf(log, topic, later(position ?? [], start), readableEnd(end), options)
+  const { start, end, withheld } = await log.extent(topic, {
+    ...options,
+    allowPartial: true,
+    findWithheld: true,
+  })
+  const readableAtMs = await oldestTimeOf(log, topic, later(position ?? [], start), readableEnd(end), options)
+  const oldestAtMs = oldestOf(readableAtMs, withheld?.oldestAtMs)
   return {
-    behind: countBetween(position ?? start, readableEnd(end)),
+    behind: countBetween(position ?? start, readableEnd(end)) + (withheld?.count ?? 0),
     ...(oldestAtMs !== undefined && { oldestAtMs }),
     ...omitted(end),
   }

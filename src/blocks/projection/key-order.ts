@@ -1,3 +1,4 @@
+import { exactKeyOf } from '../../ports/event-log/event-key.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 
 /** Keys that are applied too early are at the start of the added partitions, so the first keys are the ones to watch. */
@@ -8,7 +9,9 @@ export class KeyOrder {
   readonly #latest = new Map<string, Pick<LogEvent, 'partition' | 'timeMs'>>()
 
   /** Records an applied event, and returns whether a newer event of its key was applied from another partition. */
-  isOvertaken({ id, key, partition, timeMs, isKeyless }: LogEvent): boolean {
+  isOvertaken(event: LogEvent): boolean {
+    const { id, partition, timeMs, isKeyless } = event
+    const key = exactKeyOf(event)
     // By default, the key of an event is its unique id.
     if (isKeyless || key === id) return false
     const latest = this.#latest.get(key)

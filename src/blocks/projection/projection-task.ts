@@ -8,6 +8,8 @@ import type { ProjectionTarget } from './projection-target.ts'
 interface ProjectionTaskOptions extends TaskOptions {
   readonly version: number
   readonly target: Pick<ProjectionTarget<never>, 'recordedLive'>
+  /** See `EventLog.stallOf`. */
+  readonly stall: () => string | undefined
 }
 
 /** A projection in `dure.health()`. In every process, also on standby, it has a warning until its version is live. */
@@ -31,6 +33,7 @@ export class ProjectionTask extends LogTask {
   }
 
   override get health(): WorkerHealth {
-    return this.#warning === undefined ? super.health : { ...super.health, warning: this.#warning }
+    const warning = this.#warning ?? this.#options.stall()
+    return warning === undefined ? super.health : { ...super.health, warning }
   }
 }

@@ -1,5 +1,6 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { withKeyBytes } from '../../ports/event-log/event-key.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
 import {
@@ -117,7 +118,8 @@ export class Projector<Data, Access> {
     const { source, target, version } = this.#options
     const live = (await target.live()) ?? Number.NEGATIVE_INFINITY
     if (live !== version) return live > version ? 'replaced' : undefined
-    const { end } = await source.log.extent(source.name)
+    const { end, withheld } = await source.log.extent(source.name, { findWithheld: true })
+    if (withheld !== undefined) return undefined
     const { position = [] } = await target.checkpoint(version)
     if (isAtLeast(position, end)) return positionToText(end)
     // Kafka's last offsets may be transaction markers, which are not events.
@@ -466,7 +468,7 @@ export class Projector<Data, Access> {
   async #decode(event: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
     const { id, key, timeMs, headers } = event
     const data = await this.#options.source.read(event.data)
-    return {
+    const decoded = {
       id,
       key,
       cursor: positionToText(position),
@@ -474,5 +476,6 @@ export class Projector<Data, Access> {
       data,
       ...(headers && { headers }),
     }
+    return withKeyBytes(decoded, event)
   }
 }

@@ -92,6 +92,7 @@ export async function runProjection<Data, Access>(
   const task = new ProjectionTask(context, {
     version,
     target,
+    stall: () => source.log.stallOf?.(source.name),
     where: `projection ${name}`,
     action: 'process events',
     worker: { kind: 'projection', name },

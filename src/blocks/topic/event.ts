@@ -10,6 +10,11 @@ export interface PublishedEvent<Data> {
   readonly id: string
   /** The ordering key. Events with the same key are delivered in publication order. */
   readonly key: string
+  /**
+   * The key as it was written to Kafka, which need not be UTF-8. It is empty for a record without a key, and the UTF-8 of
+   * `key` on other stores. Dure always sets it, but it is not enumerable, so `{ ...event }` and JSON omit it.
+   */
+  readonly keyBytes?: Uint8Array
   /** The event's payload. */
   readonly data: Data
   /** The position after this event. `read({ from: event.cursor })` continues from there. */
@@ -28,7 +33,8 @@ export interface Event<Data> extends PublishedEvent<Data>, Claim {
   readonly isLastAttempt?: AddedLater<boolean>
 }
 
-/** An `Event` as a consumer delivers it, with the exact type of the member that a fake may omit. */
+/** An `Event` as a consumer delivers it, with the exact types of the members that a fake may omit. */
 export interface DeliveredEvent<Data> extends Event<Data> {
   readonly isLastAttempt: boolean
+  readonly keyBytes: Uint8Array
 }

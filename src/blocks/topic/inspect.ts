@@ -130,12 +130,12 @@ export async function inspectTopic(
   { allowPartial, ...limits }: GroupReadOptions & Pick<ExtentOptions, 'allowPartial'> = {},
 ): Promise<TopicSummary> {
   const { eventsMax: _eventsMax, ...readOptions } = limits
-  const { start, end } = await log.extent(name, { allowPartial })
-  const extent = { start, end: readableEnd(end) }
+  const { start, end, withheld } = await log.extent(name, { allowPartial, findWithheld: true })
+  const extent = { start, end: readableEnd(end), withheld }
   const groups: GroupState[] = []
   for await (const rows of groupRows(store, name, readOptions))
     groups.push(await groupState(store, log, rows, extent, limits))
-  return { name, events: countBetween(start, extent.end), groups, ...omitted(end) }
+  return { name, events: countBetween(start, extent.end) + (withheld?.count ?? 0), groups, ...omitted(end) }
 }
 
 /** Names the partitions that the end of a partial extent lacks, if there are any. */
@@ -158,7 +158,7 @@ export function sampleGroups(
 ): AsyncIterable<GroupSample> {
   async function* groups() {
     for (const topic of await topicNames(store, options)) {
-      const extent = await log.extent(topic)
+      const extent = await log.extent(topic, { findWithheld: true })
       for await (const rows of groupRows(store, topic, options)) yield { rows, extent }
     }
   }

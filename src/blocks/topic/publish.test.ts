@@ -134,10 +134,26 @@ test('invalid headers are refused, and a decoder that fails is retried', () =>
       return bytes.fill(0).length
     }
     const topic = start({ logger: recordingLogger() }).dure.topic<unknown>('orders', { decode })
-    for (const headers of ['a', new Map(), { a: 1 }, { ce_id: 'a' }, { a: 'x'.repeat(9_000) }])
+    for (const headers of ['a', new Map(), { a: 1 }, { a: 'x'.repeat(9_000) }])
       await expect(topic.publish(1, { headers } as object)).rejects.toMatchObject({ code: 'invalid' })
     for (const data of ['abc', null]) await topic.publish(data)
     const seen = new Set<unknown>()
     await topic.subscribe('group', ({ data }) => seen.add(data))
     await eventually(async () => [...seen], [null, 5])
+  }))
+
+test('reserved headers are left out, so that those of a Kafka record can be forwarded', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const topic = dure.topic<number>('orders', { key: () => '서울' })
+    await topic.publish(1, { headers: { traceparent: 'a', tenant: 'acme' } })
+    expect(logger.entries).toEqual([])
+    const headers = { ce_id: 'a', ce_type: 'b', 'content-type': 'text/csv', tenant: 'acme' }
+    await topic.publish(2, { headers })
+    await dure.transact((tx) => tx.publish(topic, 3, { headers }))
+    const events = await collect(topic.read({ follow: false }))
+    expect(events.map((event) => event.headers)).toEqual(Array(3).fill({ tenant: 'acme' }))
+    expect(events[0]!.keyBytes).toEqual(new TextEncoder().encode('서울'))
+    expect(logger.entries).toMatchObject([{ event: 'header-reserved' }])
   }))

@@ -8,7 +8,7 @@ const [LENGTH_AT, HEAD_BYTES] = [8, 12]
 
 type ParsedPartition = Pick<
   fetchV17.FetchResponsePartition,
-  'partitionIndex' | 'errorCode' | 'abortedTransactions'
+  'partitionIndex' | 'errorCode' | 'highWatermark' | 'lastStableOffset' | 'abortedTransactions'
 > & { readonly records: Iterable<RecordsBatch> }
 
 export interface FetchResponse {
@@ -39,8 +39,9 @@ export function parseFetchResponse(driver: typeof Driver, version: number, reade
   }
   const readPartition = (): ParsedPartition => {
     const [partitionIndex, errorCode] = [reader.readInt32(), reader.readInt16()]
-    // The high watermark, the last stable offset and the log's start.
-    reader.skip(3 * 8)
+    const [highWatermark, lastStableOffset] = [reader.readInt64(), reader.readInt64()]
+    // The log's start.
+    reader.skip(8)
     const abortedTransactions = reader.readNullableArray(() => ({
       producerId: reader.readInt64(),
       firstOffset: reader.readInt64(),
@@ -49,7 +50,7 @@ export function parseFetchResponse(driver: typeof Driver, version: number, reade
     reader.skip(4)
     const records = batchesOf(reader.readNullableBytes() ?? Buffer.alloc(0))
     skipTaggedFields()
-    return { partitionIndex, errorCode, abortedTransactions, records }
+    return { partitionIndex, errorCode, highWatermark, lastStableOffset, abortedTransactions, records }
   }
   const [throttleTimeMs, errorCode] = [reader.readInt32(), reader.readInt16()]
   // The session's id.

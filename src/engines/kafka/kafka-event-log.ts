@@ -21,6 +21,7 @@ import { quoteLargeIntegers } from './large-integers.ts'
 import type { KafkaOptions } from './options.ts'
 import { Producer } from './producer.ts'
 import type { KafkaEvent } from './records.ts'
+import { StallDetector } from './stall-detector.ts'
 import { TopicAdmin } from './topic-admin.ts'
 import { TopicReader } from './topic-reader.ts'
 
@@ -39,12 +40,14 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   readonly #cluster: Cluster
   readonly #admin: TopicAdmin
   readonly #producer: Producer
+  readonly #stalls: StallDetector
   readonly #largeIntegers: KafkaOptions['largeIntegers']
 
   constructor(driver: KafkaPackage, options: KafkaOptions) {
     this.#cluster = new Cluster(driver, options)
     this.#admin = new TopicAdmin(this.#cluster, options)
     this.#producer = new Producer(this.#cluster, this.#admin)
+    this.#stalls = new StallDetector(this.#admin)
     this.#largeIntegers = options.largeIntegers
   }
 
@@ -71,6 +74,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   readonly wasThrottled = (withinMs: number): boolean => this.#producer.wasThrottled(withinMs)
 
+  readonly stallOf = (topic: string): string | undefined => this.#stalls.stallOf(topic)
+
   readonly history: LogHistory = {
     idOf: async (topic) => (await this.#cluster.refresh(topic))?.id,
     truncations: (topic, marks) => this.#admin.truncations(topic, marks),
@@ -78,8 +83,12 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
-    for await (const events of new TopicReader(this.#cluster, this.#admin, topic, options).read())
+    const dependencies = { cluster: this.#cluster, admin: this.#admin, stalls: this.#stalls }
+    for await (const events of new TopicReader(dependencies, topic, options).read()) {
+      const binary = events.find(({ binaryKey }) => binaryKey !== undefined)
+      if (binary !== undefined) options.onBinaryKey?.(binary)
       yield events.map((event) => this.#withLargeIntegers(event, options))
+    }
   }
 
   readonly retention = (topic: string): Promise<LogRetention | undefined> => this.#admin.retention(topic)

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import type { KafkaRecord, MessageRecord, RecordsBatch } from '@platformatic/kafka'
 import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
@@ -66,7 +67,9 @@ export function recordsOf(
 }
 
 /** Bits of a batch's attributes. */
-const [IS_LOG_APPEND_TIME, IS_TRANSACTIONAL, IS_CONTROL] = [1 << 3, 1 << 4, 1 << 5]
+const IS_LOG_APPEND_TIME = 1 << 3
+export const IS_TRANSACTIONAL = 1 << 4
+export const IS_CONTROL = 1 << 5
 
 interface Aborted {
   readonly producerId: bigint
@@ -168,15 +171,18 @@ function eventOf(
   // Prefer the event time in the header. The record's own timestamp cannot always hold the event time, because Kafka
   // rejects timestamps that are too far from the broker's clock.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
+  const key = text(record.key ?? none)
+  const isBinary = key.includes('\ufffd') && !isUtf8(record.key!)
   return {
     partition,
     offset,
     // A topic's name cannot contain a colon, so this id is unique across topics.
     id: headerOf(record, ID) || `${topic}:${partition}:${offset}`,
-    key: text(record.key ?? none),
+    key,
     timeMs: Number.isNaN(toldMs) ? timeMs : toldMs,
     data: record.value ?? TOMBSTONE,
     ...(record.key === null && { isKeyless: true }),
+    ...(isBinary && { binaryKey: record.key!.toString('hex') }),
     ...(trace !== undefined && { trace }),
     ...(isOwn ? ownHeadersOf(record) : { headers: headersOf(record) }),
   }

@@ -8,19 +8,25 @@ import type {
   LogExtent,
   LogPosition,
   LogRetention,
+  WithheldEvents,
 } from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
 import type { Link } from './connections.ts'
+import { FETCH_BY_ID } from './fetch-response.ts'
 import type { KafkaOptions } from './options.ts'
 import { END_UNKNOWN, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
+import { committedRuns, type Run, withheldEventsOf } from './withheld-events.ts'
 
 const PARTITIONS = 12
 /** The special timestamps that ask for a partition's first retained offset, and for its end. */
 const EARLIEST = -2n
 export const LATEST = -1n
+const READ_UNCOMMITTED = 0
 export const READ_COMMITTED = 1
+/** How much is fetched from a broker, and from one partition, to find the events behind open transactions. */
+const [SCAN_BYTES, SCAN_PARTITION_BYTES] = [4 << 20, 1 << 20]
 /** The protocol's resource type of a topic's configuration. */
 const TOPIC_RESOURCE = 2
 
@@ -66,10 +72,14 @@ export class TopicAdmin {
       const empty = new Array<number>(this.#options.partitions ?? PARTITIONS).fill(0)
       return { start: empty, end: empty }
     }
-    const at = async (timestamp: bigint, unknown: number): Promise<LogPosition> => {
+    const at = async (
+      timestamp: bigint,
+      unknown: number,
+      isolation = READ_COMMITTED,
+    ): Promise<LogPosition> => {
       const offsets = metadata.leaders.map(() => unknown)
       const list = async (link: Link, led: readonly number[]): Promise<void> => {
-        for (const found of await this.offsets(link, topic, led, timestamp)) {
+        for (const found of await this.offsets(link, topic, led, timestamp, isolation)) {
           if ('offset' in found) offsets[found.partition] = found.offset
           else if (!options?.allowPartial || protocolErrorOf(found.error) !== END_UNKNOWN) throw found.error
         }
@@ -80,7 +90,47 @@ export class TopicAdmin {
       return offsets
     }
     // The start is read first, so that a concurrent trim cannot put it after the end.
-    return { start: await at(EARLIEST, 0), end: await at(LATEST, Number.POSITIVE_INFINITY) }
+    const start = await at(EARLIEST, 0)
+    // The high watermarks are read before the end, so that only an open transaction can put them after it.
+    const written = options?.findWithheld ? await at(LATEST, 0, READ_UNCOMMITTED) : []
+    const end = await at(LATEST, Number.POSITIVE_INFINITY)
+    const withheld = await this.#withheld(topic, { id: metadata.id, end, written }, options)
+    return { start, end, ...(withheld && { withheld }) }
+  }
+
+  /** Finds the committed events between the last stable offsets (`end`) and the high watermarks (`written`). */
+  async #withheld(
+    topic: string,
+    { id, end, written }: { readonly id: string; readonly end: LogPosition; readonly written: LogPosition },
+    options: ExtentOptions | undefined,
+  ): Promise<WithheldEvents | undefined> {
+    const blocked = [...written.keys()].filter((partition) => written[partition]! > end[partition]!)
+    if (blocked.length === 0) return undefined
+    const runs = new Map<number, readonly Run[]>()
+    const runsOf = (partition: number, batches: Parameters<typeof committedRuns>[0]): readonly Run[] =>
+      committedRuns(batches, { partition, from: end[partition]!, to: written[partition]! })
+    const scan = async (link: Link, led: readonly number[]): Promise<void> => {
+      const partitions = led.map((partition) => ({
+        partition,
+        fetchOffset: BigInt(end[partition]!),
+        partitionMaxBytes: SCAN_PARTITION_BYTES,
+        currentLeaderEpoch: -1,
+        lastFetchedEpoch: -1,
+      }))
+      const topics = [{ topicId: link.version('fetch') >= FETCH_BY_ID ? id : topic, partitions }]
+      const response = await link.request('fetch', 0, 0, SCAN_BYTES, READ_UNCOMMITTED, 0, -1, topics, [], '')
+      this.#cluster.check(response.errorCode)
+      // A partition with an error has no batches, so all of its offsets count.
+      for (const { partitionIndex, records } of response.responses.flatMap((each) => each.partitions))
+        runs.set(partitionIndex, runsOf(partitionIndex, records))
+    }
+    await this.#atLeaders(topic, blocked, scan, options).catch((error: unknown) => {
+      throw toDureError(error, `read the open transactions of ${topic}`)
+    })
+    return withheldEventsOf(
+      blocked.flatMap((partition) => runs.get(partition) ?? runsOf(partition, [])),
+      end.length,
+    )
   }
 
   /** Asks a broker for an offset of each of the given partitions, which it leads. Each can fail separately. */
@@ -89,9 +139,10 @@ export class TopicAdmin {
     topic: string,
     led: readonly number[],
     timestamp: bigint,
+    isolation = READ_COMMITTED,
   ): Promise<readonly ListedOffset[]> {
     const partitions = led.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }))
-    const { topics } = await link.request('listOffsets', -1, READ_COMMITTED, [{ name: topic, partitions }])
+    const { topics } = await link.request('listOffsets', -1, isolation, [{ name: topic, partitions }])
     return led.map((partition) => {
       const { errorCode = 0, offset = -1n } =
         topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition) ?? {}

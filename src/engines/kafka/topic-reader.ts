@@ -7,6 +7,7 @@ import { addressOf, type Connections, type Link } from './connections.ts'
 import { EpochTracker } from './epoch-tracker.ts'
 import { FETCH_BY_ID } from './fetch-response.ts'
 import { FetchedPartition, type KafkaEvent } from './records.ts'
+import type { StallDetector } from './stall-detector.ts'
 import { isRetriable, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { LATEST, READ_COMMITTED, type TopicAdmin } from './topic-admin.ts'
 
@@ -23,6 +24,12 @@ interface Fetched {
   readonly results: readonly (FetchedPartition | { readonly partition: number; readonly error: unknown })[]
 }
 
+interface ReaderDependencies {
+  readonly cluster: Cluster
+  readonly admin: TopicAdmin
+  readonly stalls: StallDetector
+}
+
 interface Outage {
   readonly error: unknown
   readonly sinceMs: number
@@ -34,6 +41,7 @@ interface Outage {
 export class TopicReader {
   readonly #cluster: Cluster
   readonly #admin: TopicAdmin
+  readonly #stalls: StallDetector
   readonly #topic: string
   readonly #options: ReadLogOptions
   readonly #connections: Connections
@@ -52,9 +60,10 @@ export class TopicReader {
   #chunks = 0
   #isOutageReported = false
 
-  constructor(cluster: Cluster, admin: TopicAdmin, topic: string, options: ReadLogOptions) {
+  constructor({ cluster, admin, stalls }: ReaderDependencies, topic: string, options: ReadLogOptions) {
     this.#cluster = cluster
     this.#admin = admin
+    this.#stalls = stalls
     this.#topic = topic
     this.#options = options
     this.#connections = cluster.connections(FETCH_TIMEOUT_MS)
@@ -217,6 +226,8 @@ export class TopicReader {
     const intact = partitions.filter((partition) => !failed.some((each) => each.partition === partition))
     this.#epochs.checked(metadata, intact)
     const responses = intact.length === 0 ? [] : await this.#request(link, metadata, intact)
+    for (const response of responses)
+      if (response.errorCode === 0) this.#stalls.observe(this.#topic, response, this.#options.onStall)
     const fetched = responses.map(({ partitionIndex: partition, errorCode, records, abortedTransactions }) =>
       errorCode === 0
         ? new FetchedPartition(this.#topic, partition, records, abortedTransactions ?? [])

@@ -66,6 +66,9 @@ export interface EventLog {
   /** Whether a quota of the log has delayed appends within the last `withinMs`, or delays them now. */
   readonly wasThrottled?: ((withinMs: number) => boolean) | undefined
 
+  /** Describes an open transaction that has withheld events from this process's readers of a topic for long, if any. */
+  readonly stallOf?: ((topic: string) => string | undefined) | undefined
+
   /**
    * Returns an operation that appends the events in a commit of the underlying key-value store, atomically with other
    * writes. Undefined if the log is not kept in a key-value store.
@@ -128,13 +131,25 @@ export type LogPosition = readonly number[]
 export interface LogExtent {
   /** Position of the earliest retained event. */
   readonly start: LogPosition
-  /** Position of the next event to be appended. */
+  /** Position of the next event to be appended, or of the first record of a transaction that is still open. */
   readonly end: LogPosition
+  /** Set if `findWithheld` was passed, and there are such events. */
+  readonly withheld?: WithheldEvents | undefined
+}
+
+/** Committed events after the `end` of a log, which cannot be read until another producer ends its transaction. */
+export interface WithheldEvents {
+  /** The position after the last of them. It is 0 for a partition that has none. */
+  readonly end: LogPosition
+  readonly count: number
+  readonly oldestAtMs: number | undefined
 }
 
 export interface ExtentOptions extends CallOptions {
   /** Does not wait for a partition whose offsets are unknown, as without a leader. Its range then ends at infinity. */
   readonly allowPartial?: boolean | undefined
+  /** Also looks for events behind open transactions, which costs further requests. */
+  readonly findWithheld?: boolean | undefined
 }
 
 export interface ReadLogOptions {
@@ -172,6 +187,10 @@ export interface ReadLogOptions {
   readonly onOutage?: ((error: unknown) => void) | undefined
   /** Called for an event of another program that has an integer which `JSON.parse` may round. */
   readonly onRounded?: ((event: LogEvent) => void) | undefined
+  /** Called for an event that has a `binaryKey`. */
+  readonly onBinaryKey?: ((event: LogEvent) => void) | undefined
+  /** Called when this read finds a stall (see `EventLog.stallOf`). Only one of a topic's concurrent reads does. */
+  readonly onStall?: ((description: string) => void) | undefined
 }
 
 export interface NewEvent {
@@ -202,4 +221,9 @@ export interface LogEvent extends NewEvent, EventPlace {
   readonly nextOffset?: number
   /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
   readonly isKeyless?: true
+  /**
+   * The key in hexadecimal, set only if it is not UTF-8. `key` then has U+FFFD for the invalid bytes, and may equal that
+   * of other keys. It is a string because dead letters store it as JSON.
+   */
+  readonly binaryKey?: string
 }

@@ -21,15 +21,18 @@ const BYTES_MAX = 8 << 10
 export const headerBytes = ({ headers }: Pick<NewEvent, 'headers'>): number =>
   headers === undefined ? 0 : utf8(JSON.stringify(headers)).length
 
-/** Validates the headers of a new event, and returns the event's field with a copy of them. */
-export function copyHeaders(given: unknown): Pick<NewEvent, 'headers'> {
+/**
+ * Validates the headers of a new event, and returns the event's field with a copy of them. Reserved headers are passed to
+ * `onReserved` and left out, so that the headers of another program's record can be forwarded.
+ */
+export function copyHeaders(given: unknown, onReserved: (name: string) => void): Pick<NewEvent, 'headers'> {
   if (given === undefined) return {}
   if (typeof given !== 'object' || given === null || Symbol.iterator in given)
     refuseArgument(`headers is ${described(given)}`, "use a plain object, such as { type: 'paid' }")
-  const entries = Object.entries(given)
+  for (const name of Object.keys(given)) if (RESERVED_HEADERS.has(name)) onReserved(name)
+  const entries = Object.entries(given).filter(([name]) => !RESERVED_HEADERS.has(name))
   for (const [name, value] of entries) {
     const header = `the header ${JSON.stringify(name)}`
-    if (RESERVED_HEADERS.has(name)) refuseArgument(`${header} is set by Dure`, 'use another name')
     if (typeof value !== 'string' || !value.isWellFormed() || !name.isWellFormed())
       refuseArgument(`${header} is not a well-formed string`, 'convert it with String(…)')
   }

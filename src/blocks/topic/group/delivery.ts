@@ -4,6 +4,7 @@ import { unreachable } from '../../../foundation/assert.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { counted } from '../../../foundation/text/counted.ts'
+import { withKeyBytes } from '../../../ports/event-log/event-key.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
 import { after, positionToText } from '../../../ports/event-log/position.ts'
 import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
@@ -357,7 +358,7 @@ export class Delivery<Data> {
       beforeCommit: () => this.#beforeCommit(attempt),
     })
     watchSignal(claim, () => attempt.run.signalRead())
-    return Object.assign(claim, {
+    const delivered = Object.assign(claim, {
       id,
       key,
       data,
@@ -367,6 +368,7 @@ export class Delivery<Data> {
       attempt: this.#attempts.number,
       isLastAttempt: this.#options.policy.isLast(this.#attempts.counts, this.#attempts.startedAtMs),
     })
+    return withKeyBytes(delivered, event)
   }
 
   /**

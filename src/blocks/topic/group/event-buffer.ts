@@ -76,6 +76,7 @@ export class EventBuffer {
       const from = earlier(later(position, slot.stored), slot.next)
       if (isAtLeast(from, slot.next)) continue
       const lane = this.#laneOf(slot, key)
+      lane.isRestored = true
       lane.backlog = { from, to: slot.next }
       this.starving.add(lane)
     }
@@ -100,7 +101,7 @@ export class EventBuffer {
   addReplayed(slot: Slot, event: LogEvent, replay: Comparison, isUnloaded = false): Lane {
     // A replayed event cannot be evicted, so its size counts as 0 toward the buffer's limit.
     const entry: Entry = { event, from: slot.next, replay, isUnloaded, sizeBytes: 0 }
-    const lane = this.#laneOf(slot, event.key)
+    const lane = this.#laneOf(slot, slot.orderingKeyOf(event))
     // The first event may be running, so it stays in place until `promoteReplays`.
     const index = lane.entries.findIndex((other, i) => i > 0 && overtakes(entry, other))
     if (index === -1) this.#push(lane, entry)
@@ -262,7 +263,11 @@ function cut(lane: Lane, tailBytes: number): void {
 }
 
 const sizeOf = (event: LogEvent): number =>
-  EVENT_OVERHEAD_BYTES + event.key.length + event.data.length + headerBytes(event)
+  EVENT_OVERHEAD_BYTES +
+  event.key.length +
+  (event.binaryKey?.length ?? 0) +
+  event.data.length +
+  headerBytes(event)
 
 /**
  * Returns the event with its own copy of the payload. The original is a view into a whole batch that was read from the

@@ -7,6 +7,7 @@ import type { OnTrouble } from '../../core/trouble.ts'
 import { whenAborted } from '../../core/when-aborted.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
 import { LogTask } from '../log-task.ts'
+import type { TopicContext } from '../topic-context.ts'
 import type { Entry } from './lane-entry.ts'
 import type { GroupRows } from './storage/group-rows.ts'
 
@@ -16,6 +17,8 @@ type Slots = ReadonlyMap<
   number,
   { readonly lanes: ReadonlyMap<string, { readonly entries: readonly Entry[] }> }
 >
+
+type Context = BlockContext & Partial<Pick<TopicContext, 'log'>>
 
 type State = Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'>
 
@@ -39,7 +42,7 @@ const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
 export class GroupHealth {
   /** The background task that joins the group and rebalances it. It runs for as long as the member does. */
   readonly membership: BackgroundTask
-  readonly #context: BlockContext
+  readonly #context: Context
   readonly #rows: GroupRows
   readonly #onTrouble: OnTrouble | undefined
   /**
@@ -55,7 +58,7 @@ export class GroupHealth {
   #disconnected: State | undefined
   #unwatchLease: (() => void) | undefined
 
-  constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble, slots: Slots = new Map()) {
+  constructor(context: Context, rows: GroupRows, onTrouble?: OnTrouble, slots: Slots = new Map()) {
     this.#slots = slots
     this.#context = context
     this.#rows = rows
@@ -172,6 +175,8 @@ export class GroupHealth {
 
   /** Considers only the events that this member has read, so that a health check does not read the log. */
   get #lagWarning(): Pick<WorkerHealth, 'warning'> {
+    const stall = this.#context.log?.stallOf?.(this.#rows.topic)
+    if (stall !== undefined) return { warning: stall }
     const nowMs = this.#context.runtime.clock.wallMs()
     let ageMs = 0
     for (const { lanes } of this.#slots.values())

@@ -207,7 +207,7 @@ export class GroupMember<Data> implements Closable {
     if (this.#hasStopped) return 'stopped'
     if (this.#options.runs.size > 0 || !this.#setup.isComplete) return undefined
     await this.#committer.flush()
-    const extent = await log.extent(this.#rows.topic)
+    const extent = await log.extent(this.#rows.topic, { findWithheld: true })
     const { events } = await groupState(store, log, this.#rows, extent, {})
     return events === 0 && this.#options.runs.size === 0 ? positionToText(extent.end) : undefined
   }

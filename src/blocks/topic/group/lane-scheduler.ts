@@ -1,4 +1,5 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { textKeyOf } from '../../../ports/event-log/event-key.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
@@ -122,7 +123,7 @@ export class LaneScheduler {
     while (this.#runningKeys.size < concurrency && !this.#mustDefer()) {
       const lane = this.#choose()
       if (lane === undefined) break
-      if (lane.slot.drain.isPaused || this.#runningKeys.has(lane.key)) this.#suspended.push(lane)
+      if (lane.slot.drain.isPaused || this.#isRunning(lane)) this.#suspended.push(lane)
       else void this.#run(lane)
     }
     if (this.#heldBack.size === 0) return
@@ -131,6 +132,14 @@ export class LaneScheduler {
       this.#probeTimer = undefined
       this.#dispatch()
     })
+  }
+
+  /** A slot that was lost and acquired again may name the queue of a binary key differently; see `Lane.isRestored`. */
+  #isRunning({ key }: Lane): boolean {
+    if (this.#runningKeys.has(key)) return true
+    if (!key.includes('\ufffd')) return false
+    const text = textKeyOf(key)
+    return [...this.#runningKeys].some(([other, slot]) => slot.signal.aborted && textKeyOf(other) === text)
   }
 
   /** Handlers that await no I/O would otherwise work off the whole buffer in one iteration of the event loop. */
@@ -196,7 +205,7 @@ export class LaneScheduler {
     else this.#options.applyOutcome(lane, delayMs === undefined)
     this.#runningKeys.delete(key)
     slot.finishedAttempt(lane)
-    if (slot.signal.aborted) this.#requeue((other) => other.key === key)
+    if (slot.signal.aborted) this.#requeue((other) => textKeyOf(other.key) === textKeyOf(key))
     else if (delayMs !== undefined && !lane.isOvertaken) this.#backOff(lane, delayMs)
     else if (lane.entries.length > 0) this.#ready.push(lane)
     this.#dispatch()

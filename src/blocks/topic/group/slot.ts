@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events'
+import { exactKeyOf, textKeyOf } from '../../../ports/event-log/event-key.ts'
 import type { EpochMark, EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
@@ -130,8 +131,8 @@ export class Slot {
     for (const { key, position } of this.lanes.values()) {
       if (position === undefined) continue
       // A checkpoint is keyed by event key. Events without a key each have their own queue, so merge them into one
-      // entry under the empty key.
-      const eventKey = key.startsWith(KEYLESS) ? '' : key
+      // entry under the empty key. Binary keys are merged under their text, which is what earlier releases look up.
+      const eventKey = key.startsWith(KEYLESS) ? '' : textKeyOf(key)
       behind.set(eventKey, earlier(behind.get(eventKey) ?? position, position))
     }
     return { next: this.#next, behind }
@@ -145,7 +146,14 @@ export class Slot {
    * whenever it reloads events from the log, so separate queues could deliver them twice.
    */
   laneKeyOf(event: LogEvent): string {
-    return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : event.key
+    return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : this.orderingKeyOf(event)
+  }
+
+  /** Returns the name of the queue that keeps the order of an event's key. See `Lane.isRestored`. */
+  orderingKeyOf(event: LogEvent): string {
+    return event.binaryKey === undefined || this.lanes.get(event.key)?.isRestored
+      ? event.key
+      : exactKeyOf(event)
   }
 
   /**
@@ -214,6 +222,11 @@ export class Lane {
   readonly key: string
   entries: Entry[] = []
   backlog: Backlog | undefined
+  /**
+   * Whether the queue comes from a checkpoint. A checkpoint has only the text of a key, so until this queue is empty, it
+   * holds the events of all binary keys with that text.
+   */
+  isRestored = false
   /** The total size of the entries. */
   sizeBytes = 0
   /**

@@ -1,6 +1,19 @@
 import * as driver from '@platformatic/kafka'
 import { groupBy } from '../../../foundation/collections/group-by.ts'
 import type { KafkaPackage } from '../connections.ts'
+import { IS_CONTROL, IS_TRANSACTIONAL } from '../records.ts'
+
+interface StoredRecord extends driver.MessageRecord {
+  /** Set for the records and the marker of a transaction. */
+  readonly transaction?: Transaction
+  readonly isMarker?: true
+}
+
+interface Transaction {
+  readonly producerId: bigint
+  readonly firstOffset: bigint
+  outcome?: 'commit' | 'abort'
+}
 
 interface Partition {
   /** The id of a broker, which is also its port, or -1. */
@@ -11,7 +24,7 @@ interface Partition {
   start: number
   /** The first offset of each leader epoch. */
   readonly epochs: number[]
-  readonly records: driver.MessageRecord[]
+  readonly records: StoredRecord[]
   /** The latest batch of each producer. */
   readonly producers: Map<
     bigint,
@@ -24,6 +37,13 @@ interface Connection {
 }
 
 const codeOf = (name: string): number => driver.protocolErrors[name]!.code
+const lastStableOffsetOf = ({ records }: Partition): number => {
+  const open = records.findIndex(({ transaction }) => transaction && transaction.outcome === undefined)
+  return open === -1 ? records.length : open
+}
+/** The offset up to which a request with this isolation level reads. */
+const endOf = (partition: Partition, isolation: number): number =>
+  isolation === 0 ? partition.records.length : lastStableOffsetOf(partition)
 const sleep = (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs))
 
 /** Brokers 1 to 3 with the topic `orders`, behind the driver's protocol functions. Use it with fake timers. */
@@ -56,6 +76,19 @@ export class FakeKafka {
     if (length < records.length) producers.clear()
     records.length = length
     epochs.splice(0, Infinity, ...epochs.map((first) => Math.min(first, length)), length)
+  }
+
+  /** Writes values in a transaction of another producer, and returns the function that ends it. */
+  begin(partition: number, ...values: readonly number[]): (outcome: 'commit' | 'abort') => void {
+    const { records } = this.partitions[partition]!
+    const transaction: Transaction = { producerId: this.#producerIds++, firstOffset: BigInt(records.length) }
+    const common = { topic: 'orders', timestamp: BigInt(Date.now()), transaction }
+    for (const value of values) records.push({ ...common, value: Buffer.from(`${value}`) })
+    return (outcome) => {
+      transaction.outcome = outcome
+      const key = Buffer.from([0, 0, 0, outcome === 'commit' ? 1 : 0])
+      records.push({ ...common, key, value: Buffer.alloc(0), isMarker: true })
+    }
   }
 
   recreate(): void {
@@ -146,31 +179,26 @@ export class FakeKafka {
     return { throttleTimeMs: this.throttleMs, responses: [{ name: 'orders', partitionResponses }] }
   }
 
-  async #fetch(connection: Connection, ...[waitMs, , , , , , topics]: driver.fetchV17.FetchRequest) {
+  async #fetch(connection: Connection, ...[waitMs, , , isolation, , , topics]: driver.fetchV17.FetchRequest) {
     const partitions = topics[0]!.partitions.map(({ partition, fetchOffset, currentLeaderEpoch }) => {
       const { start, epochs, records: all } = this.partitions[partition]!
       const isInRange = fetchOffset >= start && fetchOffset <= all.length
       const errorCode =
         this.#leadership(connection, partition, currentLeaderEpoch) ||
         codeOf(isInRange ? 'NONE' : 'OFFSET_OUT_OF_RANGE')
-      const records = this.partitions[partition]!.records.slice(Number(fetchOffset)).map(
-        (record, offsetDelta) => ({
-          key: record.key ?? null,
-          value: record.value,
-          headers: [...(record.headers ?? [])],
-          length: record.value.length,
-          offsetDelta,
-          timestampDelta: record.timestamp ?? 0n,
-        }),
+      const fetched = all.slice(Number(fetchOffset), endOf(this.partitions[partition]!, isolation))
+      const partitionLeaderEpoch = epochs.findLastIndex((first) => first < all.length)
+      const aborted = fetched.flatMap(({ transaction }) =>
+        transaction?.outcome === 'abort' ? [transaction] : [],
       )
-      const batch = {
-        firstOffset: fetchOffset,
-        lastOffsetDelta: records.length - 1,
-        firstTimestamp: 0n,
-        partitionLeaderEpoch: epochs.findLastIndex((first) => first < all.length),
-        records,
+      return {
+        partitionIndex: partition,
+        errorCode,
+        highWatermark: BigInt(all.length),
+        lastStableOffset: BigInt(lastStableOffsetOf(this.partitions[partition]!)),
+        abortedTransactions: [...new Set(aborted)],
+        records: batchesOf(fetched, fetchOffset).map((batch) => ({ ...batch, partitionLeaderEpoch })),
       }
-      return { partitionIndex: partition, errorCode, records: records.length > 0 ? [batch] : [] }
     })
     if (partitions.every(({ errorCode, records }) => errorCode === 0 && records.length === 0))
       await sleep(waitMs)
@@ -191,7 +219,7 @@ export class FakeKafka {
     return { topics: [{ partitions }] }
   }
 
-  #listOffsets(connection: Connection, ...[, , topics]: driver.listOffsetsV9.ListOffsetsRequest) {
+  #listOffsets(connection: Connection, ...[, isolation, topics]: driver.listOffsetsV9.ListOffsetsRequest) {
     const partitions = topics[0]!.partitions.map(({ partitionIndex, timestamp }) => ({
       partitionIndex,
       errorCode:
@@ -200,10 +228,37 @@ export class FakeKafka {
           : this.#leadership(connection, partitionIndex),
       offset: BigInt(
         timestamp === -1n
-          ? this.partitions[partitionIndex]!.records.length
+          ? endOf(this.partitions[partitionIndex]!, isolation)
           : this.partitions[partitionIndex]!.start,
       ),
     }))
     return { topics: [{ partitions }] }
   }
+}
+
+/** Adjacent records share a batch, unless they belong to a transaction. */
+function batchesOf(stored: readonly StoredRecord[], firstOffset: bigint) {
+  const starts = [...stored.keys()].filter(
+    (i) => i === 0 || stored[i]!.transaction || stored[i - 1]!.transaction,
+  )
+  return starts.map((start, i) => {
+    const { transaction, isMarker, timestamp = 0n } = stored[start]!
+    const records = stored.slice(start, starts[i + 1]).map((record, offsetDelta) => ({
+      key: record.key ?? null,
+      value: record.value,
+      headers: [...(record.headers ?? [])],
+      length: record.value.length,
+      offsetDelta,
+      timestampDelta: record.timestamp ?? 0n,
+    }))
+    return {
+      firstOffset: firstOffset + BigInt(start),
+      lastOffsetDelta: records.length - 1,
+      firstTimestamp: 0n,
+      maxTimestamp: timestamp,
+      attributes: (transaction ? IS_TRANSACTIONAL : 0) | (isMarker ? IS_CONTROL : 0),
+      producerId: transaction?.producerId,
+      records,
+    }
+  })
 }

@@ -1,4 +1,5 @@
 import { text } from '../../../../foundation/bytes.ts'
+import { withKeyBytes } from '../../../../ports/event-log/event-key.ts'
 import type {
   CallOptions,
   KeyValueStore,
@@ -17,6 +18,8 @@ import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './sto
  */
 export interface DeadEvent<Data, SchemaInput = never> extends BaseDeadLetter<Data> {
   readonly key: string
+  /** The bytes of the key, as in a delivered event. It is not enumerable. */
+  readonly keyBytes?: Uint8Array
   /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
   readonly headers?: Readonly<Record<string, string>>
@@ -74,7 +77,7 @@ export async function toDeadEvent<Data>(
   const { key: rowKey, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
-  return {
+  const dead: DeadEvent<Data> = {
     id,
     key,
     attempts,
@@ -105,4 +108,5 @@ export async function toDeadEvent<Data>(
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed
     },
   }
+  return withKeyBytes(dead, event)
 }

@@ -41,15 +41,21 @@ export async function lagOf(
   readOptions: LagOptions = {},
 ): Promise<Lag> {
   try {
-    return await lagWithin(store, log, rows, extent, readOptions)
+    const { events, oldestAtMs } = await lagWithin(store, log, rows, extent, readOptions)
+    const { withheld } = extent
+    return { events: events + (withheld?.count ?? 0), oldestAtMs: oldestOf(oldestAtMs, withheld?.oldestAtMs) }
   } catch (error) {
     if (!hasCode(error, 'compacted')) throw error
     // A trim has removed events since the extent was read.
-    const retained = await log.extent(rows.topic)
+    const retained = await log.extent(rows.topic, { findWithheld: extent.withheld !== undefined })
     if (countBetween(extent.start, retained.start) === 0) throw error
     return lagOf(store, log, rows, retained, readOptions)
   }
 }
+
+/** Returns the earlier of two times, of which either may be missing. */
+export const oldestOf = (leftMs: number | undefined, rightMs: number | undefined): number | undefined =>
+  leftMs === undefined ? rightMs : Math.min(leftMs, rightMs ?? leftMs)
 
 async function lagWithin(
   store: KeyValueStore,

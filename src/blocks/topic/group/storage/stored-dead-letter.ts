@@ -47,12 +47,13 @@ export function encodeDeadLetter({ event, ...failure }: StoredDeadLetter): Uint8
   return bytes
 }
 
-const truncated = ({ partition, offset, timeMs, id, key, data }: LogEvent): LogEvent => ({
+const truncated = ({ partition, offset, timeMs, id, key, binaryKey, data }: LogEvent): LogEvent => ({
   partition,
   offset,
   timeMs,
   id: id.slice(0, TRUNCATED_LENGTH),
   key: key.slice(0, TRUNCATED_LENGTH),
+  ...(binaryKey !== undefined && { binaryKey: binaryKey.slice(0, 2 * TRUNCATED_LENGTH) }),
   data: data.subarray(0, TRUNCATED_LENGTH),
 })
 

@@ -1,0 +1,90 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import type { PublishedEvent } from '../../blocks/topic/event.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { deployment, elapse, within } from './testing/deployment.ts'
+import type { FakeKafka } from './testing/fake-kafka.ts'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+/** Writes a record whose key is one byte. All bytes from 0x80 on have the same text. */
+const write = (kafka: FakeKafka, keyByte: number | undefined, value: number): number =>
+  kafka.partitions[0]!.records.push({
+    topic: 'orders',
+    value: Buffer.from(`${value}`),
+    ...(keyByte !== undefined && { key: Buffer.from([keyByte]) }),
+  })
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+test('readers and projections get the bytes of each key, and a binary key is logged once', async () => {
+  const { kafka, start } = deployment()
+  const { dure, topic, logger } = start()
+  for (const keyByte of [0x61, undefined, 0x80, 0x81]) write(kafka, keyByte, 1)
+  const expected = [utf8('a'), utf8(''), Uint8Array.of(0x80), Uint8Array.of(0x81)]
+  const read = await within(1_000, all(topic.read({ follow: false })))
+  expect(read.map(({ keyBytes }) => keyBytes)).toEqual(expected)
+  expect(Object.keys(read[2]!)).toEqual(['id', 'key', 'data', 'cursor', 'publishedAtMs', 'headers'])
+  const projected: unknown[] = []
+  const handle = ({ keyBytes }: PublishedEvent<number>): void => void projected.push(keyBytes)
+  await within(1_000, dure.projection('keys', { from: topic, version: 1, handle }).run())
+  await elapse(2_000)
+  expect(projected).toEqual(expected)
+  write(kafka, 0x82, 1)
+  await elapse(2_000)
+  expect(logger.entries.filter(({ event }) => event === 'key-not-utf8')).toHaveLength(1)
+})
+
+test('a failing binary key delays only itself, and keeps its bytes in a dead letter and a replay', async () => {
+  const { kafka, start } = deployment()
+  const { topic } = start()
+  for (const [value, keyByte] of [0x80, 0x81, 0x80, 0x81].entries()) write(kafka, keyByte, value)
+  const seen: string[] = []
+  let isFixed = false
+  const subscribing = topic.subscribe(
+    'group',
+    ({ keyBytes, data }) => {
+      if (data === 0 && !isFixed) throw new Error('not yet')
+      seen.push(`${keyBytes[0]}:${data}`)
+    },
+    { attempts: 2, backoffMs: 10_000 },
+  )
+  await within(1_000, subscribing)
+  await elapse(2_000)
+  expect(seen).toEqual(['129:1', '129:3'])
+  await elapse(20_000)
+  const [letter] = await within(100, all(topic.deadLetters('group')))
+  expect(letter!.keyBytes).toEqual(Uint8Array.of(0x80))
+  isFixed = true
+  await within(100, letter!.replay({ data: 9 }))
+  await elapse(5_000)
+  expect(seen.slice(2)).toEqual(['128:2', '128:9'])
+})
+
+test('the next member continues a failing binary key in order', async () => {
+  const { kafka, start } = deployment()
+  for (const [value, keyByte] of [0x80, 0x81, 0x80].entries()) write(kafka, keyByte, value)
+  const fail = ({ data }: PublishedEvent<number>): unknown =>
+    data === 0 && Promise.reject(new Error('not yet'))
+  const first = await within(1_000, start().topic.subscribe('group', fail, { backoffMs: 10_000 }))
+  await elapse(3_000)
+  await within(5_000, first.close())
+  write(kafka, 0x80, 3)
+  const seen: number[] = []
+  const { topic } = start()
+  const subscribing = topic.subscribe(
+    'group',
+    ({ keyBytes, data }) => keyBytes[0] === 0x80 && seen.push(data),
+    {
+      concurrency: 4,
+    },
+  )
+  await within(1_000, subscribing)
+  await elapse(20_000)
+  expect(seen).toEqual([0, 2, 3])
+  expect(await within(2_000, topic.groups())).toMatchObject([{ events: 0 }])
+})
