@@ -33,7 +33,7 @@ export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000
 /** Maximum delay, about a thousand years. It is bounded because the resulting due time must fit into a row key. */
 export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
 /** The longest timeout that a JavaScript timer supports, about 24 days. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1
+export const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 /**
  * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure counts neither toward the

@@ -22,11 +22,12 @@ async function encodeMissing<Data>(codec: ValueCodec<Data>): Promise<Uint8Array>
   return isMissing ? NO_DATA : codec.encode(undefined as Data)
 }
 
-/** Throws `corrupt` for data that is not JSON, or that the schema rejects. */
+/** Throws `corrupt` for data that is not JSON, or that the schema rejects. `limit` bounds the wait for an asynchronous schema. */
 export async function readJobData<Data>(
   queue: string,
   bytes: Uint8Array,
   schema?: StandardSchema<Data>,
+  limit?: <Value>(validating: Promise<Value>) => Promise<Value>,
 ): Promise<Data> {
   let stored: unknown
   try {
@@ -34,5 +35,7 @@ export async function readJobData<Data>(
   } catch (cause) {
     throw new DureError('corrupt', `the data of a job of ${queue} is not valid JSON`, { cause })
   }
-  return schema === undefined ? (stored as Data) : readBySchema(schema, stored)
+  if (schema === undefined) return stored as Data
+  const data = readBySchema(schema, stored)
+  return limit !== undefined && data instanceof Promise ? limit(data) : data
 }

@@ -20,7 +20,8 @@ export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
   readonly crashes?: number | undefined
   /**
    * Time limit of one attempt (by default there is none). When it passes, `event.signal` is aborted, the attempt fails
-   * with a `timeout` error, and the handler can no longer confirm the event or write with `{ holding: event }`.
+   * with a `timeout` error, and the handler can no longer confirm the event or write with `{ holding: event }`. An
+   * asynchronous `decode` or schema has a separate limit before the handler starts: `timeoutMs` plus `graceMs`.
    */
   readonly timeoutMs?: number | undefined
   /** How long a handler that has timed out and has not returned keeps its key and counts toward `concurrency` (default 30,000). */

@@ -19,6 +19,7 @@ import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-v
 import { inSpan } from '../../tracing/in-span.ts'
 import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
+import { unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import {
   checkDelay,
@@ -314,7 +315,14 @@ export class Topic<Data, SchemaInput = never> {
       for (const event of batch.events) {
         next = after(next, event)
         const { id, key, timeMs, headers } = event
-        const data = await this.#codec.read(event.data)
+        let data: Data
+        try {
+          const decoding = this.#codec.read(event.data)
+          data = await (decoding instanceof Promise ? unlessAborted(decoding, signal) : decoding)
+        } catch (error) {
+          if (signal?.aborted && error === signal.reason) return
+          throw error
+        }
         const published = {
           id,
           key,

@@ -99,8 +99,11 @@ export interface QueueReader<Data> extends QueueRef {
    * the whole queue is scanned.
    */
   readonly scannedRowsMax?: number
-  /** Decodes job data as a worker does. */
-  readonly read: (bytes: Uint8Array) => Promise<Data>
+  /** Decodes job data as a worker does. `limit` bounds the wait for an asynchronous schema. */
+  readonly read: (
+    bytes: Uint8Array,
+    limit?: <Value>(validating: Promise<Value>) => Promise<Value>,
+  ) => Promise<Data>
 }
 
 /**

@@ -14,17 +14,19 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
+import { awaitDecoding, type Interruptible } from '../../core/await-decoding.ts'
 import { claimOf, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
 import { type FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
-import { type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
+import { DEFAULT_GRACE_MS, type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import type { DeliveredEvent, Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
+import { isDecoderOutage } from './decoder-outage.ts'
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
@@ -67,8 +69,8 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly failed: (event: LogEvent, error: unknown, isLast: boolean) => boolean
   /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
-  /** The member's running handlers, which a shutdown interrupts. */
-  readonly runs: Set<HandlerRun>
+  /** The member's running handlers and decoders, which a shutdown interrupts. */
+  readonly runs: Set<Interruptible>
   /** Whether the member has stopped starting attempts. */
   readonly hasStopped: () => boolean
   readonly renewOwner: (slot: Slot) => Promise<void>
@@ -112,6 +114,8 @@ export class Delivery<Data> {
   #keptFailure: KeptFailure | undefined
   /** The commits of the latest attempt. */
   #writes: HandlerWrites | undefined
+  /** The result of a decoder that returned after its attempt had timed out. The next attempt uses it. */
+  #lateDecoded: { readonly data: Data } | undefined
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
@@ -177,13 +181,30 @@ export class Delivery<Data> {
     this.#attempts.start(this.#context.runtime.clock.wallMs())
     let data: Data
     try {
-      data = await this.#options.decode(this.#entry.event.data)
+      data = await this.#decode()
     } catch (error) {
       return this.#unreadable(error)
     }
     // The handlers of remote consumers run in other processes, whose crashes expire their deliveries.
     const isGuarded = this.#context.remote === undefined && slot.crashGuard.covers(this.#entry.event)
     return isGuarded ? this.#handleGuarded(data) : this.#handle(data)
+  }
+
+  #decode(): Data | Promise<Data> {
+    const late = this.#lateDecoded
+    this.#lateDecoded = undefined
+    if (late !== undefined) return late.data
+    const { decode, timeoutMs, graceMs = DEFAULT_GRACE_MS, runs: running } = this.#options
+    const decoding = decode(this.#entry.event.data)
+    if (!(decoding instanceof Promise)) return decoding
+    return awaitDecoding(this.#context.runtime, decoding, { timeoutMs, graceMs, running }).catch((error) => {
+      // The attempt has failed already, so a later error adds nothing.
+      decoding.then(
+        (data) => (this.#lateDecoded = { data }),
+        () => {},
+      )
+      throw error
+    })
   }
 
   /** Records the attempt while it runs, and dead-letters an event whose attempts keep ending with their process. */
@@ -279,17 +300,21 @@ export class Delivery<Data> {
   }
 
   /**
-   * Data that a topic's schema rejects is retried, because a newer release may accept it. That is no sign of an outage,
-   * so the circuit breaker does not learn of it. An event store has validated its
+   * A decoder that hangs or cannot reach a service fails as a handler does. Data that a topic's decoder or schema rejects is
+   * retried, because a newer release may accept it, but the circuit breaker does not learn of it. An event store has validated its
    * events, so another release can read this one: it waits, and uses no attempt. Data that is not JSON is dead-lettered at
    * once. So is a replay that an event store's schema rejects (the `cause`), which may be a bad correction.
    */
   async #unreadable(error: unknown): Promise<number | undefined> {
-    if (hasCode(error, 'corrupt') && !this.#slot.signal.aborted)
-      return this.#afterFailure(error, 'retry', 'invalid-data')
-    const isUnknown = error instanceof DureError && error.code === 'unknown-event'
-    if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
     if (this.#slot.signal.aborted) return undefined
+    if (hasCode(error, 'closed') && this.#options.hasStopped()) return this.#repeatUncounted()
+    const isUnknown = error instanceof DureError && error.code === 'unknown-event'
+    if (!isUnknown && isDecoderOutage(error))
+      return this.#afterFailure(error, 'retry', (isLast) =>
+        this.#options.failed(this.#entry.event, error, isLast),
+      )
+    if (hasCode(error, 'corrupt')) return this.#afterFailure(error, 'retry', 'invalid-data')
+    if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
     this.#options.health.block(this.#entry, error)
     this.#repeatUncounted()
     return HANDLER_BACKOFF.maxMs
