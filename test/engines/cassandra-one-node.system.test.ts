@@ -66,7 +66,9 @@ describe.runIf(jars)('one node of a real Cassandra', { timeout: 300_000 }, () =>
     const { code } = codeBlocks(await readPage('docs/stores/cassandra.md')).find(
       ({ language }) => language === 'ts',
     )!
-    expect(await runProgram(withClose(code).replace('127.0.0.1:9042', cluster.endpoints[0]!))).toBe('open\n')
+    expect(await runProgram(withClose(code).replace('127.0.0.1:9042', cluster.endpoints[0]!))).toBe(
+      'open\nuser-1/age 34\nuser-1/visits 12\n',
+    )
   })
 
   test.for([{}, { copies: 3 }, { copies: 2 }])('%j is refused with a remedy that works', async (options) => {

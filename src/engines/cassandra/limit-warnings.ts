@@ -59,9 +59,13 @@ export class LimitWarnings {
 
   #warnOfSize(sizeBytes: number): void {
     if (sizeBytes <= PARTITION_BYTES_MAX) return
+    const remedy =
+      this.#settings.partitionAt === undefined
+        ? 'use dure keyspace copy to move the data to a table with partitionAt, or with more buckets'
+        : 'divide the entities, for example by putting a date before the separator of their keys'
     this.#warn(
       { event: 'bucket-too-large', sizeBytes },
-      `Cassandra estimates that a partition of ${this.#settings.table} holds ${Math.round(sizeBytes / 1e6)} MB, and reads, compaction and repair slow down above ${PARTITION_BYTES_MAX / 1e6} MB: use dure keyspace copy to move the data to a table with partitionAt, or with more buckets`,
+      `Cassandra estimates that a partition of ${this.#settings.table} holds ${Math.round(sizeBytes / 1e6)} MB, and reads, compaction and repair slow down above ${PARTITION_BYTES_MAX / 1e6} MB: ${remedy}`,
     )
   }
 
