@@ -1,13 +1,16 @@
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import driver from 'cassandra-driver'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { CassandraCluster, findCassandra } from '../../bench/contenders/cassandra/cassandra-cluster.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type CassandraOptions, cassandra } from '../../src/entries/cassandra.ts'
 import { absent, type DureError, open } from '../../src/entries/index.ts'
+import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { runCases } from '../../src/ports/key-value/conformance/run-cases.ts'
+import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
@@ -21,11 +24,29 @@ hasPrerequisite({
 const call = { timeoutMs: 60_000 }
 const eventual = { consistency: 'eventual' } as const
 const newest = (count: number) => ({ keyspace: 'newest', write: count, read: count })
+const entities = { keyspace: 'entities', partitionAt: '/' }
+const newestEntities = { ...newest(2), ...entities, keyspace: 'newest_entities' }
+/** The only case whose range leaves its entity. A table with `partitionAt` has no such order, and must say so. */
+const acrossEntities = {
+  name: 'a range without an end extends to the last key',
+  reason: expect.stringContaining('cannot list keys across entities'),
+}
+
+/** The number of nodes that a new client learns of from one node. */
+async function nodesSeenBy(endpoint: string): Promise<number> {
+  const client = new driver.Client({ contactPoints: [endpoint], localDataCenter: 'datacenter1' })
+  try {
+    await client.connect()
+    return client.hosts.length
+  } finally {
+    await client.shutdown()
+  }
+}
 
 describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, () => {
   let cluster: CassandraCluster
   const engineWith = (options: Partial<CassandraOptions>) =>
-    cassandra({ endpoints: cluster.endpoints, buckets: 4, ...options })
+    cassandra({ endpoints: cluster.endpoints, ...(!options.partitionAt && { buckets: 4 }), ...options })
   const client = (options: Partial<CassandraOptions> = {}) => open({ engine: engineWith(options) })
   async function readWith(options: Partial<CassandraOptions>): Promise<void> {
     await using dure = await client(options)
@@ -35,22 +56,28 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   beforeAll(async () => {
     const directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
     cluster = await CassandraCluster.start({ jars: jars!, directory, isShortLived: true })
-    for (const options of [{}, newest(2)]) await readWith(options)
+    // A node logs that its peers are up before it lists them for clients, which would refuse three replicas meanwhile.
+    for (const endpoint of cluster.endpoints)
+      await vi.waitUntil(async () => (await nodesSeenBy(endpoint)) === 3, { timeout: 120_000, interval: 500 })
+    for (const options of [{}, newest(2), entities, newestEntities]) await readWith(options)
   }, 500_000)
   afterAll(() => cluster?.[Symbol.asyncDispose]())
 
   test.for([
-    ['lightweight transactions', {}, 39],
-    ['write 2, read 2', newest(2), 32],
-  ] as const)('with %s the conformance cases of that level pass', async ([, options, passed]) => {
+    ['lightweight transactions', {}, 39, []],
+    ['write 2, read 2', newest(2), 32, []],
+    ['partitionAt and lightweight transactions', entities, 38, [acrossEntities]],
+    ['partitionAt, write 2, read 2', newestEntities, 31, [acrossEntities]],
+  ] as const)('with %s the conformance cases of that level pass', async ([, options, passed, refused]) => {
     const context = {
       open: engineWith(options).open,
-      prefix: 'conformance/',
+      // The runner appends a number and a slash, so with `partitionAt` each case has an entity of its own.
+      prefix: 'conformance-',
       clock: { nowMs: () => performance.now(), sleep: pause },
       checkHistory: checkObservedHistory,
     }
     const results = await runCases(cases, context, { concurrency: 2 })
-    expect(results.filter(({ verdict }) => verdict === 'failed')).toEqual([])
+    expect(results.filter(({ verdict }) => verdict === 'failed')).toMatchObject(refused)
     expect(results.filter(({ verdict }) => verdict === 'ok').length).toBe(passed)
   })
 
@@ -83,6 +110,24 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
       expect(found).toEqual(reverse ? keys.toReversed() : keys)
     }
   })
+
+  test.for([entities, newestEntities])(
+    'a scan finds the entities of all nodes, and so does a clear: %j',
+    async (options) => {
+      await using dure = await client(options)
+      await using store = await engineWith(options).open()
+      const rows = dure.keyspace<number>('spread', 'write' in options ? eventual : {})
+      const scanned = async () =>
+        (await Array.fromAsync(store.scan!(prefixRange(utf8('spread\0')), { ...call, pageSize: 7 }))).map(
+          ({ key }) => text(key),
+        )
+      const keys = Array.from({ length: 60 }, (_, i) => `user-${i % 30}/${i}`).sort()
+      for (const key of keys) await rows.put(key, 1, call)
+      expect((await scanned()).sort()).toEqual(keys.map((key) => `spread\0${key}`))
+      await dure.clearKeyspace('spread', call)
+      expect(await scanned()).toEqual([])
+    },
+  )
 
   test.for([{}, newest(2)])(
     'a value expires after its TTL, and the older one stays gone: %j',
