@@ -7,6 +7,9 @@ import { loadModel, MODEL } from './training.ts'
 
 const FEATURES_TTL_MS = 24 * 3_600_000
 
+/** The customer comes first, so that the inputs of all models share the customer's partition on Cassandra. */
+const featuresKey = (customer: string): string => `${customer}/${MODEL}`
+
 /** The feature store is leaderless, and one replica is enough: stale features are better than none. */
 export const FEATURE_QUORUMS = { copies: 3, write: 1, read: 1 } as const
 
@@ -44,7 +47,9 @@ export class Predictor {
     { acknowledge }: { readonly acknowledge?: number } = {},
   ): Promise<void> {
     const options = { acknowledge, ttlMs: FEATURES_TTL_MS }
-    await Promise.all(customers.map(({ id, features }) => this.#features.put(id, features, options)))
+    await Promise.all(
+      customers.map(({ id, features }) => this.#features.put(featuresKey(id), features, options)),
+    )
   }
 
   /** Loads the promoted model, and returns its version. If this fails, the previous model stays in use. */
@@ -58,7 +63,7 @@ export class Predictor {
   async predict(ids: readonly string[]): Promise<(number | null)[]> {
     if (this.#live === undefined) throw new NotFound('no model is loaded: promote one, and reload')
     const { version, model } = this.#live
-    const entries = await this.#features.getMany(ids)
+    const entries = await this.#features.getMany(ids.map(featuresKey))
     const predictions = entries.map(({ value: features }) => {
       if (features === undefined) return null
       // The key has all that the result depends on, so neither a promotion nor new features need an invalidation.

@@ -2,10 +2,9 @@
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
-import { open } from 'dure'
-import { cassandra } from 'dure/engines/cassandra'
 import { testCluster } from 'dure/testing'
 import type { Features } from './dataset.ts'
+import { openFeatureStore } from './on-cassandra.ts'
 import { serviceOnNode } from './on-node.ts'
 
 const { values } = parseArgs({
@@ -14,17 +13,7 @@ const { values } = parseArgs({
 
 {
   const endpoints = values.cassandra?.split(',')
-  await using featureStore =
-    endpoints &&
-    (await open({
-      engine: cassandra({
-        endpoints,
-        keyspace: 'ml',
-        copies: Math.min(3, endpoints.length),
-        write: 1,
-        read: 1,
-      }),
-    }))
+  await using featureStore = endpoints && (await openFeatureStore(endpoints))
   const features = featureStore?.keyspace<Features>('features', { consistency: 'eventual' })
   // The first call creates the table, which takes longer than a request should.
   await features?.get('nobody', { timeoutMs: 60_000 })

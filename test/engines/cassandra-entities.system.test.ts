@@ -4,9 +4,13 @@ import { join } from 'node:path'
 import driver, { type types } from 'cassandra-driver'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { CassandraCluster, findCassandra } from '../../bench/contenders/cassandra/cassandra-cluster.ts'
+import type { Features } from '../../examples/ml/dataset.ts'
+import { openFeatureStore } from '../../examples/ml/on-cassandra.ts'
+import { Predictor } from '../../examples/ml/predictor.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type CassandraOptions, cassandra } from '../../src/entries/cassandra.ts'
 import { open } from '../../src/entries/index.ts'
+import { testDure } from '../../src/entries/testing.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
@@ -184,6 +188,35 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
     await store.eraseRange!({ from: utf8('000/001'), to: utf8('002/001') }, call)
     const rows = await Array.fromAsync(store.scan!(prefixRange(utf8('')), call))
     expect(rows.map(({ key }) => text(key)).sort()).toEqual(['000/000', '002/001'])
+  })
+
+  test.for([
+    { keyspace: 'mixed_entities', partitionAt: '/' },
+    { keyspace: 'mixed_buckets', buckets: 1 },
+  ])('a response stays small when large values follow small ones: %j', async (layout) => {
+    const engine = cassandra({ endpoints: cluster.endpoints, copies: 1, ...lastWins, ...layout })
+    await using store = await open({ engine })
+    const rows = store.keyspace<string>('mixed', eventual)
+    await Promise.all(numbered(300).map((i) => rows.put(`ann/clicks/${i}`, i, call)))
+    for (const i of numbered(200)) await rows.put(`ann/embedding/${i}`, 'x'.repeat(50_000), call)
+    const results = watchResults()
+    expect(await keysOf(rows.list({ ...call, prefix: 'ann/' }))).toHaveLength(500)
+    const largeCounts = results.map(({ rows }) => rows.filter(({ value }) => value?.length > 50_000).length)
+    expect(Math.max(...largeCounts)).toBeLessThanOrEqual(64)
+    // A page is sized by the mean of the one before it, so only the mixed page and its successor are too large.
+    expect(largeCounts.filter((count) => count > 2).length).toBeLessThanOrEqual(2)
+  })
+
+  test('the machine learning example gives each customer a partition', async () => {
+    await using store = await openFeatureStore(cluster.endpoints)
+    await using others = await testDure()
+    const features = store.keyspace<Features>('features', eventual)
+    await features.put('ann/spending', [1], call)
+    const predictor = await Predictor.open(others, features)
+    await predictor.putFeatures(['ann', 'anna'].map((id) => ({ id, features: [1, 0, 1] })))
+    const results = watchResults()
+    expect(await keysOf(features.list({ ...call, prefix: 'ann/' }))).toEqual(['ann/churn', 'ann/spending'])
+    expect(results).toHaveLength(1)
   })
 
   test('the printed schema fits, and a table is refused with another layout', async () => {

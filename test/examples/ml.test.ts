@@ -116,6 +116,6 @@ test('the features can be kept in another store', async () => {
   await using other = await testDure()
   const app = await mlService(dure, other.keyspace('features'))
   await app.request('/features/ann', { method: 'PUT', body: '[1,0,1]' })
-  expect((await other.keyspace('features').get('ann')).value).toEqual([1, 0, 1])
-  expect((await dure.keyspace('features').get('ann')).value).toBeUndefined()
+  expect((await other.keyspace('features').get('ann/churn')).value).toEqual([1, 0, 1])
+  expect((await dure.keyspace('features').get('ann/churn')).value).toBeUndefined()
 })
