@@ -2,7 +2,6 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
 import type { Driver } from './connect.ts'
 import type { Settings } from './options.ts'
-import type { Bucket } from './session.ts'
 
 /**
  * Records an attempt's error as the call's latest problem, or throws if the error is permanent, such as a wrong
@@ -49,5 +48,5 @@ export const codeOf = (error: unknown): unknown => (error as { readonly code?: u
 export const TOMBSTONE_ADVICE =
   "list a narrower range, clear the keyspace, or lower the table's gc_grace_seconds so that compaction removes the tombstones"
 
-export const tooManyTombstones = ({ table }: Settings, bucket: Bucket): string =>
+export const tooManyTombstones = ({ table }: Settings, bucket: number | Buffer): string =>
   `Cassandra serves single keys of bucket ${bucket} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": ${TOMBSTONE_ADVICE}`
