@@ -49,4 +49,4 @@ export const TOMBSTONE_ADVICE =
   "list a narrower range, clear the keyspace, or lower the table's gc_grace_seconds so that compaction removes the tombstones"
 
 export const tooManyTombstones = ({ table }: Settings, bucket: number | Buffer): string =>
-  `Cassandra serves single keys of bucket ${bucket} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": ${TOMBSTONE_ADVICE}`
+  `Cassandra serves single keys of ${typeof bucket === 'number' ? `bucket ${bucket}` : 'this entity'} of ${table}, but aborts the scan of a range. It does so when a scan passes more than tombstone_failure_threshold deleted or expired keys, and then logs "Scanned over … tombstones": ${TOMBSTONE_ADVICE}`
