@@ -57,6 +57,7 @@ Benchmarks
   partitions    writes in 64 partitions, transfers between two, and the pause of a split
   feature-store a million leaderless keys on five nodes: import, a sixth node, memory, restore, and getMany from disk
   cassandra     leaderless keyspaces of a million keys against Cassandra, at W 1/R 1 and W 2/R 2
+  cassandra-entities  gets and lists with partitionAt at 100,000 and two million rows, against the plain driver
   failover      from kill -9 of the leader to the next acknowledged write, 20 times
   node-memory   a node's peak memory while it rebuilds a replica, and with twenty primary keyspaces
   stall         elections during saturation while disks stall for 500 ms

@@ -40,6 +40,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['replica-reads', async () => (await import('./replica-reads.ts')).replicaReads],
   ['feature-store', async () => (await import('./feature-store.ts')).featureStore],
   ['cassandra', async () => (await import('./cassandra.ts')).cassandra],
+  ['cassandra-entities', async () => (await import('./cassandra-entities.ts')).cassandraEntities],
   ['failover', async () => (await import('./failover.ts')).failover],
   ['node-memory', async () => (await import('./node-memory.ts')).nodeMemory],
   ['stall', async () => (await import('./stall.ts')).stall],

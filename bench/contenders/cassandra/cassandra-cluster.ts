@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { pause, WaitAborted, waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { ServerProcess } from '../server-process.ts'
@@ -12,7 +14,11 @@ const OPENED = [
     .split(' ')
     .map((name) => `java.base/${name}`),
   'jdk.management/com.sun.management.internal',
+  'java.rmi/sun.rmi.registry',
+  'java.rmi/sun.rmi.server',
+  'java.management.rmi/com.sun.jmx.remote.internal.rmi',
 ]
+const OPENS = OPENED.map((name) => `--add-opens=${name}=ALL-UNNAMED`)
 const LOGGING = `<configuration>
   <appender name="out" class="ch.qos.logback.core.ConsoleAppender"><encoder><pattern>%level %msg%n</pattern></encoder></appender>
   <root level="INFO"><appender-ref ref="out"/></root>
@@ -26,6 +32,8 @@ interface ClusterOptions {
   readonly isShortLived?: boolean
   /** The number of nodes (default 3). */
   readonly nodes?: number
+  /** Opens a JMX port on the loopback address of the first node, for `nodetool`. */
+  readonly hasNodetool?: boolean
   /** Further entries of cassandra.yaml. */
   readonly settings?: object
 }
@@ -42,18 +50,20 @@ export class CassandraCluster implements AsyncDisposable {
   readonly #nodes: readonly number[]
   readonly #clientPort: number
   readonly #peerPort: number
+  readonly #jmxPort: number
   readonly #processes = new Map<number, ServerProcess>()
 
-  private constructor(options: ClusterOptions, [clientPort, peerPort]: readonly number[]) {
+  private constructor(options: ClusterOptions, [clientPort, peerPort, jmxPort]: readonly number[]) {
     this.#options = options
     this.#nodes = Array.from({ length: options.nodes ?? 3 }, (_, i) => i + 1)
     this.#clientPort = clientPort!
     this.#peerPort = peerPort!
+    this.#jmxPort = jmxPort!
   }
 
   static async start(options: ClusterOptions): Promise<CassandraCluster> {
     await using onFailure = new AsyncDisposableStack()
-    const cluster = onFailure.use(new CassandraCluster(options, await freePorts(2)))
+    const cluster = onFailure.use(new CassandraCluster(options, await freePorts(3)))
     await Promise.all(cluster.#nodes.map((node) => cluster.#start(node)))
     onFailure.move()
     return cluster
@@ -65,6 +75,14 @@ export class CassandraCluster implements AsyncDisposable {
 
   get pids(): readonly number[] {
     return [...this.#processes.values()].map(({ pid }) => pid)
+  }
+
+  /** Runs `nodetool` on the first node, and returns its output. */
+  async nodetool(...words: string[]): Promise<string> {
+    const logging = `-Dlogback.configurationFile=${join(this.#options.directory, '1', 'logback.xml')}`
+    const java = ['-XX:TieredStopAtLevel=1', ...OPENS, logging, '-cp', join(this.#options.jars, '*')]
+    const tool = ['org.apache.cassandra.tools.NodeTool', '--port', `${this.#jmxPort}`, ...words]
+    return (await promisify(execFile)('java', [...java, ...tool])).stdout
   }
 
   async kill(node: number): Promise<void> {
@@ -79,7 +97,7 @@ export class CassandraCluster implements AsyncDisposable {
   }
 
   async #start(node: number): Promise<void> {
-    const { jars, isShortLived } = this.#options
+    const { jars, isShortLived, hasNodetool } = this.#options
     const directory = join(this.#options.directory, `${node}`)
     mkdirSync(directory, { recursive: true })
     writeFileSync(join(directory, 'cassandra.yaml'), JSON.stringify(this.#settingsOf(node)))
@@ -89,7 +107,8 @@ export class CassandraCluster implements AsyncDisposable {
       '-Xmx1g',
       '-XX:+UseParallelGC',
       ...(isShortLived ? ['-XX:TieredStopAtLevel=1'] : []),
-      ...OPENED.map((name) => `--add-opens=${name}=ALL-UNNAMED`),
+      ...OPENS,
+      ...(hasNodetool && node === 1 ? [`-Dcassandra.jmx.local.port=${this.#jmxPort}`] : []),
       `-javaagent:${join(jars, readdirSync(jars).find((name) => name.startsWith('jamm-')) ?? 'jamm.jar')}`,
       `-Dcassandra.config=${pathToFileURL(join(directory, 'cassandra.yaml'))}`,
       `-Dcassandra.storagedir=${directory}`,
