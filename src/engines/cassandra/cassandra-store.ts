@@ -30,7 +30,7 @@ import {
   validateWriteOptions,
 } from '../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import { type Call, Calls } from '../core/call.ts'
+import { aborted, type Call, Calls } from '../core/call.ts'
 import { BLOCK_ROW, entityOfRange, isAlwaysEmpty } from './entities.ts'
 import { entityDeletion, readEntity } from './entity-range.ts'
 import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
@@ -108,9 +108,14 @@ export class CassandraStore implements KeyValueStore {
     const execute = (statement: Statement) => this.#execute(statement, options)
     const { settings } = this.#session
     const scan = { execute, settings, level, options }
-    yield* settings.partitionAt === undefined
-      ? readRange(scan, range)
-      : readEntity(scan, range, settings.partitionAt)
+    if (settings.partitionAt === undefined) return yield* readRange(scan, range)
+    // Pages are taken apart only here, because each generator that a row passes through costs several promises.
+    for await (const rows of readEntity(scan, range, settings.partitionAt)) {
+      for (const row of rows) {
+        if (options.signal?.aborted) throw aborted(options.signal)
+        yield row
+      }
+    }
   }
 
   async commit(transaction: Transaction, options?: CallOptions): Promise<CommitResult> {

@@ -1,23 +1,27 @@
 import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { aborted } from '../core/call.ts'
 import { entityOfRange, isAlwaysEmpty } from './entities.ts'
 import type { ConsistencyLevel, Settings } from './options.ts'
-import { rowsOf, type Scan } from './range.ts'
+import { hasValue, pagesOf, type Scan, storedRowOf } from './range.ts'
 import type { Statement } from './session.ts'
 
-/** Reads a range within one entity, in key order. An entity that fits in one page costs one query. */
-export async function* readEntity(scan: Scan, range: KeyRange, separator: string): AsyncGenerator<StoredRow> {
+/** Reads a range within one entity, in pages and in key order. An entity that fits in one page costs one query. */
+export async function* readEntity(
+  scan: Scan,
+  range: KeyRange,
+  separator: string,
+): AsyncGenerator<StoredRow[]> {
   if (isAlwaysEmpty(range)) return
-  const { limit = Number.POSITIVE_INFINITY, signal, valueBytesMax } = scan.options
+  const { limit = Number.POSITIVE_INFINITY, valueBytesMax } = scan.options
   const wanted = valueBytesMax === 0 ? 'keys' : 'values'
   const entity = entityOfRange(range, separator) ?? refuseAcrossEntities(separator)
-  let count = 0
-  for await (const row of rowsOf(scan, entity, range, wanted, limit)) {
-    if (signal?.aborted) throw aborted(signal)
-    yield row
-    if (++count === limit) return
+  let left = limit
+  for await (const page of pagesOf(scan, entity, range, wanted, limit)) {
+    const rows = page.filter(hasValue).slice(0, left)
+    yield rows.map((row) => storedRowOf(row, wanted))
+    left -= rows.length
+    if (left === 0) return
   }
 }
 

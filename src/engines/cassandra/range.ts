@@ -16,6 +16,8 @@ export interface Scan {
   readonly options: RangeOptions
 }
 
+type Wanted = 'keys' | 'values'
+
 /** The next row of a bucket. */
 interface Head {
   readonly bucket: number
@@ -84,16 +86,28 @@ export async function* readRange(scan: Scan, range: KeyRange): AsyncGenerator<St
 const after = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0)
 
 /** The rows of one bucket that have a value. With `keys`, each value is returned as empty. */
-export async function* rowsOf(
+async function* rowsOf(
+  scan: Scan,
+  bucket: Bucket,
+  range: KeyRange,
+  wanted: Wanted,
+): AsyncGenerator<StoredRow> {
+  for await (const rows of pagesOf(scan, bucket, range, wanted, FIRST_PAGE_ROWS))
+    for (const row of rows) if (hasValue(row)) yield storedRowOf(row, wanted)
+}
+
+/** The rows of one bucket as Cassandra returns them, including those of deleted keys. */
+export function pagesOf(
   { execute, settings: { table }, level, options }: Scan,
   bucket: Bucket,
   { from, to }: KeyRange,
-  wanted: 'keys' | 'values',
-  firstRowsMax = FIRST_PAGE_ROWS,
-): AsyncGenerator<StoredRow> {
-  const { limit = Number.POSITIVE_INFINITY, pageSize, reverse = false } = options
-  // The row of a deleted key may remain. Its value is null, and so is the write time of that value.
-  const columns = `key, ${wanted === 'values' ? 'value' : 'writetime(value) as value'}, version, ttl(value) as seconds`
+  wanted: Wanted,
+  firstRowsMax: number,
+): AsyncIterable<readonly types.Row[]> {
+  const { limit = Number.POSITIVE_INFINITY, pageSize, reverse = false, withExpiry } = options
+  const hasValues = wanted === 'values'
+  const value = hasValues ? 'value' : 'writetime(value) as value'
+  const columns = `key, ${value}, version${withExpiry ? ', ttl(value) as seconds' : ''}`
   const probe = {
     text: `select version from ${table} ${WHERE_KEY}`,
     values: [bucket, Buffer.of(0)],
@@ -108,14 +122,14 @@ export async function* rowsOf(
     const text = `select ${columns} from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`
     return execute({ text, values: [bucket, Buffer.from(start), ...end, count], bucket, level, probe })
   }
-  const hasValues = wanted === 'values'
-  const firstRows = Math.min(firstRowsMax, limit)
-  for await (const rows of readPages({ fetch, hasValues, firstRows, rowsMax: pageSize })) {
-    for (const row of rows) {
-      if (row.value === null) continue
-      const value = hasValues ? new Uint8Array(row.value) : NO_VALUE
-      const expiry = options.withExpiry && row.seconds !== null && remainingTtl(row.seconds * 1_000)
-      yield { key: new Uint8Array(row.key), value, version: versionFromNumber(versionOf(row)), ...expiry }
-    }
-  }
+  return readPages({ fetch, hasValues, firstRows: Math.min(firstRowsMax, limit), rowsMax: pageSize })
+}
+
+/** The row of a deleted key may remain. Its value is null, and so is the write time of that value. */
+export const hasValue = (row: types.Row): boolean => row.value !== null
+
+export function storedRowOf(row: types.Row, wanted: Wanted): StoredRow {
+  const value = wanted === 'values' ? new Uint8Array(row.value) : NO_VALUE
+  const stored = { key: new Uint8Array(row.key), value, version: versionFromNumber(versionOf(row)) }
+  return typeof row.seconds === 'number' ? { ...stored, ...remainingTtl(row.seconds * 1_000) } : stored
 }

@@ -24,7 +24,9 @@ export async function readRow(
   key: Uint8Array,
   level: ConsistencyLevel,
 ): Promise<types.Row | undefined> {
-  const text = `select value, version, writers from ${session.settings.table} ${WHERE_KEY}`
+  const { table, levels } = session.settings
+  // Only lightweight transactions record their writers.
+  const text = `select value, version${levels === undefined ? ', writers' : ''} from ${table} ${WHERE_KEY}`
   const values = primaryKeyOf(session, key)
   return (await session.execute(call, { text, values, bucket: values[0], level }))[0]
 }
