@@ -10,16 +10,17 @@ import {
   plainClient,
   plainTable,
 } from '../contenders/cassandra/feature-tables.ts'
+import { cpuTimeMs } from '../measurement/cpu-time.ts'
 import { median, medianRatio } from '../measurement/median.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'
 
 const ROWS = { quick: [2_000, 20_000], normal: [100_000, 2_000_000], full: [100_000, 2_000_000] } as const
 const ROUNDS = { quick: 3, normal: 15, full: 31 } as const
-const WARM_ROUNDS = 4
-const CALLS_PER_ROUND = 2_000
+const WARM_ROUNDS = 3
+const CALLS_PER_ROUND = 10_000
 const IN_FLIGHT = 32
-/** The highest ratio of Dure's CPU time to the driver's that meets the goal. */
+/** The highest ratio of Dure's client CPU time to the driver's that meets the goal. */
 const GOAL = 1.3
 
 const anyBelow = (count: number): number => Math.floor(Math.random() * count)
@@ -40,10 +41,11 @@ interface Pair {
   readonly tables: readonly [dure: FeatureTable, plain: FeatureTable]
 }
 
-/** Of one call. */
+/** The mean cost of a call in one round. */
 interface Cost {
   readonly queries: number
-  readonly cpuUs: number
+  readonly clientUs: number
+  readonly serverUs: number
 }
 
 interface Figure {
@@ -86,7 +88,7 @@ export async function cassandraEntities(settings: Settings): Promise<Report> {
     pairs.push({ rows, tables })
     figures.push(figureOf(rows, 'bytes on disk per row', [rowBytes[0]!], [rowBytes[1]!]))
   }
-  figures.push(...(await measureReads(pairs, settings)))
+  figures.push(...(await measureReads(cluster, pairs, settings)))
   return { benchmark: 'cassandra-entities', data: figures, text: formatFigures(figures) }
 }
 
@@ -99,7 +101,11 @@ async function compactedBytes(cluster: CassandraCluster, { name }: FeatureTable)
 }
 
 /** Every round visits both sizes and both tables, so that a busy moment of the machine affects all of them. */
-async function measureReads(pairs: readonly Pair[], settings: Settings): Promise<Figure[]> {
+async function measureReads(
+  cluster: CassandraCluster,
+  pairs: readonly Pair[],
+  settings: Settings,
+): Promise<Figure[]> {
   const figures: Figure[] = []
   for (const [name, operation] of Object.entries(operations)) {
     const costs = pairs.map((): [Cost[], Cost[]] => [[], []])
@@ -107,7 +113,7 @@ async function measureReads(pairs: readonly Pair[], settings: Settings): Promise
       settings.progress(`${name}, ${round < 0 ? 'warming up' : `round ${round + 1}`}`)
       for (const [i, { rows, tables }] of pairs.entries()) {
         for (const side of round % 2 === 0 ? [0, 1] : [1, 0]) {
-          const cost = await costOf(() =>
+          const cost = await costOf(cluster, () =>
             operation(tables[side]!, entityName(anyBelow(rows / FEATURES.length))),
           )
           if (round >= 0) costs[i]![side]!.push(cost)
@@ -120,14 +126,23 @@ async function measureReads(pairs: readonly Pair[], settings: Settings): Promise
         figureOf(rows, `${title} per ${name}`, dure.map(pick), plain.map(pick))
       figures.push(
         of('queries', ({ queries }) => queries),
-        of('CPU µs', ({ cpuUs }) => cpuUs),
+        of('client CPU µs', ({ clientUs }) => clientUs),
+        of('server CPU µs', ({ serverUs }) => serverUs),
       )
     }
   }
   return figures
 }
 
-async function costOf(call: () => Promise<void>): Promise<Cost> {
+function serverTimeUs({ pids }: CassandraCluster): number {
+  const timeMs = cpuTimeMs(pids)
+  if (timeMs === undefined)
+    throw new CannotRun('the CPU time of Cassandra cannot be read: it needs a running node on Linux')
+  return timeMs * 1_000
+}
+
+/** Runs one round. It counts queries on the driver's prototype, because Dure does not expose its client. */
+async function costOf(cluster: CassandraCluster, call: () => Promise<void>): Promise<Cost> {
   const { prototype } = driver.Client
   const { execute } = prototype
   let [queries, started] = [0, 0]
@@ -139,10 +154,15 @@ async function costOf(call: () => Promise<void>): Promise<Cost> {
     while (started++ < CALLS_PER_ROUND) await call()
   }
   try {
+    const serverBeforeUs = serverTimeUs(cluster)
     const before = process.cpuUsage()
     await Promise.all(Array.from({ length: IN_FLIGHT }, callOn))
     const { user, system } = process.cpuUsage(before)
-    return { queries: queries / CALLS_PER_ROUND, cpuUs: (user + system) / CALLS_PER_ROUND }
+    return {
+      queries: queries / CALLS_PER_ROUND,
+      clientUs: (user + system) / CALLS_PER_ROUND,
+      serverUs: (serverTimeUs(cluster) - serverBeforeUs) / CALLS_PER_ROUND,
+    }
   } finally {
     prototype.execute = execute
   }
@@ -158,6 +178,6 @@ function formatFigures(figures: readonly Figure[]): string {
     [{ title: 'figure', align: 'left' }, ...numbers.map((title) => ({ title, align: 'right' as const }))],
     figures.map((figure) => [figure.name, ...numbers.map((each) => formatNumber(figure[each]))]),
   )
-  const isMet = figures.every(({ name, ratio }) => !name.startsWith('CPU') || ratio <= GOAL)
-  return `${table}\n\nCPU within ${GOAL} × the driver's: ${isMet ? 'met' : 'missed'}`
+  const isMet = figures.every(({ name, ratio }) => !name.startsWith('client CPU') || ratio <= GOAL)
+  return `${table}\n\nClient CPU within ${GOAL} × the driver's: ${isMet ? 'met' : 'missed'}`
 }
