@@ -39,12 +39,12 @@ test('the page of log events lists the events that the sources log, and no other
     .map((path) => readFileSync(join(root, path), 'utf8'))
     .join('\n')
   // A node announces its start and its removal on stdout, which is not its log.
-  const logged = [...source.matchAll(/(?<!announce\(\{ )\bevent: '([a-z-]+)'/g)].map(([, name]) => name!)
+  const logged = [...source.matchAll(/(?<!announce\(\{ )\bevent: '([a-z0-9-]+)'/g)].map(([, name]) => name!)
   const page = `${await listings['log-events']!()}\n\n${await readPage('docs/reference/log-events.md')}`
   const tables = page.match(/^\| `event` \|.*\n(\|.*\n)+/gm)!
   const listed = tables
     .flatMap((table) => table.trim().split('\n').slice(2))
-    .flatMap((row) => row.split('|')[1]!.match(/[a-z-]+/g)!)
+    .flatMap((row) => row.split('|')[1]!.match(/[a-z0-9-]+/g)!)
   expect(logged.length).toBeGreaterThan(50)
   expect(
     logged.filter((name) => !listed.includes(name)),
