@@ -33,8 +33,7 @@ export interface Event<Data> extends PublishedEvent<Data>, Claim {
   readonly isLastAttempt?: AddedLater<boolean>
 }
 
-/** An `Event` as a consumer delivers it, with the exact types of the members that a fake may omit. */
+/** An `Event` as a consumer delivers it, with the exact type of the member that a fake may omit. */
 export interface DeliveredEvent<Data> extends Event<Data> {
   readonly isLastAttempt: boolean
-  readonly keyBytes: Uint8Array
 }

@@ -1,10 +1,11 @@
 import fc from 'fast-check'
-import { expect, test, vi } from 'vitest'
+import { expect, expectTypeOf, test, vi } from 'vitest'
 import * as z from 'zod'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
+import type { DeliveredEvent } from './event.ts'
 
 test('mutating arguments or results does not change any event', () =>
   fc.assert(
@@ -156,4 +157,13 @@ test('reserved headers are left out, so that those of a Kafka record can be forw
     expect(events.map((event) => event.headers)).toEqual(Array(3).fill({ tenant: 'acme' }))
     expect(events[0]!.keyBytes).toEqual(new TextEncoder().encode('서울'))
     expect(logger.entries).toMatchObject([{ event: 'header-reserved' }])
+  }))
+
+test('a program can construct a delivered event without keyBytes, and assign its own to a real one', () =>
+  inVirtualTime(async ({ start }) => {
+    const topic = start().dure.topic<number>('orders')
+    await topic.publish(1)
+    const [event] = await collect(topic.read({ follow: false }))
+    expect(Object.assign(event!, { keyBytes: 'own' }).keyBytes).toBe('own')
+    expectTypeOf<Omit<DeliveredEvent<number>, 'keyBytes'>>().toExtend<DeliveredEvent<number>>()
   }))

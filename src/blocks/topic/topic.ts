@@ -220,7 +220,10 @@ export class Topic<Data, SchemaInput = never> {
    */
   subscribe<IsCall = true>(
     group: string,
-    handler: ExactHandler<ExactInCall<IsCall, DeliveredEvent<Data>, Event<Data>>, unknown>,
+    handler: ExactHandler<
+      ExactInCall<IsCall, DeliveredEvent<Data> & { readonly keyBytes: Uint8Array }, Event<Data>>,
+      unknown
+    >,
     options?: SubscribeOptions<Data, ExactInCall<IsCall, DeliveredEvent<Data>, Event<Data>>>,
   ): Promise<Subscription>
   async subscribe(

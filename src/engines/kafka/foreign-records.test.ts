@@ -65,7 +65,7 @@ test('a failing binary key delays only itself, and keeps its bytes in a dead let
   expect(seen.slice(2)).toEqual(['128:2', '128:9'])
 })
 
-test('the next member continues a failing binary key in order', async () => {
+test('the next member continues a failing binary key in order, and repeats no other', async () => {
   const { kafka, start } = deployment()
   for (const [value, keyByte] of [0x80, 0x81, 0x80].entries()) write(kafka, keyByte, value)
   const fail = ({ data }: PublishedEvent<number>): unknown =>
@@ -73,16 +73,11 @@ test('the next member continues a failing binary key in order', async () => {
   const first = await within(1_000, start().topic.subscribe('group', fail, { backoffMs: 10_000 }))
   await elapse(3_000)
   await within(5_000, first.close())
+  expect(await within(2_000, start().topic.groups())).toMatchObject([{ events: 2 }])
   write(kafka, 0x80, 3)
   const seen: number[] = []
   const { topic } = start()
-  const subscribing = topic.subscribe(
-    'group',
-    ({ keyBytes, data }) => keyBytes[0] === 0x80 && seen.push(data),
-    {
-      concurrency: 4,
-    },
-  )
+  const subscribing = topic.subscribe('group', ({ data }) => seen.push(data), { concurrency: 4 })
   await within(1_000, subscribing)
   await elapse(20_000)
   expect(seen).toEqual([0, 2, 3])

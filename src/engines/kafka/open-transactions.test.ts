@@ -1,7 +1,5 @@
-import type { RecordsBatch } from '@platformatic/kafka'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { deployment, elapse, within } from './testing/deployment.ts'
-import { committedRuns } from './withheld-events.ts'
+import { deployment, elapse, upTo, within } from './testing/deployment.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -98,15 +96,38 @@ test('a group that starts at the end receives a transaction that commits later',
   expect(await within(2_000, topic.groups())).toMatchObject([{ events: 0 }, { events: 0 }])
 })
 
-test('offsets beyond the fetched batches count as committed', () => {
-  const open = {
-    firstOffset: 5n,
-    lastOffsetDelta: 1,
-    attributes: 1 << 4,
-    maxTimestamp: 7n,
-    records: [{}, {}],
-  }
-  expect(committedRuns([open as RecordsBatch], { partition: 0, from: 5, to: 10 })).toEqual([
-    { partition: 0, end: 10, count: 3, timeMs: 7 },
-  ])
+test('a transaction that is larger than a fetch delays nothing, and is fetched once', async () => {
+  const { kafka, total, publish, lag, warnings } = await running()
+  kafka.fetchRecordsMax = 10
+  kafka.begin(0, ...upTo(100))
+  await within(1_000, Promise.all(upTo(20).map(() => total.upTo('end'))))
+  await elapse(70_000)
+  expect([(await lag()).events, await warnings()]).toEqual([0, [undefined, undefined]])
+  await publish(2)
+  expect([(await lag()).events, kafka.uncommittedReads]).toEqual([1, 101])
+})
+
+test('offsets that a call has no time to fetch count as committed, until later calls have', async () => {
+  const { kafka, start } = deployment()
+  const { events } = start()
+  const withheld = async () => (await within(5_000, events.extent('orders', { findWithheld: true }))).withheld
+  Object.assign(kafka, { fetchRecordsMax: 1, latencyMs: 300 })
+  kafka.begin(0, ...upTo(10))
+  expect(await withheld()).toMatchObject({ end: [10, 0], count: 3 })
+  expect(await withheld()).toBeUndefined()
+})
+
+test('a scan starts again after a partition was truncated', async () => {
+  const { kafka, publish, lag } = await running()
+  kafka.begin(0, 100, 200)
+  expect((await lag()).events).toBe(0)
+  kafka.elect(0, 1)
+  await publish(2)
+  expect((await lag()).events).toBe(1)
+})
+
+test('looking for withheld events adds no round trip without a transaction', async () => {
+  const { kafka, events } = await running()
+  kafka.latencyMs = 300
+  await within(1_000, events.extent('orders', { findWithheld: true }))
 })

@@ -8,16 +8,15 @@ import type {
   LogExtent,
   LogPosition,
   LogRetention,
-  WithheldEvents,
 } from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { BROKER_TIMEOUT_MS, type Cluster, leaderOf, METADATA_MS, type TopicMetadata } from './cluster.ts'
 import type { Link } from './connections.ts'
-import { FETCH_BY_ID } from './fetch-response.ts'
+import { type BatchHeader, FETCH_BY_ID } from './fetch-response.ts'
 import type { KafkaOptions } from './options.ts'
 import { END_UNKNOWN, protocolErrorOf, toDureError } from './to-dure-error.ts'
 import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
-import { committedRuns, type Run, withheldEventsOf } from './withheld-events.ts'
+import { WithheldEventFinder } from './withheld-events.ts'
 
 const PARTITIONS = 12
 /** The special timestamps that ask for a partition's first retained offset, and for its end. */
@@ -25,8 +24,8 @@ const EARLIEST = -2n
 export const LATEST = -1n
 const READ_UNCOMMITTED = 0
 export const READ_COMMITTED = 1
-/** How much is fetched from a broker, and from one partition, to find the events behind open transactions. */
-const [SCAN_BYTES, SCAN_PARTITION_BYTES] = [4 << 20, 1 << 20]
+/** How much is fetched from a broker at a time, to find the events behind open transactions. */
+const SCAN_BYTES = 4 << 20
 /** The protocol's resource type of a topic's configuration. */
 const TOPIC_RESOURCE = 2
 
@@ -38,6 +37,7 @@ type ListedOffset =
 export class TopicAdmin {
   readonly #cluster: Cluster
   readonly #options: KafkaOptions
+  readonly #finders = new Map<string, WithheldEventFinder>()
 
   constructor(cluster: Cluster, options: KafkaOptions) {
     this.#cluster = cluster
@@ -89,48 +89,47 @@ export class TopicAdmin {
       })
       return offsets
     }
-    // The start is read first, so that a concurrent trim cannot put it after the end.
-    const start = await at(EARLIEST, 0)
-    // The high watermarks are read before the end, so that only an open transaction can put them after it.
-    const written = options?.findWithheld ? await at(LATEST, 0, READ_UNCOMMITTED) : []
+    // The end is read last, so that a concurrent trim cannot put the start after it, and so that only an open transaction
+    // can put a high watermark after it.
+    const [start, written] = await Promise.all([
+      at(EARLIEST, 0),
+      options?.findWithheld ? at(LATEST, 0, READ_UNCOMMITTED) : undefined,
+    ])
     const end = await at(LATEST, Number.POSITIVE_INFINITY)
-    const withheld = await this.#withheld(topic, { id: metadata.id, end, written }, options)
+    if (written === undefined) return { start, end }
+    if (!this.#finders.has(topic)) this.#finders.set(topic, new WithheldEventFinder())
+    const withheld = await this.#finders
+      .get(topic)!
+      .find(metadata, { end, written }, (offsets) => this.#fetchHeaders(topic, metadata.id, offsets, options))
     return { start, end, ...(withheld && { withheld }) }
   }
 
-  /** Finds the committed events between the last stable offsets (`end`) and the high watermarks (`written`). */
-  async #withheld(
+  /** See `FetchHeaders`. */
+  async #fetchHeaders(
     topic: string,
-    { id, end, written }: { readonly id: string; readonly end: LogPosition; readonly written: LogPosition },
+    id: string,
+    offsets: ReadonlyMap<number, number>,
     options: ExtentOptions | undefined,
-  ): Promise<WithheldEvents | undefined> {
-    const blocked = [...written.keys()].filter((partition) => written[partition]! > end[partition]!)
-    if (blocked.length === 0) return undefined
-    const runs = new Map<number, readonly Run[]>()
-    const runsOf = (partition: number, batches: Parameters<typeof committedRuns>[0]): readonly Run[] =>
-      committedRuns(batches, { partition, from: end[partition]!, to: written[partition]! })
-    const scan = async (link: Link, led: readonly number[]): Promise<void> => {
+  ): Promise<ReadonlyMap<number, Iterable<BatchHeader>>> {
+    const fetched = new Map<number, Iterable<BatchHeader>>()
+    const fetch = async (link: Link, led: readonly number[]): Promise<void> => {
       const partitions = led.map((partition) => ({
         partition,
-        fetchOffset: BigInt(end[partition]!),
-        partitionMaxBytes: SCAN_PARTITION_BYTES,
+        fetchOffset: BigInt(offsets.get(partition)!),
+        partitionMaxBytes: Math.ceil(SCAN_BYTES / Math.min(led.length, 4)),
         currentLeaderEpoch: -1,
         lastFetchedEpoch: -1,
       }))
       const topics = [{ topicId: link.version('fetch') >= FETCH_BY_ID ? id : topic, partitions }]
       const response = await link.request('fetch', 0, 0, SCAN_BYTES, READ_UNCOMMITTED, 0, -1, topics, [], '')
       this.#cluster.check(response.errorCode)
-      // A partition with an error has no batches, so all of its offsets count.
-      for (const { partitionIndex, records } of response.responses.flatMap((each) => each.partitions))
-        runs.set(partitionIndex, runsOf(partitionIndex, records))
+      for (const { partitionIndex, headers } of response.responses.flatMap((each) => each.partitions))
+        fetched.set(partitionIndex, headers)
     }
-    await this.#atLeaders(topic, blocked, scan, options).catch((error: unknown) => {
+    await this.#atLeaders(topic, [...offsets.keys()], fetch, options).catch((error: unknown) => {
       throw toDureError(error, `read the open transactions of ${topic}`)
     })
-    return withheldEventsOf(
-      blocked.flatMap((partition) => runs.get(partition) ?? runsOf(partition, [])),
-      end.length,
-    )
+    return fetched
   }
 
   /** Asks a broker for an offset of each of the given partitions, which it leads. Each can fail separately. */

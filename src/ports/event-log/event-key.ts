@@ -10,14 +10,31 @@ const SEPARATOR = '\udc01'
 export const exactKeyOf = ({ key, binaryKey }: Keyed): string =>
   binaryKey === undefined ? key : `${key}${SEPARATOR}${binaryKey}`
 
-/** Returns the `key` of the events that have this result of `exactKeyOf`. */
+/** Returns a string that stands for all keys with this text, and differs from every result of `exactKeyOf`. */
+export const anyKeyOf = (key: string): string => `${key}${SEPARATOR}`
+
+/** Whether keys with different bytes can have this text. */
+export const isAmbiguous = (key: string): boolean => key.includes('\ufffd')
+
+/** Returns the `key` of the events that have this result of `exactKeyOf` or `anyKeyOf`. */
 export const textKeyOf = (exactKey: string): string => exactKey.split(SEPARATOR, 1)[0]!
+
+/** Returns an event's value in a map whose keys are results of `exactKeyOf` or `anyKeyOf`. */
+export const lookUpKey = <Value>(map: ReadonlyMap<string, Value>, event: Keyed): Value | undefined =>
+  map.get(exactKeyOf(event)) ?? (isAmbiguous(event.key) ? map.get(anyKeyOf(event.key)) : undefined)
+
+/** A program may assign to the property, as it could before events had one of this name. */
+const holding = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true })
 
 /** All events share this accessor, so that a text key is encoded only for a handler that asks. */
 const ENCODED_KEY: PropertyDescriptor = {
   get(this: Keyed): Uint8Array {
     return utf8(this.key)
   },
+  set(this: Keyed, value: unknown): void {
+    Object.defineProperty(this, 'keyBytes', holding(value))
+  },
+  configurable: true,
 }
 
 /** Adds `keyBytes` to an event. It is not enumerable, so that it changes neither the event's JSON nor comparisons. */
@@ -25,7 +42,7 @@ export function withKeyBytes<Event extends { readonly key: string }>(
   event: Event,
   { binaryKey }: Keyed,
 ): Event & { readonly keyBytes: Uint8Array } {
-  const property = binaryKey === undefined ? ENCODED_KEY : { value: bytesOfHex(binaryKey) }
+  const property = binaryKey === undefined ? ENCODED_KEY : holding(bytesOfHex(binaryKey))
   return Object.defineProperty(event, 'keyBytes', property) as Event & { readonly keyBytes: Uint8Array }
 }
 

@@ -1,5 +1,5 @@
-import { exactKeyOf } from '../../../ports/event-log/event-key.ts'
-import type { EventLog, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { lookUpKey } from '../../../ports/event-log/event-key.ts'
+import type { EventLog, LogPosition } from '../../../ports/event-log/event-log.ts'
 import {
   after,
   countBetween,
@@ -107,7 +107,7 @@ export class BacklogScan {
     let count = 0
     for await (const events of log.read(topic, { from: position, to: this.#to, signal })) {
       for (const event of events) {
-        const target = this.#targetOf(event)
+        const target = lookUpKey(this.#targets, event)
         if (target !== undefined && isBefore(event, target.seen) && !isBefore(event, target.backlog.from)) {
           const { lane, backlog } = target
           const isTaken = this.#buffer.refill(lane, backlog, event)
@@ -122,11 +122,6 @@ export class BacklogScan {
     // If the signal has aborted, the log may have ended its iteration early without an error, so report only the
     // position that was really reached.
     return signal.aborted ? position : this.#to
-  }
-
-  #targetOf(event: LogEvent): Target | undefined {
-    const byText = this.#targets.get(event.key)
-    return byText?.lane.isRestored ? byText : this.#targets.get(exactKeyOf(event))
   }
 
   #end({ lane, backlog, seen }: Target, position: LogPosition): void {

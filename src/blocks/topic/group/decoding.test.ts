@@ -57,7 +57,7 @@ test.each(['decode', 'schema'])('a %s that hangs once is repeated', async (place
 test('an event whose decoder always hangs is dead-lettered', async () => {
   const { subscribe, attempts, deadLetters } = await topicThatAsks(3, (data) => data === 0 && never())
   await subscribe({ timeoutMs: 1_000, graceMs: 0, attempts: 2 })
-  await elapse(10_000)
+  await elapse(40_000)
   expect(attempts).toEqual([1, 1])
   expect(await deadLetters()).toMatchObject([{ data: 0, attempts: 2, errorDetails: { code: 'timeout' } }])
 })
@@ -65,6 +65,8 @@ test('an event whose decoder always hangs is dead-lettered', async () => {
 test.each([
   { decodeMs: 900, options: { graceMs: 0, attempts: 1 }, attempt: 1 },
   { decodeMs: 5_000, options: { attempts: 1 }, attempt: 1 },
+  { decodeMs: 5_000, options: { graceMs: 0, attempts: 1 }, attempt: 1 },
+  { decodeMs: 5_000, options: { graceMs: 0, attempts: 3, backoffMs: 10 }, attempt: 3 },
   { decodeMs: 1_200, options: { graceMs: 0 }, attempt: 2 },
 ])(
   'a decoder that takes $decodeMs ms leaves the handler its timeoutMs',

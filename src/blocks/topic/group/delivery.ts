@@ -194,9 +194,12 @@ export class Delivery<Data> {
     const late = this.#lateDecoded
     this.#lateDecoded = undefined
     if (late !== undefined) return late.data
-    const { decode, timeoutMs, graceMs = DEFAULT_GRACE_MS, runs: running } = this.#options
+    const { decode, timeoutMs, policy, runs: running } = this.#options
     const decoding = decode(this.#entry.event.data)
     if (!(decoding instanceof Promise)) return decoding
+    // No retry can use a late result of the last attempt, so a short `graceMs` must not dead-letter a slow decoder's event.
+    const isLast = policy.isLast(this.#attempts.counts, this.#attempts.startedAtMs)
+    const graceMs = Math.max(this.#options.graceMs ?? DEFAULT_GRACE_MS, isLast ? DEFAULT_GRACE_MS : 0)
     return awaitDecoding(this.#context.runtime, decoding, { timeoutMs, graceMs, running }).catch((error) => {
       // The attempt has failed already, so a later error adds nothing.
       decoding.then(

@@ -76,7 +76,6 @@ export class EventBuffer {
       const from = earlier(later(position, slot.stored), slot.next)
       if (isAtLeast(from, slot.next)) continue
       const lane = this.#laneOf(slot, key)
-      lane.isRestored = true
       lane.backlog = { from, to: slot.next }
       this.starving.add(lane)
     }

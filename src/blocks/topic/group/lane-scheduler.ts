@@ -1,5 +1,5 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import { textKeyOf } from '../../../ports/event-log/event-key.ts'
+import { isAmbiguous, textKeyOf } from '../../../ports/event-log/event-key.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
@@ -134,10 +134,10 @@ export class LaneScheduler {
     })
   }
 
-  /** A slot that was lost and acquired again may name the queue of a binary key differently; see `Lane.isRestored`. */
+  /** A slot that was lost and acquired again may name the queue of a binary key differently; see `Slot.orderingKeyOf`. */
   #isRunning({ key }: Lane): boolean {
     if (this.#runningKeys.has(key)) return true
-    if (!key.includes('\ufffd')) return false
+    if (!isAmbiguous(key)) return false
     const text = textKeyOf(key)
     return [...this.#runningKeys].some(([other, slot]) => slot.signal.aborted && textKeyOf(other) === text)
   }

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { exactKeyOf, textKeyOf } from '../../../ports/event-log/event-key.ts'
+import { anyKeyOf, exactKeyOf, isAmbiguous } from '../../../ports/event-log/event-key.ts'
 import type { EpochMark, EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
@@ -131,8 +131,8 @@ export class Slot {
     for (const { key, position } of this.lanes.values()) {
       if (position === undefined) continue
       // A checkpoint is keyed by event key. Events without a key each have their own queue, so merge them into one
-      // entry under the empty key. Binary keys are merged under their text, which is what earlier releases look up.
-      const eventKey = key.startsWith(KEYLESS) ? '' : textKeyOf(key)
+      // entry under the empty key.
+      const eventKey = key.startsWith(KEYLESS) ? '' : key
       behind.set(eventKey, earlier(behind.get(eventKey) ?? position, position))
     }
     return { next: this.#next, behind }
@@ -149,11 +149,13 @@ export class Slot {
     return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : this.orderingKeyOf(event)
   }
 
-  /** Returns the name of the queue that keeps the order of an event's key. See `Lane.isRestored`. */
+  /**
+   * Returns the name of the queue that keeps the order of an event's key. The checkpoint of an earlier release has only the
+   * text of a binary key, so until the queue that was restored from it is empty, it holds all keys with that text.
+   */
   orderingKeyOf(event: LogEvent): string {
-    return event.binaryKey === undefined || this.lanes.get(event.key)?.isRestored
-      ? event.key
-      : exactKeyOf(event)
+    const { key } = event
+    return isAmbiguous(key) && this.lanes.has(anyKeyOf(key)) ? anyKeyOf(key) : exactKeyOf(event)
   }
 
   /**
@@ -222,11 +224,6 @@ export class Lane {
   readonly key: string
   entries: Entry[] = []
   backlog: Backlog | undefined
-  /**
-   * Whether the queue comes from a checkpoint. A checkpoint has only the text of a key, so until this queue is empty, it
-   * holds the events of all binary keys with that text.
-   */
-  isRestored = false
   /** The total size of the entries. */
   sizeBytes = 0
   /**

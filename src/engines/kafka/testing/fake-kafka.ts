@@ -59,6 +59,12 @@ export class FakeKafka {
   id = 'id'
   /** The throttle time of produce responses. A broker does not read from the connection for that long. */
   throttleMs = 0
+  /** The most records that a fetch returns of one partition. */
+  fetchRecordsMax = Number.POSITIVE_INFINITY
+  /** How many records fetches have returned without regard to transactions. */
+  uncommittedReads = 0
+  /** How long a response takes. */
+  latencyMs = 1
   #mutedUntilMs = 0
   #producerIds = 0n
 
@@ -127,7 +133,7 @@ export class FakeKafka {
     const apis = Object.entries(handlers).map(([name, handle]) => {
       const { key, version } = real[name as keyof typeof handlers].api
       const respond = (...args: unknown[]) =>
-        sleep(1).then(() => (handle as (...all: unknown[]) => unknown)(...args))
+        sleep(this.latencyMs).then(() => (handle as (...all: unknown[]) => unknown)(...args))
       return [name, { api: { key, version, async: respond } }]
     })
     return { ...real, ...Object.fromEntries(apis), ConnectionPool }
@@ -186,7 +192,10 @@ export class FakeKafka {
       const errorCode =
         this.#leadership(connection, partition, currentLeaderEpoch) ||
         codeOf(isInRange ? 'NONE' : 'OFFSET_OUT_OF_RANGE')
-      const fetched = all.slice(Number(fetchOffset), endOf(this.partitions[partition]!, isolation))
+      const fetched = all
+        .slice(Number(fetchOffset), endOf(this.partitions[partition]!, isolation))
+        .slice(0, this.fetchRecordsMax)
+      if (isolation === 0) this.uncommittedReads += fetched.length
       const partitionLeaderEpoch = epochs.findLastIndex((first) => first < all.length)
       const aborted = fetched.flatMap(({ transaction }) =>
         transaction?.outcome === 'abort' ? [transaction] : [],
@@ -198,6 +207,7 @@ export class FakeKafka {
         lastStableOffset: BigInt(lastStableOffsetOf(this.partitions[partition]!)),
         abortedTransactions: [...new Set(aborted)],
         records: batchesOf(fetched, fetchOffset).map((batch) => ({ ...batch, partitionLeaderEpoch })),
+        headers: batchesOf(fetched, fetchOffset),
       }
     })
     if (partitions.every(({ errorCode, records }) => errorCode === 0 && records.length === 0))

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { anyKeyOf, isAmbiguous, lookUpKey, textKeyOf } from '../../../../ports/event-log/event-key.ts'
 import type { LogEvent, LogPosition } from '../../../../ports/event-log/event-log.ts'
 import {
   countBetween,
@@ -18,15 +19,25 @@ import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 export interface Checkpoint {
   /** Every event of the slot before this position is done, except those of the keys in `behind`. */
   readonly next: LogPosition
-  /** For each key with unfinished events, the position before which its events are done. */
+  /** For each key with unfinished events (see `lookUpKey`), the position before which its events are done. */
   readonly behind: ReadonlyMap<string, LogPosition>
+}
+
+type StoredEntry = readonly [key: string, position: string]
+
+interface StoredCheckpoint {
+  readonly next: string
+  /** By the text of each key, which is what earlier releases look up. */
+  readonly behind: readonly StoredEntry[]
+  /** The keys behind each ambiguous text. Earlier releases leave it out, and their entry then stands for all such keys. */
+  readonly exact?: readonly StoredEntry[]
 }
 
 /** The maximum size of a checkpoint, chosen so that the checkpoints of all the group's slots fit in one commit. */
 const BYTES_MAX = 100 << 10
 
 export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean =>
-  isBefore(event, next) && isBefore(event, behind.get(event.key) ?? next)
+  isBefore(event, next) && isBefore(event, lookUpKey(behind, event) ?? next)
 
 /**
  * Encodes a checkpoint as JSON. If `behind` (the keys with unfinished events) exceeds the size limit, the keys with the
@@ -34,26 +45,44 @@ export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean
  */
 export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   const oldestFirst = [...checkpoint.behind].sort(([, a], [, b]) => countBetween([], a) - countBetween([], b))
-  const behind: string[] = []
+  const byText = new Map<string, LogPosition>()
+  const exact: StoredEntry[] = []
   let { next } = checkpoint
   let sizeBytes = 0
   for (const [key, position] of oldestFirst) {
-    const entry = JSON.stringify([key, positionToText(position)])
-    sizeBytes += utf8(entry).length + 1
-    if (sizeBytes <= BYTES_MAX) behind.push(entry)
-    else next = earlier(next, position)
+    const textKey = textKeyOf(key)
+    const entry = [key, positionToText(position)] as const
+    const isExact = isAmbiguous(textKey) && !checkpoint.behind.has(anyKeyOf(textKey))
+    if (isExact) sizeBytes += sizeOf(entry)
+    if (!byText.has(textKey)) sizeBytes += sizeOf([textKey, entry[1]])
+    if (sizeBytes > BYTES_MAX) {
+      next = earlier(next, position)
+      continue
+    }
+    byText.set(textKey, earlier(byText.get(textKey) ?? position, position))
+    if (isExact) exact.push(entry)
   }
-  return utf8(`{"next":"${positionToText(next)}","behind":[${behind.join()}]}`)
+  const stored: StoredCheckpoint = {
+    next: positionToText(next),
+    behind: [...byText].map(([key, position]) => [key, positionToText(position)]),
+    ...(exact.length > 0 && { exact }),
+  }
+  return utf8(JSON.stringify(stored))
 }
+
+const sizeOf = (entry: StoredEntry): number => utf8(JSON.stringify(entry)).length + 1
 
 /** Decodes a stored checkpoint. Throws a `corrupt` error if the row is malformed. */
 export const decodeCheckpoint = (row: Pick<StoredRow, 'key' | 'value'>): Checkpoint =>
   decodeRow(row, 'a checkpoint', (value) => {
-    const { next, behind } = JSON.parse(value) as { next: string; behind: [string, string][] }
-    return {
-      next: positionFromText(next),
-      behind: new Map(behind.map(([key, position]) => [key.toWellFormed(), positionFromText(position)])),
+    const { next, behind: byText, exact = [] } = JSON.parse(value) as StoredCheckpoint
+    const behind = new Map(exact.map(([key, position]) => [key, positionFromText(position)]))
+    const resolved = new Set(exact.map(([key]) => textKeyOf(key)))
+    for (const [storedKey, position] of byText) {
+      const key = storedKey.toWellFormed()
+      if (!resolved.has(key)) behind.set(isAmbiguous(key) ? anyKeyOf(key) : key, positionFromText(position))
     }
+    return { next: positionFromText(next), behind }
   })
 
 /** Decodes a stored log position. Throws a `corrupt` error if the row is malformed. */

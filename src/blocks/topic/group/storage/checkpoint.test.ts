@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest'
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { exactKeyOf } from '../../../../ports/event-log/event-key.ts'
+import type { LogEvent } from '../../../../ports/event-log/event-log.ts'
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, isDoneAt } from './checkpoint.ts'
+
+const eventOf = (binaryKey: string | undefined, offset: number) =>
+  ({ key: '\ufffd', binaryKey, partition: 0, offset }) as LogEvent
+const decode = (value: Uint8Array): Checkpoint => decodeCheckpoint({ key: utf8('row'), value })
+const doneOf = (checkpoint: Checkpoint, offset: number): boolean[] =>
+  ['80', '81', '82', undefined].map((key) => isDoneAt(checkpoint, eventOf(key, offset)))
+
+const stored = encodeCheckpoint({
+  next: [9],
+  behind: new Map([
+    [exactKeyOf(eventOf('80', 0)), [6]],
+    [exactKeyOf(eventOf('81', 0)), [3]],
+  ]),
+})
+
+test('binary keys with the same text keep their own positions', () => {
+  expect(doneOf(decode(stored), 4)).toEqual([true, false, true, true])
+  expect(doneOf(decode(stored), 6)).toEqual([false, false, true, true])
+})
+
+test('an earlier release finds the earliest position under the text, and its entry stands for all such keys', () => {
+  const { next, behind } = JSON.parse(text(stored))
+  expect(behind).toEqual([['\ufffd', '3']])
+  const rewritten = utf8(JSON.stringify({ next, behind }))
+  expect(doneOf(decode(rewritten), 4)).toEqual([false, false, false, false])
+  expect(encodeCheckpoint(decode(rewritten))).toEqual(rewritten)
+})
+
+test('no unfinished event counts as done if the binary keys do not fit', () => {
+  const events = Array.from({ length: 10_000 }, (_, i) => eventOf(`80${i.toString(16).padStart(4, '0')}`, i))
+  const behind = new Map(events.map((event) => [exactKeyOf(event), [event.offset]]))
+  const value = encodeCheckpoint({ next: [10_000], behind })
+  expect(value.length).toBeLessThan(101 << 10)
+  const checkpoint = decode(value)
+  expect(events.filter((event) => isDoneAt(checkpoint, event))).toEqual([])
+})
