@@ -176,7 +176,9 @@ export function describeInteroperability(broker: () => string): void {
       const lag = async () => (await topic.groups())[0]!.events
       const begin = async (producer: string) => {
         const transaction = await kafka.transactional(producer).beginTransaction()
-        await transaction.send({ messages: [{ topic: 'withheld', value: Buffer.from('0') }] })
+        await transaction.send({
+          messages: [{ topic: 'withheld', key: Buffer.from(producer), value: Buffer.from('0') }],
+        })
         return transaction
       }
       const open = await begin('withheld-open')
