@@ -168,6 +168,23 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
     expect(await scanned()).toEqual(live)
   })
 
+  test('an entity with too many tombstones spares other keyspaces, and its own is listed and deleted', async () => {
+    const options = { ...lastWins, keyspace: 'dead_entity', partitionAt: '-' }
+    const address = addressOf(options)
+    await using store = await open({ engine: engineWith(options) })
+    const rows = (name: string) => store.keyspace<string>(name, eventual)
+    for (const name of ['a', 'old', 'z']) await rows(name).put('kim-age', '1', call)
+    await Promise.all(numbered(TOMBSTONES_MAX + 1).map((key) => rows('e-1').delete(`é-${key}`, call)))
+    await rows('e-1').put('é-hidden', '1', call)
+
+    expect(await exported(address, 'z')).toEqual([{ key: 'kim-age', value: '1' }])
+    expect(await store.deleteKeyspace('old', call)).toBe(true)
+    expect((await dure(address, 'keyspace', 'list')).stdout.match(/^[a-z]\S*/gm)).toEqual(['a', 'e-1', 'z'])
+    expect((await dure(address, 'export', '--keyspace', 'e-1')).stderr).toMatch(/keyspace\s+e-1/)
+    expect(await store.deleteKeyspace('e-1', call)).toBe(true)
+    expect((await rows('e-1').get('é-hidden', call)).exists).toBe(false)
+  })
+
   test('a scan that fails in the middle of an entity continues with each row once', async () => {
     await using store = await engineWith({ ...lastWins, keyspace: 'resumed' }).open()
     const keys = featuresOf(10, 10)

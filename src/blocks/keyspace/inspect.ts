@@ -1,5 +1,3 @@
-import { text } from '../../foundation/bytes.ts'
-import { isResourceName } from '../../foundation/resource-name.ts'
 import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -10,7 +8,7 @@ import { decodeIndexes, type StoredIndex } from './indexes/catalog.ts'
 import { Duplicates } from './indexes/duplicates.ts'
 import { IndexCall } from './indexes/index-call.ts'
 import { IndexLayout, PENDING, restOf, slotOf } from './indexes/index-layout.ts'
-import { keyspaceNames } from './keyspace-names.ts'
+import { keyspaceNames, scanKeyspaceNames } from './keyspace-names.ts'
 
 export const UNINDEXED_ROWS_MAX = 1_000
 
@@ -37,14 +35,7 @@ export async function* keyspacesWithKeys(
   skipped: Iterable<string> = [],
 ): AsyncGenerator<string> {
   if (store.scan !== undefined) {
-    const names = new Set<string>()
-    for await (const { key } of store.scan(prefixRange(new Uint8Array(0)), {
-      ...options,
-      valueBytesMax: 0,
-    })) {
-      const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))
-      if (isResourceName(name)) names.add(name)
-    }
+    const names = await scanKeyspaceNames(store, options)
     for (const name of skipped) names.delete(name)
     return yield* [...names].sort()
   }

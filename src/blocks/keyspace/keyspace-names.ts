@@ -1,8 +1,11 @@
 import { compareBytes, text, utf8 } from '../../foundation/bytes.ts'
+import { isResourceName } from '../../foundation/resource-name.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
+import { scanRange } from '../../ports/key-value/scan-range.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { keyspaceEnd, keyspacePrefix } from './key-codec.ts'
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz'
 /** What may follow the beginning of a keyspace's name in a key, in key order. The zero byte ends the name. */
@@ -36,6 +39,26 @@ export async function* keyspaceNames(
     if (after === undefined) return
     yield after
   }
+}
+
+/** Like `keyspaceNames`, for a store with `scan`. The names are in no order. */
+export async function scanKeyspaceNames(store: KeyValueStore, options: ReadOptions): Promise<Set<string>> {
+  const names = new Set<string>()
+  const ranges = [prefixRange(new Uint8Array(0))]
+  for (let range = ranges.pop(); range !== undefined; range = ranges.pop()) {
+    try {
+      for await (const { key } of scanRange(store, range, { ...options, valueBytesMax: 0 })) {
+        const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))
+        if (isResourceName(name)) names.add(name)
+      }
+    } catch (error) {
+      const name = error instanceof ScanAbortedError ? error.keyspace : undefined
+      if (name === undefined) throw error
+      names.add(name)
+      ranges.push({ from: range.from, to: keyspacePrefix(name) }, { from: keyspaceEnd(name), to: range.to })
+    }
+  }
+  return names
 }
 
 /**

@@ -34,6 +34,7 @@ import { aborted, type Call, Calls } from '../core/call.ts'
 import { BLOCK_ROW, entityOfRange, isAlwaysEmpty } from './entities.ts'
 import { entityDeletion, readEntity } from './entity-range.ts'
 import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
+import { PageLimit } from './pages.ts'
 import { BUCKET_CONCURRENCY, readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'
 import type { Session, Statement } from './session.ts'
@@ -107,7 +108,7 @@ export class CassandraStore implements KeyValueStore {
     const level = this.#readLevel(options)
     const execute = (statement: Statement) => this.#execute(statement, options)
     const { settings } = this.#session
-    const scan = { execute, settings, level, options }
+    const scan = { execute, settings, level, options, pageLimit: new PageLimit(options.pageSize) }
     if (settings.partitionAt === undefined) return yield* readRange(scan, range)
     // Pages are taken apart only here, because each generator that a row passes through costs several promises.
     for await (const rows of readEntity(scan, range, settings.partitionAt)) {

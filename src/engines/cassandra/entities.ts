@@ -14,12 +14,24 @@ export function entityOf(key: Uint8Array, separator: string): Buffer {
   return bytes.subarray(0, entityLength(bytes, separator))
 }
 
+/** The name of the Dure keyspace that a key, or the beginning of one, belongs to. */
+export function keyspaceOf(key: Buffer): string | undefined {
+  const name = key.toString('latin1', 0, Math.max(0, key.indexOf(0)))
+  return isResourceName(name) ? name : undefined
+}
+
 function entityLength(key: Buffer, separator: string): number | undefined {
-  const nameEnd = key.indexOf(0)
-  const hasKeyspace = nameEnd > 0 && isResourceName(key.toString('latin1', 0, nameEnd))
-  const at = key.indexOf(separator, hasKeyspace ? nameEnd + 1 : 0)
+  const keyspace = keyspaceOf(key)
+  const at = key.indexOf(separator, keyspace === undefined ? 0 : keyspace.length + 1)
   return at < 0 ? undefined : at + Buffer.byteLength(separator)
 }
+
+/**
+ * Whether all keys that start with `prefix` have the same entity. A prefix that could still become the name of a keyspace
+ * does not decide where the search for the separator starts.
+ */
+export const isEntityPrefix = (prefix: Buffer, separator: string): boolean =>
+  entityLength(prefix, separator) !== undefined && !isResourceName(prefix.toString('latin1'))
 
 /** Whether a range can have no rows: it has no keys, or only those of other blocks, which the store refuses to write. */
 export function isAlwaysEmpty({ from, to }: KeyRange): boolean {
@@ -31,9 +43,7 @@ export function isAlwaysEmpty({ from, to }: KeyRange): boolean {
 /** Returns the partition key that all keys of a range share, or undefined if they may have several. */
 export function entityOfRange({ from, to }: KeyRange, separator: string): Buffer | undefined {
   const entity = entityOf(from, separator)
-  // A prefix that could still become the name of a keyspace does not decide where the search for the separator starts.
-  const isPrefix = entityLength(entity, separator) !== undefined && !isResourceName(entity.toString('latin1'))
-  const end = isPrefix ? prefixEnd(entity) : Uint8Array.of(...from, 0)
+  const end = isEntityPrefix(entity, separator) ? prefixEnd(entity) : Uint8Array.of(...from, 0)
   const isWithin = end === undefined || (to !== undefined && compareBytes(to, end) <= 0)
   return from.length > 0 && isWithin ? entity : undefined
 }

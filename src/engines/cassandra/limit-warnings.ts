@@ -1,6 +1,6 @@
 import type { Client } from 'cassandra-driver'
 import type { Logger } from '../../foundation/logger.ts'
-import { isResourceName } from '../../foundation/resource-name.ts'
+import { keyspaceOf } from './entities.ts'
 import { TOMBSTONE_ADVICE } from './failures.ts'
 import type { Settings } from './options.ts'
 
@@ -38,7 +38,9 @@ export class LimitWarnings {
     this.#tombstonesDueMs = performance.now() + TOMBSTONES_INTERVAL_MS
     // The rest of the warning repeats the query, with keys that may be personal data.
     const [finding] = warning.split(' for query ')
-    const keyspace = keyspaceOf(values)
+    // A statement's first binary parameter is a key, or the beginning of one.
+    const key = values.find((value) => Buffer.isBuffer(value))
+    const keyspace = key && keyspaceOf(key)
     const scan = keyspace === undefined ? 'a scan' : `a scan of the keyspace ${keyspace}`
     this.#warn(
       { event: 'too-many-tombstones', ...(keyspace && { keyspace }) },
@@ -73,11 +75,4 @@ export class LimitWarnings {
     this.#log?.warn({ ...fields, where: 'cassandra', table: this.#settings.table }, message)
     process.emitWarning(message, { type: 'DureWarning', code: CODES[fields.event] })
   }
-}
-
-/** The keyspace in which a statement starts. Its first binary parameter is a key, or the beginning of one. */
-function keyspaceOf(values: readonly unknown[]): string | undefined {
-  const key = values.find((value) => Buffer.isBuffer(value))
-  const name = key?.toString('latin1', 0, Math.max(0, key.indexOf(0)))
-  return isResourceName(name) ? name : undefined
 }

@@ -5,7 +5,7 @@ import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
-import { readPages } from './pages.ts'
+import { type PageLimit, readPages } from './pages.ts'
 import { versionOf, WHERE_KEY } from './rows.ts'
 import type { Bucket, Statement } from './session.ts'
 
@@ -14,6 +14,7 @@ export interface Scan {
   readonly settings: Settings
   readonly level: Statement['level']
   readonly options: RangeOptions
+  readonly pageLimit: PageLimit
 }
 
 type Wanted = 'keys' | 'values'
@@ -98,13 +99,13 @@ async function* rowsOf(
 
 /** The rows of one bucket as Cassandra returns them, including those of deleted keys. */
 export function pagesOf(
-  { execute, settings: { table }, level, options }: Scan,
+  { execute, settings: { table }, level, options, pageLimit }: Scan,
   bucket: Bucket,
   { from, to }: KeyRange,
   wanted: Wanted,
   firstRowsMax: number,
 ): AsyncIterable<readonly types.Row[]> {
-  const { limit = Number.POSITIVE_INFINITY, pageSize, reverse = false, withExpiry } = options
+  const { limit = Number.POSITIVE_INFINITY, reverse = false, withExpiry } = options
   const hasValues = wanted === 'values'
   const value = hasValues ? 'value' : 'writetime(value) as value'
   const columns = `key, ${value}, version${withExpiry ? ', ttl(value) as seconds' : ''}`
@@ -122,7 +123,7 @@ export function pagesOf(
     const text = `select ${columns} from ${table} where bucket = ? and key >= ? ${before} order by key ${reverse ? 'desc' : 'asc'} limit ?`
     return execute({ text, values: [bucket, Buffer.from(start), ...end, count], bucket, level, probe })
   }
-  return readPages({ fetch, hasValues, firstRows: Math.min(firstRowsMax, limit), rowsMax: pageSize })
+  return readPages({ fetch, hasValues, firstRows: Math.min(firstRowsMax, limit), limit: pageLimit })
 }
 
 /** The row of a deleted key may remain. Its value is null, and so is the write time of that value. */

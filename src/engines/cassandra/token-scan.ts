@@ -3,11 +3,14 @@ import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, ScanOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { remainingTtl } from '../../ports/key-value/row-expiry.ts'
+import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import { aborted } from '../core/call.ts'
+import { findAbortedEntity } from './aborted-entity.ts'
+import { keyspaceOf } from './entities.ts'
 import { codeOf } from './failures.ts'
 import type { ConsistencyLevel, Settings } from './options.ts'
-import { countMaxOf, fittingCount } from './pages.ts'
+import { fittingCount, PageLimit } from './pages.ts'
 import { versionOf, WHERE_KEY } from './rows.ts'
 import type { Statement } from './session.ts'
 
@@ -30,6 +33,13 @@ interface Page {
   readonly requestedMs: number
 }
 
+/** An entity with so many tombstones that Cassandra aborts every scan of it. */
+interface Aborted {
+  readonly entity: Buffer
+  readonly token: bigint
+  readonly cause: DureError
+}
+
 /** The inclusive bounds of a part of the token ring. */
 type Tokens = readonly [first: bigint, last: bigint]
 
@@ -42,12 +52,15 @@ const NO_VALUE = new Uint8Array(0)
 const NO_BUCKET = Buffer.of(0)
 
 /** Yields the rows of a range in token order. It reads the whole table, and holds one page in memory. */
-export async function* scanRows(scan: TokenScan, { from, to }: KeyRange): AsyncGenerator<StoredRow> {
+export async function* scanRows(scan: TokenScan, range: KeyRange): AsyncGenerator<StoredRow> {
+  const { from, to } = range
   const { signal, valueBytesMax, withExpiry } = scan.options
   const hasValues = valueBytesMax !== 0
   // The row of a deleted key may remain. Its value is null, and so is the write time of that value.
   const columns = `bucket, token(bucket) as position, key, ${hasValues ? 'value' : 'writetime(value) as value'}, version, ttl(value) as seconds`
-  for await (const { rows, requestedMs } of pagesOf(scan, { columns, hasValues })) {
+  for await (const page of pagesOf(scan, range, { columns, hasValues })) {
+    if ('entity' in page) throw unreadableEntity(scan, page)
+    const { rows, requestedMs } = page
     for (const row of rows) {
       if (signal?.aborted) throw aborted(signal)
       const isInRange =
@@ -62,21 +75,23 @@ export async function* scanRows(scan: TokenScan, { from, to }: KeyRange): AsyncG
 }
 
 /** Yields the partition keys of the entities that may have keys in a range, a page at a time. */
-export async function* scanEntities(scan: TokenScan, { from, to }: KeyRange): AsyncGenerator<Buffer[]> {
+export async function* scanEntities(scan: TokenScan, range: KeyRange): AsyncGenerator<Buffer[]> {
+  const { from, to } = range
   const overlaps = (entity: Buffer): boolean => {
     const end = prefixEnd(entity)
     return (end === undefined || compareBytes(from, end) < 0) && (!to || compareBytes(entity, to) < 0)
   }
   const columns = 'distinct bucket, token(bucket) as position'
-  for await (const { rows } of pagesOf(scan, { columns, hasValues: false }))
-    yield rows.map((row): Buffer => row.bucket).filter(overlaps)
+  for await (const page of pagesOf(scan, range, { columns, hasValues: false }))
+    yield 'entity' in page ? [page.entity] : page.rows.map((row): Buffer => row.bucket).filter(overlaps)
 }
 
 /**
  * Reads the whole ring. Cassandra aborts a page that passes too many tombstones, and a page that passes too many
  * deleted partitions times out. The tokens that remain are then read in smaller parts, which each have fewer of them.
+ * An entity that has too many by itself is reported if it is in `range`, and otherwise skipped.
  */
-async function* pagesOf(scan: TokenScan, query: Query): AsyncGenerator<Page> {
+async function* pagesOf(scan: TokenScan, range: KeyRange, query: Query): AsyncGenerator<Page | Aborted> {
   const probe: Statement = {
     text: `select version from ${scan.settings.table} ${WHERE_KEY}`,
     values: [NO_BUCKET, NO_BUCKET],
@@ -85,11 +100,12 @@ async function* pagesOf(scan: TokenScan, query: Query): AsyncGenerator<Page> {
   }
   /** A stack, with the next part on top. */
   const parts = [RING]
+  const limit = new PageLimit(scan.options.pageSize)
   let last: types.Row | undefined
   for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
     const resumesAfter = last
     try {
-      for await (const page of pagesWithin(scan, query, part, probe)) {
+      for await (const page of pagesWithin(scan, query, part, probe, limit)) {
         const rows = resumesAfter ? page.rows.filter((row) => follows(row, resumesAfter)) : page.rows
         last = rows.at(-1) ?? last
         yield { ...page, rows }
@@ -100,28 +116,34 @@ async function* pagesOf(scan: TokenScan, query: Query): AsyncGenerator<Page> {
       if (error.code === 'timeout') await scan.resultOf(probe)
       else if (codeOf(error.cause) !== READ_FAILURE) throw error
       const first = last === resumesAfter ? part[0] : tokenOf(last!)
-      if (first === part[1]) throw error.code === 'timeout' ? error : unreadableEntity(scan, first, error)
-      parts.push(...split([first, part[1]]).reverse())
+      if (first < part[1]) parts.push(...split([first, part[1]]).reverse())
+      else if (error.code === 'timeout') throw error
+      else {
+        const entity = await findAbortedEntity(scan, range, { token: first, probe, cause: error })
+        if (entity !== undefined) yield { entity, token: first, cause: error }
+      }
     }
   }
 }
 
 async function* pagesWithin(
-  { resultOf, settings, level, options }: TokenScan,
+  { resultOf, settings, level }: TokenScan,
   { columns, hasValues }: Query,
   tokens: Tokens,
   probe: Statement,
+  limit: PageLimit,
 ): AsyncGenerator<Page> {
   const text = `select ${columns} from ${settings.table} where token(bucket) >= ? and token(bucket) <= ?`
   const statement = { text, values: tokens.map(String), bucket: NO_BUCKET, level, probe }
   // Cassandra's own paging continues correctly within a partition, and between two partitions with the same token.
-  const countMax = countMaxOf({ hasValues, rowsMax: options.pageSize })
-  let page: NonNullable<Statement['page']> = { fetchSize: countMax }
+  let page: NonNullable<Statement['page']> = { fetchSize: limit.rowsMax(hasValues) }
   for (;;) {
     const requestedMs = performance.now()
     const { rows, pageState } = await resultOf({ ...statement, page })
     yield { rows, requestedMs }
     if (!pageState) return
+    if (hasValues) limit.record(rows)
+    const countMax = limit.rowsMax(hasValues)
     // Keys are short enough that only values need smaller pages.
     page = { fetchSize: hasValues ? Math.min(countMax, fittingCount(rows, true)) : countMax, pageState }
   }
@@ -146,9 +168,14 @@ function split([first, last]: Tokens): Tokens[] {
   return parts
 }
 
-const unreadableEntity = ({ settings }: TokenScan, token: bigint, cause: DureError): DureError =>
-  new DureError(
+function unreadableEntity({ settings }: TokenScan, { entity, token, cause }: Aborted): ScanAbortedError {
+  const keyspace = keyspaceOf(entity)
+  const place = keyspace === undefined ? '' : ` in the keyspace ${keyspace}`
+  const error = new ScanAbortedError(
     'invalid',
-    `Cassandra aborts the scan of ${settings.table} at the entity with the token ${token}. It does so when one entity has more than tombstone_failure_threshold deleted or expired keys in a row, and then logs "Scanned over … tombstones": delete that partition with CQL, or lower the table's gc_grace_seconds so that compaction removes the tombstones`,
+    `Cassandra aborts the scan of ${settings.table} at the entity with the token ${token}${place}. It does so when one entity has more than tombstone_failure_threshold deleted or expired keys in a row, and then logs "Scanned over … tombstones": clear the keyspace, delete that partition with CQL, or lower the table's gc_grace_seconds so that compaction removes the tombstones`,
     { cause },
   )
+  error.keyspace = keyspace
+  return error
+}
