@@ -159,6 +159,15 @@ test('reserved headers are left out, so that those of a Kafka record can be forw
     expect(logger.entries).toMatchObject([{ event: 'header-reserved' }])
   }))
 
+test('forwarding a header that was not UTF-8 warns once', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const topic = start({ logger }).dure.topic<number>('orders')
+    const headers = { signature: Buffer.of(0x80, 0x81).toString() }
+    for (const data of [1, 2]) await topic.publish(data, { headers })
+    expect(logger.entries).toMatchObject([{ event: 'header-not-utf8' }])
+  }))
+
 test('a program can construct a delivered event without keyBytes, and assign its own to a real one', () =>
   inVirtualTime(async ({ start }) => {
     const topic = start().dure.topic<number>('orders')

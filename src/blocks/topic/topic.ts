@@ -8,7 +8,6 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import { withKeyBytes } from '../../ports/event-log/event-key.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
-import { copyHeaders } from '../../ports/event-log/headers.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
@@ -31,7 +30,7 @@ import {
 } from '../core/failure-policy.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import { scopedKey } from '../core/key-scope.ts'
-import { inFlight, logOf } from '../core/monitor.ts'
+import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
 import type { JoinOptions } from '../transaction/join.ts'
@@ -59,6 +58,7 @@ import {
 } from './option-advice.ts'
 import { outboxDeadLetters } from './outbox-dead-letters.ts'
 import { Publications } from './publications.ts'
+import { headersToPublish } from './publish-headers.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
 import { removeTopic } from './remove-topic.ts'
@@ -458,17 +458,6 @@ export class Topic<Data, SchemaInput = never> {
     this.#retention?.trimIfDue()
   }
 
-  #warnOfReserved(header: string): void {
-    // Every traced record has this header, and an event that its handler publishes continues the trace anyway.
-    if (header === 'traceparent') return
-    const where = `topic ${this.name}`
-    logOf(this.#context).warnOnce(
-      { event: 'header-reserved', where },
-      `${where}: the header ${header} is left out, because Dure sets it itself: to pass its value on, use another name`,
-      `reserved header ${this.name}`,
-    )
-  }
-
   async #createEvent(data: Data, headers: PublishOptions['headers']): Promise<NewEvent> {
     warnIfReserved(this.#context, this.name)
     compareLocation(this.#context, this.name)
@@ -477,11 +466,7 @@ export class Topic<Data, SchemaInput = never> {
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
-    const metadata = {
-      id,
-      timeMs: clock.wallMs(),
-      ...copyHeaders(headers, (name) => this.#warnOfReserved(name)),
-    }
+    const metadata = { id, timeMs: clock.wallMs(), ...headersToPublish(this.#context, this.name, headers) }
     this.#retention?.published()
     const trace = currentTraceParent()
     return { ...metadata, ...(await this.#codec.writeWithKey(data, id)), ...(trace && { trace }) }
