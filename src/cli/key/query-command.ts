@@ -79,9 +79,15 @@ async function query(
     signal: context.shell.interrupted,
     onUnreadable: () => void unreadable++,
   }
-  const { entries, next, missing } = await withStore(context, options, 'query', (store) =>
-    new Keyspace(store, name).query({ ...own, where: own.where && allOf(own.where), ...reading }),
-  )
+  const { entries, next, missing } = await withStore(context, options, 'query', (store) => {
+    // By default, a keyspace refuses a store that has no strong reads.
+    const keyspace = new Keyspace(
+      store,
+      name,
+      store.guarantees.read === 'strong' ? {} : { consistency: 'eventual' },
+    )
+    return keyspace.query({ ...own, where: own.where && allOf(own.where), ...reading })
+  })
   if (options.json) return writeJson(context, { entries, next: next ?? null, missing, unreadable })
   const rows = entries.map(({ key, value, version }) => ({
     key: encodeKey(name, key),
