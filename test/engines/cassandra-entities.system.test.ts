@@ -13,6 +13,7 @@ import { open } from '../../src/entries/index.ts'
 import { testDure } from '../../src/entries/testing.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { scanRange } from '../../src/ports/key-value/scan-range.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const jars = findCassandra()
@@ -105,6 +106,12 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
       }
     })
 
+    test('dure query reads one entity', async () => {
+      await using _table = await filled('queried', featuresOf(3, 2))
+      const { stdout } = await dure(address(), 'query', 'queried', '--prefix', '001/', '--json')
+      expect(JSON.parse(stdout).entries).toMatchObject([{ key: '001/000' }, { key: '001/001' }])
+    })
+
     test('a keyspace is listed, cleared and deleted, and its neighbours stay', async () => {
       const keys = [...featuresOf(7, 3), 'plain']
       await using table = await filled('clear', keys)
@@ -156,7 +163,9 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
   test('a scan passes more tombstones than Cassandra allows in one page, unless one entity has them', async () => {
     await using store = await engineWith({ ...lastWins, keyspace: 'graves' }).open()
     const scanned = async () =>
-      (await Array.fromAsync(store.scan!(prefixRange(utf8('')), call))).map(({ key }) => text(key)).sort()
+      (await Array.fromAsync(scanRange(store, prefixRange(utf8('')), call)))
+        .map(({ key }) => text(key))
+        .sort()
     const live = numbered(200).map((feature) => `live/${feature}`)
     await Promise.all(live.map((key) => store.put(utf8(key), utf8(key), call)))
     await Promise.all(featuresOf(100, 10).map((key) => store.delete(utf8(key), call)))
@@ -195,7 +204,7 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
         ? new driver.errors.ResponseError(driver.types.responseErrorCodes.readFailure, 'aborted')
         : undefined,
     )
-    const rows = await Array.fromAsync(store.scan!(prefixRange(utf8('')), { ...call, pageSize: 7 }))
+    const rows = await Array.fromAsync(scanRange(store, prefixRange(utf8('')), { ...call, pageSize: 7 }))
     expect(rows.map(({ key }) => text(key)).sort()).toEqual(keys)
   })
 
@@ -203,7 +212,7 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
     await using store = await engineWith({ ...lastWins, keyspace: 'erased' }).open()
     await Promise.all(featuresOf(3, 2).map((key) => store.put(utf8(key), utf8(key), call)))
     await store.eraseRange!({ from: utf8('000/001'), to: utf8('002/001') }, call)
-    const rows = await Array.fromAsync(store.scan!(prefixRange(utf8('')), call))
+    const rows = await Array.fromAsync(scanRange(store, prefixRange(utf8('')), call))
     expect(rows.map(({ key }) => text(key)).sort()).toEqual(['000/000', '002/001'])
   })
 

@@ -11,6 +11,7 @@ import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { runCases } from '../../src/ports/key-value/conformance/run-cases.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { scanRange } from '../../src/ports/key-value/scan-range.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
@@ -118,9 +119,9 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
       await using store = await engineWith(options).open()
       const rows = dure.keyspace<number>('spread', 'write' in options ? eventual : {})
       const scanned = async () =>
-        (await Array.fromAsync(store.scan!(prefixRange(utf8('spread\0')), { ...call, pageSize: 7 }))).map(
-          ({ key }) => text(key),
-        )
+        (
+          await Array.fromAsync(scanRange(store, prefixRange(utf8('spread\0')), { ...call, pageSize: 7 }))
+        ).map(({ key }) => text(key))
       const keys = Array.from({ length: 60 }, (_, i) => `user-${i % 30}/${i}`).sort()
       for (const key of keys) await rows.put(key, 1, call)
       expect((await scanned()).sort()).toEqual(keys.map((key) => `spread\0${key}`))

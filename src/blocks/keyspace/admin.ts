@@ -20,6 +20,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
+import { hasUnorderedScans, scanRange } from '../../ports/key-value/scan-range.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
@@ -131,8 +132,10 @@ export async function pendingRemovals(
 
 async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptions): Promise<boolean> {
   const [range, options] = [prefixRange(prefix), { ...call, valueBytesMax: 0 }]
-  for await (const _ of store.scan?.(range, options) ?? store.range(range, { ...options, limit: 1 }))
-    return true
+  const rows = hasUnorderedScans(store)
+    ? scanRange(store, range, options)
+    : store.range(range, { ...options, limit: 1 })
+  for await (const _ of rows) return true
   return false
 }
 
@@ -171,10 +174,10 @@ async function* batchesOf(
   batchKeys = BATCH_KEYS,
 ): AsyncIterable<Uint8Array[]> {
   const { to } = prefixRange(prefix)
-  if (store.scan !== undefined) {
+  if (hasUnorderedScans(store)) {
     // A scan holds no snapshot, and has no order in which a second one could continue.
     const keys: Uint8Array[] = []
-    for await (const { key } of store.scan({ from: prefix, to }, { ...call, valueBytesMax: 0 }))
+    for await (const { key } of scanRange(store, { from: prefix, to }, { ...call, valueBytesMax: 0 }))
       if (keys.push(key) === batchKeys) yield keys.splice(0)
     if (keys.length > 0) yield keys
     return

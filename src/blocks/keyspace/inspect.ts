@@ -1,6 +1,7 @@
 import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { hasUnorderedScans } from '../../ports/key-value/scan-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { progressOf } from './indexes/build.ts'
@@ -34,7 +35,7 @@ export async function* keyspacesWithKeys(
   options: ReadOptions,
   skipped: Iterable<string> = [],
 ): AsyncGenerator<string> {
-  if (store.scan !== undefined) {
+  if (hasUnorderedScans(store)) {
     const names = await scanKeyspaceNames(store, options)
     for (const name of skipped) names.delete(name)
     return yield* [...names].sort()

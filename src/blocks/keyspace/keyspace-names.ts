@@ -41,7 +41,7 @@ export async function* keyspaceNames(
   }
 }
 
-/** Like `keyspaceNames`, for a store with `scan`. The names are in no order. */
+/** Like `keyspaceNames`, for a store with `scanUnordered`. The names are in no order. */
 export async function scanKeyspaceNames(store: KeyValueStore, options: ReadOptions): Promise<Set<string>> {
   const names = new Set<string>()
   const ranges = [prefixRange(new Uint8Array(0))]

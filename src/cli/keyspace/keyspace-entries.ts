@@ -70,7 +70,7 @@ export async function findEntry(side: Side, key: Uint8Array): Promise<Entry | un
 }
 
 /**
- * The keys of a keyspace with their values or siblings, in key order unless the store has `scan`. Each page is a new
+ * The keys of a keyspace with their values or siblings, in key order unless the store has `scanUnordered`. Each page is a new
  * read, so that no snapshot expires.
  */
 export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {

@@ -2,13 +2,14 @@ import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { hasUnorderedScans } from '../../ports/key-value/scan-range.ts'
 import { characters } from './keyspace-entries.ts'
 
 /** The keys of a keyspace that are removed automatically. */
 export interface Expiries {
   /**
    * When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. Undefined for a
-   * store with `scan`, which may have more keys than fit in memory: its entries carry their deadlines.
+   * store with `scanUnordered`, which may have more keys than fit in memory: its entries carry their deadlines.
    */
   readonly deadlinesMs: ReadonlyMap<string, number> | undefined
   readonly hasLeases: boolean
@@ -20,7 +21,7 @@ export async function readExpiries(
   keyspace: string,
   call: CallOptions,
 ): Promise<Expiries | undefined> {
-  if (store.scan !== undefined) return { deadlinesMs: undefined, hasLeases: false }
+  if (hasUnorderedScans(store)) return { deadlinesMs: undefined, hasLeases: false }
   const prefix = keyspacePrefix(keyspace)
   const rows = store.range(prefixRange(prefix), { ...call, valueBytesMax: 0, withExpiry: true })
   const deadlinesMs = new Map<string, number>()

@@ -1,4 +1,5 @@
 import { compareBytes } from '../../foundation/bytes.ts'
+import { hasUnorderedScans } from '../../ports/key-value/scan-range.ts'
 import { convert, type Entry, entriesOf, findEntry, type Side } from './keyspace-entries.ts'
 
 /** The entries of one key, with undefined for a side that lacks it. Only the target's is normalized with `convert`. */
@@ -9,7 +10,9 @@ const CONCURRENT_LOOKUPS = 16
 
 /** Joins the source and target keyspaces by key. The source's keys come in the same order in every call. */
 export const pairs = (source: Side, target: Side): AsyncGenerator<Pair> =>
-  source.store.scan || target.store.scan ? joinByLookup(source, target) : joinByMerge(source, target)
+  hasUnorderedScans(source.store) || hasUnorderedScans(target.store)
+    ? joinByLookup(source, target)
+    : joinByMerge(source, target)
 
 async function* joinByMerge(source: Side, target: Side): AsyncGenerator<Pair> {
   const [left, right] = [entriesOf(source), entriesOf(target)]

@@ -11,13 +11,13 @@ import type {
   PutOptions,
   RangeOptions,
   ReadOptions,
-  ScanOptions,
   Stored,
   StoredRow,
   Transaction,
   WriteOptions,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
+import type { ScanOptions, UnorderedScans } from '../../ports/key-value/scan-range.ts'
 import {
   validateCloseOptions,
   validateCommitOptions,
@@ -45,12 +45,12 @@ const CLOSE_TIMEOUT_MS = 2_000
 const isOwnLease = (): boolean => false
 
 /** Implements `KeyValueStore` on Cassandra, with single-key operations only. */
-export class CassandraStore implements KeyValueStore {
+export class CassandraStore implements KeyValueStore, UnorderedScans {
   readonly guarantees: Guarantees
   /** Only in last-write-wins mode: a plain delete would bypass Paxos, and let versions repeat. */
   readonly eraseRange?: (range: KeyRange, options?: CallOptions) => Promise<void>
   /** Only with `partitionAt`, where `range` stays within one entity. */
-  readonly scan?: (range: KeyRange, options?: ScanOptions) => AsyncIterable<StoredRow>
+  readonly scanUnordered?: (range: KeyRange, options?: ScanOptions) => AsyncIterable<StoredRow>
   readonly #session: Session
   readonly #levels: Settings['levels']
   readonly #calls = new Calls('no Cassandra node responded')
@@ -71,7 +71,8 @@ export class CassandraStore implements KeyValueStore {
     }
     const level = this.#levels?.write
     if (level !== undefined) this.eraseRange = (range, options) => this.#eraseRange(range, level, options)
-    if (session.settings.partitionAt !== undefined) this.scan = (range, options) => this.#scan(range, options)
+    if (session.settings.partitionAt !== undefined)
+      this.scanUnordered = (range, options) => this.#scan(range, options)
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {

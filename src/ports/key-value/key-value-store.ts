@@ -150,13 +150,6 @@ export interface KeyValueStore extends AsyncDisposable {
   range(range: KeyRange, options?: RangeOptions): AsyncIterable<StoredRow>
 
   /**
-   * Reads all rows of a range in an order of the store's choice, which is the same in every call. It reads no snapshot.
-   * Only a store whose `range` refuses wide ranges implements this method: Cassandra with `partitionAt`. Export, copy
-   * and the removal of a keyspace then use it.
-   */
-  scan?(range: KeyRange, options?: ScanOptions): AsyncIterable<StoredRow>
-
-  /**
    * Counts the rows of up to 16 ranges where they are stored. The ranges must be in key order, and must not overlap.
    *
    * ```ts
@@ -315,8 +308,6 @@ export interface WatchOptions {
   /** Ends the watch. */
   readonly signal?: AbortSignal | undefined
 }
-
-export type ScanOptions = Omit<RangeOptions, 'limit' | 'reverse'>
 
 export interface RangeOptions extends ReadOptions {
   /** Maximum number of rows to return. */

@@ -5,6 +5,6 @@ import { DureError } from '../../foundation/errors.ts'
  * well. A narrower range can succeed, and `eraseRange` works on the whole of it.
  */
 export class ScanAbortedError extends DureError {
-  /** From `scan`: the keyspace that cannot be read. A range without it can be scanned. */
+  /** From `scanUnordered`: the keyspace that cannot be read. A range without it can be scanned. */
   declare keyspace?: string | undefined
 }
