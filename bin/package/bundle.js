@@ -53,6 +53,7 @@ export async function bundle(dist) {
       defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
       readCommandIndex,
       importKafka,
+      assignConstantExports,
       esmEntries,
     ],
   })
@@ -169,4 +170,20 @@ const importKafka = {
       /Promise\.resolve\(\)\.then\(\(\) => [^\n]*?require\(("@platformatic\/kafka")\)(, 1)?\)\)/g,
       'import($1)',
     ),
+}
+
+const EXPORT_GETTER =
+  /^Object\.defineProperty\(exports, ["']([\w$]+)["'], \{\s+enumerable: true,\s+get: function ?\(\) \{\s+return ([\w$]+);\s+\}\s+\}\);$/gm
+const CONSTANT = /^(?:(?:const|class|(?:async )?function\*?) ([\w$]+)|var ([\w$]+) = class\b)/gm
+
+/** Shared chunks export each name through a getter. A constant needs none, and the main entry would load about 900 of them. */
+const assignConstantExports = {
+  name: 'assign-constant-exports',
+  renderChunk(code, { fileName }) {
+    if (!fileName.startsWith('chunks/')) return undefined
+    const constants = new Set(Array.from(code.matchAll(CONSTANT), ([, name, className]) => name ?? className))
+    return code.replace(EXPORT_GETTER, (getter, exported, local) =>
+      constants.has(local) ? `exports.${exported} = ${local};` : getter,
+    )
+  },
 }
