@@ -42,6 +42,7 @@ import { ExpiringWrites } from './expiring-writes.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
 import { LeaseCalls } from './lease/lease-calls.ts'
 import { LeaseRenewer } from './lease/lease-renewer.ts'
+import { replicaBound } from './replica-bound.ts'
 import { SessionWrites } from './session-writes.ts'
 import { SeveredTransport } from './severed-transport.ts'
 import type { Route, Transport } from './transport.ts'
@@ -259,14 +260,7 @@ export class Client {
       () => ({ kind: 'status' }),
       (response) => {
         if (response.status !== 'json') return call.fail(unexpected(response))
-        const { members, keyspaces, unreachable } = JSON.parse(response.json) as NodeStatus
-        const live = keyspaces?.find(({ name }) => name === keyspace)?.replicas
-        // A member that is down keeps its replicas, and the quorums still count them.
-        const absent = members.filter(({ node_id, down }) => down || unreachable.includes(node_id)).length
-        // Fall back to the number of voters, because an older node lists no keyspaces and a lagging node may
-        // not know this keyspace yet.
-        const voters = members.filter(({ role }) => role === 'voter').length
-        call.succeed(live === undefined ? voters : Math.min(live + absent, members.length))
+        call.succeed(replicaBound(JSON.parse(response.json) as NodeStatus, keyspace))
       },
     )
   }
