@@ -126,13 +126,15 @@ export class Expiry {
    * elected one dies.
    */
   expect({ operations }: Transaction): void {
+    for (const operation of operations) if ('ttlMs' in operation) this.expectTtl(operation.ttlMs)
+  }
+
+  /** Like `expect`, for one row with this TTL. */
+  expectTtl(ttlMs: number | undefined): void {
+    if (ttlMs === undefined || ttlMs >= BYSTANDER_POLL_MS) return
     const nowMs = performance.now()
-    for (const operation of operations) {
-      const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined
-      if (ttlMs === undefined || ttlMs >= BYSTANDER_POLL_MS) continue
-      this.#standByUntilMs = Math.max(this.#standByUntilMs, nowMs + ttlMs + EXPIRY_GRACE_MS)
-      if (this.#timer !== undefined && this.#pollAtMs > nowMs + POLL_MS) this.#schedulePoll(POLL_MS)
-    }
+    this.#standByUntilMs = Math.max(this.#standByUntilMs, nowMs + ttlMs + EXPIRY_GRACE_MS)
+    if (this.#timer !== undefined && this.#pollAtMs > nowMs + POLL_MS) this.#schedulePoll(POLL_MS)
   }
 
   /** Gives up this client's role as expirer or standby, so that another client takes it at its next poll. */

@@ -12,9 +12,11 @@ import { countJobs } from '../job-counts.ts'
 import { decodeJobOrError, kindOf, partRange, positionOf, type QueueRef, withoutLabel } from '../job-rows.ts'
 import { Section } from '../keys/group-rows.ts'
 import { wholeQueue } from '../option-advice.ts'
+import { clearInBulk } from './clear-in-bulk.ts'
 import { cancellationOf, type Ending } from './end-job.ts'
 import { pagesOfKeys } from './list-jobs.ts'
 
+const REASON = 'the queue was cleared'
 /** Jobs are read again in batches of this size, to bound the memory for their data. */
 const JOBS_PER_READ = 60
 /** One page is cancelled in concurrent commits, which a store can flush together. */
@@ -28,7 +30,7 @@ export async function clearQueue(target: QueueRef, options?: CallOptions): Promi
     misplaced: wholeQueue('queue.clear', advice),
     context: target.context,
   })
-  let count = 0
+  let count = await clearInBulk(target, REASON, options)
   for (const kind of ['job', 'group', 'run'] as const) {
     for await (const page of readPages(target.context.store, partRange(target.queue, kind), {
       ...options,
@@ -102,7 +104,7 @@ async function cancelRows(
   // A debounced or claimed job needs reads of its own, which may be large.
   for (let at = 0; at < rows.length; at += JOBS_PER_READ) {
     const some = rows.slice(at, at + JOBS_PER_READ).filter((row) => !isMalformed(row))
-    const found = some.map((live) => cancellationOf(target, { live }, 'the queue was cleared', options))
+    const found = some.map((live) => cancellationOf(target, { live }, REASON, options))
     endings.push(...(await Promise.all(found)).filter(({ isRunning }) => !isRunning))
   }
   const batches: (readonly Ending[])[] = []

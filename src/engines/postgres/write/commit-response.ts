@@ -17,6 +17,9 @@ export interface CommitResponse {
    * `movedRowsSql`.
    */
   readonly moved?: string
+  /** For a bulk cancellation: the number of jobs, and the last key that was read, in hexadecimal, if more may follow. */
+  readonly cancelled?: number
+  readonly lastKey?: string | null
   /** For a packed commit: `1` for each row that existed, and `0` for the others. */
   readonly present?: string
   /** Set by the client for a request that it has withdrawn, because a comparison depends on a lost write. */
