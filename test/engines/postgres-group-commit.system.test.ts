@@ -61,6 +61,25 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     )
   })
 
+  test('a client that finds the lock free leads no round, and the clean-up closes the round of an abandoned batch', async () => {
+    const url = await createDatabase(server.url)
+    const [[dure], sql] = [await openClients(url, 1), await connect(url)]
+    const keyspace = dure!.keyspace('k')
+    await keyspace.put('a', 1)
+    const requests = JSON.stringify([
+      { compare: [], operations: [{ kind: 'put', key: btoa('+late'), value: '' }] },
+    ])
+    await sql.query(
+      `insert into dure.inbox select last_value, '1', gen_random_uuid(), 1, '${requests}', true from dure.round`,
+    )
+    await keyspace.put('a', 2)
+    expect(await countOf(sql, 'dure.inbox join dure.round on inbox.round = last_value')).toBe(1)
+    await sql.query(`update dure.moment set at = at - interval '2 minutes'; delete from dure.swept`)
+    await keyspace.put('a', 3)
+    expect(await countOf(sql, 'dure.inbox join dure.round on inbox.round = last_value')).toBe(0)
+    expect(await countOf(sql, "dure.entry where key = '+late'")).toBe(0)
+  })
+
   test('a batch that violates a constraint fails only its own sender', async () => {
     const url = await createDatabase(server.url)
     const clients = await openClients(url, 4)

@@ -350,7 +350,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await sql(`insert into dure.change select 1, 1 + i, 'k', null from ${rows};
       insert into dure.answer select i, '', true, '{}', now() from ${rows};
       insert into dure.last_batch select gen_random_uuid(), 1, '{}', now() - interval '2 days' from ${rows};
-      update dure.moment set commit = 1, at = now() - interval '61 minutes'`)
+      update dure.moment set commit = 1, at = now() - interval '61 minutes';
+      update dure.swept set cleaned_at = now() - interval '61 minutes'`)
     const old = ['dure.change where commit = 1', 'dure.answer', 'dure.last_batch where batch = 1']
     await store.put(utf8('a'), VALUE)
     for (const table of old) expect(await count(table), table).toBeGreaterThan(REMOVED_ROWS_MAX)
@@ -380,7 +381,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     cleanup.defer(async () => void (await sql('drop publication everything')))
     const today = await open()
     const seenToday = await follow(today, prefixRange(utf8('a')))
-    await sql("delete from dure.moment; insert into dure.moment values (0, now() - interval '1 hour')")
+    await sql(`delete from dure.moment; insert into dure.moment values (0, now() - interval '1 hour');
+      update dure.swept set cleaned_at = now() - interval '1 hour'`)
     await today.put(utf8('a2'), VALUE)
     await released.put(utf8('a3'), VALUE)
     await until(() => expect(seenByReleased).toEqual(['a1', 'a2', 'a3']))

@@ -87,7 +87,8 @@ describe.runIf(requirePostgres())('scripts that reset a PostgreSQL database', { 
       url,
       `select dure.add_job('mails', '1', wake_workers => false); insert into dure.staged
       overriding system value select 1, cost, keys, requests from dure.staged; delete from dure.staged where id > 1;
-      update dure.moment set at = at - interval '2 minutes'`,
+      update dure.moment set at = at - interval '2 minutes';
+      update dure.swept set cleaned_at = cleaned_at - interval '2 minutes'`,
     )
     await dure.keyspace('pages').put('home', 1)
     expect(await mails.count()).toMatchObject({ waiting: added + 1 })

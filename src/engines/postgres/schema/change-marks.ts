@@ -22,6 +22,12 @@ export const isReservedSql = (key: string): string => `get_byte(${key}, 0) = ${'
  * changes). `tracked` and `untracked` cache which keyspaces have indexes, so each keyspace is looked up once per batch.
  */
 export const changeMarksSql = (schema: string): string => fragment`
+-- Internal keys need no marks, but may invalidate the cache.
+if ${bytesSql('+')} > any(operation_keys) or ${bytesSql(',')} <= any(operation_keys) or tracked || untracked <> '{}' then
+  ${markEachKeySql(schema)}
+end if;`
+
+const markEachKeySql = (schema: string): string => fragment`
 declare
   packed_sizes constant int[] := case when operation_keys <> '{}' then (request->>'sizes')::int[] end;
   part_key bytea;

@@ -1,5 +1,5 @@
-// Fragments of the commit function. They run under its lock and use its variables `first_commit`, `at_commit`, `now_at`
-// and `marks`.
+// Fragments of the commit function. They run under its lock and use its variables `first_commit`, `at_commit`, `now_at`,
+// `marks` and `is_clean`.
 
 import { fragment } from './fragment.ts'
 import { drainedSql } from './staging.ts'
@@ -16,23 +16,30 @@ const ROUNDS_KEPT = 1_000
  */
 export const expireSql = (schema: string): string => fragment`
 declare
-  lease_due_from constant timestamptz := ${leaseDueFromSql('marks.cleaned_at', 'now_at')};
+  lease_due_from constant timestamptz := ${leaseDueFromSql('marks.cleaned_at', 'now_at', 'is_clean')};
+  has_expired_leases boolean;
+  has_expired_entries boolean;
+  expired_keys bytea[];
+  leased_keys bytea[];
 begin
-  if exists (select from ${schema}.lease where due between lease_due_from and now_at)
-    or exists (select from ${schema}.entry where due between marks.entry_due and now_at)
-  then
+  select exists (select from ${schema}.lease where due between lease_due_from and now_at),
+      exists (select from ${schema}.entry where due between marks.entry_due and now_at)
+    into has_expired_leases, has_expired_entries;
+  if has_expired_leases or has_expired_entries then
     at_commit := at_commit + 1;
-    with ended as (delete from ${schema}.lease where due between lease_due_from and now_at returning id),
-    oldest as (
-      select key, due from ${schema}.entry where due between marks.entry_due and now_at order by due limit ${REMOVED_ROWS_MAX}
-    ), gone as (
-      delete from ${schema}.entry where key = any(array(
-        select key from oldest union all select key from ${schema}.entry where lease = any(array(select id from ended))
-      )) returning key
-    ), feed as (
-      insert into ${schema}.change select at_commit, row_number() over (order by key), key, null from gone
-    )
-    select case when count(*) < ${REMOVED_ROWS_MAX} then now_at else max(due) end into marks.entry_due from oldest;
+    if has_expired_leases then
+      with ended as (delete from ${schema}.lease where due between lease_due_from and now_at returning id)
+      select array(select key from ${schema}.entry where lease = any(array(select id from ended))) into leased_keys;
+    end if;
+    expired_keys := array(
+      select key from ${schema}.entry where due between marks.entry_due and now_at order by due limit ${REMOVED_ROWS_MAX});
+    if cardinality(expired_keys) < ${REMOVED_ROWS_MAX} then
+      marks.entry_due := now_at;
+    else
+      select due into marks.entry_due from ${schema}.entry where key = expired_keys[${REMOVED_ROWS_MAX}];
+    end if;
+    with gone as (delete from ${schema}.entry where key = any(expired_keys || leased_keys) returning key)
+    insert into ${schema}.change select at_commit, row_number() over (order by key), key, null from gone;
   end if;
 end;`
 
@@ -50,7 +57,8 @@ delete from ${schema}.${table} where ctid = any(array(select ctid from ${schema}
 get diagnostics removed = row_count;
 is_complete := is_complete and removed < rows_max;`
   return fragment`
-if not exists (select from ${schema}.moment where at > now_at - ${CLEAN_UP_INTERVAL}) then
+if not is_clean then is_clean := exists (select from ${schema}.moment where at > now_at - ${CLEAN_UP_INTERVAL}); end if;
+if not is_clean then
   declare
     horizon bigint := (select max(commit) from ${schema}.moment where at < now_at - interval '10 minutes');
     -- A commit removes more changes than it adds, so the clean-up ends under any load.
@@ -78,6 +86,8 @@ if not exists (select from ${schema}.moment where at > now_at - ${CLEAN_UP_INTER
     ${remove('answer', 'due >= marks.cleaned_at and due < now_at')}
     -- A row can fall below the watermark if its id was taken just as the sequence was reset.
     if exists (select from ${schema}.staged where id <= ${drainedSql(schema)}) then delete from ${schema}.drained; end if;
+    -- Only contention opens new rounds. A batch whose leader and sender have died must not wait for the next one.
+    perform nextval('${schema}.round');
     if is_complete then
       insert into ${schema}.moment values (at_commit, now_at);
       marks.cleaned_at := now_at;

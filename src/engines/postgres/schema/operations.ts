@@ -20,7 +20,9 @@ declare
   found_versions bigint[] := '{}';
   holds boolean := true;
 begin
-  if jsonb_array_length(parts) >= ${SET_BASED_COMPARISONS_MIN} then
+  if parts = '[]' then
+    null;
+  elsif jsonb_array_length(parts) >= ${SET_BASED_COMPARISONS_MIN} then
     select array_agg(version), bool_and(version = expected) into found_versions, holds from (
       select (comparison->1)::bigint as expected,
         coalesce((select version from ${schema}.entry where key = decode(comparison->>0, 'base64')), 0) as version
@@ -35,25 +37,27 @@ begin
       holds := holds and part_version = (parts->i->1)::bigint;
     end loop;
   end if;
-  if holds and request->'written' is not null then
+  if holds and request ? 'written' then
     holds := exists (select from ${schema}.entry
       where key = decode(request->'written'->>0, 'base64') and value = decode(request->'written'->>1, 'base64'));
   end if;
-  parts := coalesce(request->'ranges', '[]');
-  for i in 0 .. jsonb_array_length(parts) - 1 loop
-    exit when not holds;
-    part := parts->i;
-    -- One row more than expected is enough to detect a change, however long the range has become.
-    select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
-        select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
-      )), true)
-      into holds from (
-        select key, version from ${schema}.entry
-          where key >= decode(part->>0, 'base64') and key < coalesce(
-            decode(part->>1, 'base64'), (select key || decode('00', 'hex') from ${schema}.entry order by entry.key desc limit 1))
-          limit jsonb_array_length(part->2) + 1
-      ) as present;
-  end loop;
+  if request->'ranges' <> '[]' then
+    parts := request->'ranges';
+    for i in 0 .. jsonb_array_length(parts) - 1 loop
+      exit when not holds;
+      part := parts->i;
+      -- One row more than expected is enough to detect a change, however long the range has become.
+      select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
+          select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
+        )), true)
+        into holds from (
+          select key, version from ${schema}.entry
+            where key >= decode(part->>0, 'base64') and key < coalesce(
+              decode(part->>1, 'base64'), (select key || decode('00', 'hex') from ${schema}.entry order by entry.key desc limit 1))
+            limit jsonb_array_length(part->2) + 1
+        ) as present;
+    end loop;
+  end if;
   if not holds then result := jsonb_build_object('committed', false, 'found', found_versions); end if;
 end;`
 
@@ -66,19 +70,19 @@ marks.entry_due := least(marks.entry_due, written_at);`
 export const operationsSql = (schema: string): string => fragment`
 declare
   parts constant jsonb := request->'operations';
-  has_numbers constant boolean := jsonb_path_exists(parts, '$[*].count');
   -- One time for all operations, so that a row and its index entries expire together.
   written_at constant timestamptz := clock_timestamp();
-  numbers bigint[] := '{}';
+  -- Null unless the commit has an append.
+  numbers bigint[];
 begin
   at_commit := at_commit + 1;
-  if jsonb_array_length(parts) >= ${SET_BASED_OPERATIONS_MIN} and not has_numbers then
+  if jsonb_array_length(parts) >= ${SET_BASED_OPERATIONS_MIN} and not jsonb_path_exists(parts, '$[*].count') then
     ${setBasedSql(schema)}
   else
     ${rowByRowSql(schema)}
   end if;
   result := jsonb_build_object('committed', true, 'version', at_commit, 'existed', existed);
-  if has_numbers then result := result || jsonb_build_object('numbers', numbers); end if;
+  if numbers is not null then result := result || jsonb_build_object('numbers', numbers); end if;
   ${LOWER_WATERMARK_SQL}
 end;`
 
@@ -119,6 +123,7 @@ declare
   part_value bytea;
   part_due timestamptz;
   lease_id bigint;
+  is_append boolean;
   number bigint;
   was_present boolean;
 begin
@@ -127,31 +132,30 @@ begin
   for i in 0 .. jsonb_array_length(parts) - 1 loop
     part := parts->i;
     part_key := decode(part->>'key', 'base64');
-    number := 0;
+    part_value := decode(part->>'value', 'base64');
     if part->>'kind' = 'delete' then
       delete from ${schema}.entry where key = part_key;
       was_present := found;
-      if was_present then
-        place := place + 1;
-        changes := array_append(changes, (at_commit, place, part_key, null)::${schema}.change);
-      end if;
     else
-      part_value := decode(part->>'value', 'base64');
-      if part->>'kind' = 'append' then
+      is_append := part->>'kind' = 'append';
+      if is_append then
         insert into ${schema}.sequence values (part_key, (part->>'count')::bigint)
           on conflict (key) do update set last = sequence.last + excluded.last returning last into number;
         part_key := part_key || convert_to(lpad(number::text, 16, '0'), 'utf8');
+        if numbers is null then numbers := array_fill(0, array[jsonb_array_length(parts)]); end if;
+        numbers[i + 1] := number;
       end if;
-      place := place + 1;
       part_due := written_at + (part->>'ttl')::float8 * interval '1 millisecond';
-      lease_id := part->>'lease';
+      lease_id := (part->>'lease')::bigint;
       -- xmax is set if the row existed, because the update has locked it.
       insert into ${schema}.entry values (part_key, part_value, at_commit, part_due, lease_id)
-        ${OVERWRITE} returning number = 0 and xmax <> 0 into was_present;
+        ${OVERWRITE} returning not is_append and xmax <> 0 into was_present;
+    end if;
+    if was_present or part_value is not null then
+      place := place + 1;
       changes := array_append(changes, (at_commit, place, part_key, part_value)::${schema}.change);
     end if;
     existed := array_append(existed, was_present);
     operation_keys := array_append(operation_keys, part_key);
-    numbers := array_append(numbers, number);
   end loop;
 end;`

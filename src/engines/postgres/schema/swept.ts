@@ -31,14 +31,20 @@ export const sweptSql = (schema: string): string =>
     coalesce(cleaned_at, '-infinity') as cleaned_at, coalesce(cleaned_commit, 0) as cleaned_commit
   from (select) as one left join (select * from ${schema}.swept order by step desc limit 1) as latest on true`
 
+/** An SQL condition that is true if the last complete clean-up is so recent that no other is due. */
+export const isCleanSql = (cleanedAt: string, now: string): string =>
+  `${cleanedAt} > ${now} - ${CLEAN_UP_INTERVAL} and ${cleanedAt} <= ${now}`
+
 /**
  * The time at which a scan for expired leases starts. Leases are written without the lock, so a slow transaction or a
  * clock step can put one below any watermark. The scan therefore overlaps the last clean-up, and covers the whole table
  * as soon as the next one is due.
  */
-export const leaseDueFromSql = (cleanedAt: string, now: string): string =>
-  `case when ${cleanedAt} > ${now} - ${CLEAN_UP_INTERVAL} and ${cleanedAt} <= ${now}
-    then ${cleanedAt} - ${CLEAN_UP_INTERVAL} else '-infinity' end`
+export const leaseDueFromSql = (
+  cleanedAt: string,
+  now: string,
+  isClean = isCleanSql(cleanedAt, now),
+): string => `case when ${isClean} then ${cleanedAt} - ${CLEAN_UP_INTERVAL} else '-infinity' end`
 
 /** Returns the part of `apply_requests` that stores the variable `marks`, if it differs from `first_marks`. */
 export const saveSweptSql = (schema: string): string => fragment`

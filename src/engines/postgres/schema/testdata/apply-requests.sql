@@ -12,6 +12,8 @@ declare
   -- The watermarks of expiry and clean-up, now and before this batch.
   marks dure.swept;
   first_marks dure.swept;
+  -- Whether the clean-up is known not to be due.
+  is_clean boolean;
   -- An assignment evaluates a function directly, whereas PERFORM starts the executor.
   ignored boolean;
   answers jsonb[] := '{}';
@@ -29,27 +31,34 @@ begin
   if not found then marks := (0, '-infinity', '-infinity', 0); end if;
   first_marks := marks;
   now_at := clock_timestamp();
+  is_clean := marks.cleaned_at > now_at - interval '1 minute' and marks.cleaned_at <= now_at;
 
   -- Expiry comes first, so that requests are not compared with expired rows.
   declare
-    lease_due_from constant timestamptz := case when marks.cleaned_at > now_at - interval '1 minute' and marks.cleaned_at <= now_at
-        then marks.cleaned_at - interval '1 minute' else '-infinity' end;
+    lease_due_from constant timestamptz := case when is_clean then marks.cleaned_at - interval '1 minute' else '-infinity' end;
+    has_expired_leases boolean;
+    has_expired_entries boolean;
+    expired_keys bytea[];
+    leased_keys bytea[];
   begin
-    if exists (select from dure.lease where due between lease_due_from and now_at)
-      or exists (select from dure.entry where due between marks.entry_due and now_at)
-    then
+    select exists (select from dure.lease where due between lease_due_from and now_at),
+        exists (select from dure.entry where due between marks.entry_due and now_at)
+      into has_expired_leases, has_expired_entries;
+    if has_expired_leases or has_expired_entries then
       at_commit := at_commit + 1;
-      with ended as (delete from dure.lease where due between lease_due_from and now_at returning id),
-      oldest as (
-        select key, due from dure.entry where due between marks.entry_due and now_at order by due limit 5000
-      ), gone as (
-        delete from dure.entry where key = any(array(
-          select key from oldest union all select key from dure.entry where lease = any(array(select id from ended))
-        )) returning key
-      ), feed as (
-        insert into dure.change select at_commit, row_number() over (order by key), key, null from gone
-      )
-      select case when count(*) < 5000 then now_at else max(due) end into marks.entry_due from oldest;
+      if has_expired_leases then
+        with ended as (delete from dure.lease where due between lease_due_from and now_at returning id)
+        select array(select key from dure.entry where lease = any(array(select id from ended))) into leased_keys;
+      end if;
+      expired_keys := array(
+        select key from dure.entry where due between marks.entry_due and now_at order by due limit 5000);
+      if cardinality(expired_keys) < 5000 then
+        marks.entry_due := now_at;
+      else
+        select due into marks.entry_due from dure.entry where key = expired_keys[5000];
+      end if;
+      with gone as (delete from dure.entry where key = any(expired_keys || leased_keys) returning key)
+      insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
     end if;
   end;
 
@@ -70,35 +79,32 @@ begin
         existed boolean[];
         place int;
       begin
-        if request->'end' is not null then
-          -- Releases a lease.
-          delete from dure.lease where id = (request->>'end')::bigint;
-          at_commit := at_commit + 1;
-          with gone as (delete from dure.entry where lease = (request->>'end')::bigint returning key)
-          insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
-          result := '{}';
-        elsif request->'name' is not null then
-          -- A repeated idempotency key gets its earlier response.
-          declare
-            previous dure.answer;
-          begin
-            if request->'decode' is not null then request := request || jsonb_build_object('name', dure.idempotency_name(request->>'name')); end if;
-            select * into previous from dure.answer
-              where name = request->>'name' order by print = request->>'print' desc, committed desc limit 1;
-            if found and previous.print = request->>'print' then
-              result := previous.result;
-            elsif found and previous.committed then
-              result := '{"error": "reused"}';
-            end if;
-          end;
-        elsif request->'uniqueKey' is not null then
-          request := dure.free_stale_key(request->'uniqueKey');
-          if request is null then result := '{}'; end if;
-        elsif request->'cancel' is not null then
-          result := dure.cancel_jobs(request->'cancel', at_commit + 1, now_at);
-          at_commit := greatest(at_commit, (result->'version')::bigint);
-          -- If the clock has gone back, the outcomes may be due before the watermark.
-          marks.entry_due := least(marks.entry_due, now_at);
+        if request ?| '{end, name, uniqueKey}' then
+          if request ? 'end' then
+            -- Releases a lease.
+            delete from dure.lease where id = (request->>'end')::bigint;
+            at_commit := at_commit + 1;
+            with gone as (delete from dure.entry where lease = (request->>'end')::bigint returning key)
+            insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
+            result := '{}';
+          elsif request ? 'name' then
+            -- A repeated idempotency key gets its earlier response.
+            declare
+              previous dure.answer;
+            begin
+              if request->'decode' is not null then request := request || jsonb_build_object('name', dure.idempotency_name(request->>'name')); end if;
+              select * into previous from dure.answer
+                where name = request->>'name' order by print = request->>'print' desc, committed desc limit 1;
+              if found and previous.print = request->>'print' then
+                result := previous.result;
+              elsif found and previous.committed then
+                result := '{"error": "reused"}';
+              end if;
+            end;
+          else
+            request := dure.free_stale_key(request->'uniqueKey');
+            if request is null then result := '{}'; end if;
+          end if;
         end if;
 
         if result is null then
@@ -158,7 +164,9 @@ begin
               found_versions bigint[] := '{}';
               holds boolean := true;
             begin
-              if jsonb_array_length(parts) >= 3 then
+              if parts = '[]' then
+                null;
+              elsif jsonb_array_length(parts) >= 3 then
                 select array_agg(version), bool_and(version = expected) into found_versions, holds from (
                   select (comparison->1)::bigint as expected,
                     coalesce((select version from dure.entry where key = decode(comparison->>0, 'base64')), 0) as version
@@ -173,25 +181,27 @@ begin
                   holds := holds and part_version = (parts->i->1)::bigint;
                 end loop;
               end if;
-              if holds and request->'written' is not null then
+              if holds and request ? 'written' then
                 holds := exists (select from dure.entry
                   where key = decode(request->'written'->>0, 'base64') and value = decode(request->'written'->>1, 'base64'));
               end if;
-              parts := coalesce(request->'ranges', '[]');
-              for i in 0 .. jsonb_array_length(parts) - 1 loop
-                exit when not holds;
-                part := parts->i;
-                -- One row more than expected is enough to detect a change, however long the range has become.
-                select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
-                    select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
-                  )), true)
-                  into holds from (
-                    select key, version from dure.entry
-                      where key >= decode(part->>0, 'base64') and key < coalesce(
-                        decode(part->>1, 'base64'), (select key || decode('00', 'hex') from dure.entry order by entry.key desc limit 1))
-                      limit jsonb_array_length(part->2) + 1
-                  ) as present;
-              end loop;
+              if request->'ranges' <> '[]' then
+                parts := request->'ranges';
+                for i in 0 .. jsonb_array_length(parts) - 1 loop
+                  exit when not holds;
+                  part := parts->i;
+                  -- One row more than expected is enough to detect a change, however long the range has become.
+                  select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
+                      select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
+                    )), true)
+                    into holds from (
+                      select key, version from dure.entry
+                        where key >= decode(part->>0, 'base64') and key < coalesce(
+                          decode(part->>1, 'base64'), (select key || decode('00', 'hex') from dure.entry order by entry.key desc limit 1))
+                        limit jsonb_array_length(part->2) + 1
+                    ) as present;
+                end loop;
+              end if;
               if not holds then result := jsonb_build_object('committed', false, 'found', found_versions); end if;
             end;
           end if;
@@ -314,13 +324,13 @@ begin
           if result is null then
             declare
               parts constant jsonb := request->'operations';
-              has_numbers constant boolean := jsonb_path_exists(parts, '$[*].count');
               -- One time for all operations, so that a row and its index entries expire together.
               written_at constant timestamptz := clock_timestamp();
-              numbers bigint[] := '{}';
+              -- Null unless the commit has an append.
+              numbers bigint[];
             begin
               at_commit := at_commit + 1;
-              if jsonb_array_length(parts) >= 6 and not has_numbers then
+              if jsonb_array_length(parts) >= 6 and not jsonb_path_exists(parts, '$[*].count') then
                 with operation as materialized (
                   select ordinal, decode(item->>'key', 'base64') as key, decode(item->>'value', 'base64') as value,
                     (item->>'ttl')::float8 as ttl_ms, (item->>'lease')::bigint as lease
@@ -350,6 +360,7 @@ begin
                   part_value bytea;
                   part_due timestamptz;
                   lease_id bigint;
+                  is_append boolean;
                   number bigint;
                   was_present boolean;
                 begin
@@ -358,82 +369,84 @@ begin
                   for i in 0 .. jsonb_array_length(parts) - 1 loop
                     part := parts->i;
                     part_key := decode(part->>'key', 'base64');
-                    number := 0;
+                    part_value := decode(part->>'value', 'base64');
                     if part->>'kind' = 'delete' then
                       delete from dure.entry where key = part_key;
                       was_present := found;
-                      if was_present then
-                        place := place + 1;
-                        changes := array_append(changes, (at_commit, place, part_key, null)::dure.change);
-                      end if;
                     else
-                      part_value := decode(part->>'value', 'base64');
-                      if part->>'kind' = 'append' then
+                      is_append := part->>'kind' = 'append';
+                      if is_append then
                         insert into dure.sequence values (part_key, (part->>'count')::bigint)
                           on conflict (key) do update set last = sequence.last + excluded.last returning last into number;
                         part_key := part_key || convert_to(lpad(number::text, 16, '0'), 'utf8');
+                        if numbers is null then numbers := array_fill(0, array[jsonb_array_length(parts)]); end if;
+                        numbers[i + 1] := number;
                       end if;
-                      place := place + 1;
                       part_due := written_at + (part->>'ttl')::float8 * interval '1 millisecond';
-                      lease_id := part->>'lease';
+                      lease_id := (part->>'lease')::bigint;
                       -- xmax is set if the row existed, because the update has locked it.
                       insert into dure.entry values (part_key, part_value, at_commit, part_due, lease_id)
                         on conflict (key) do update
-                          set value = excluded.value, version = excluded.version, due = excluded.due, lease = excluded.lease returning number = 0 and xmax <> 0 into was_present;
+                          set value = excluded.value, version = excluded.version, due = excluded.due, lease = excluded.lease returning not is_append and xmax <> 0 into was_present;
+                    end if;
+                    if was_present or part_value is not null then
+                      place := place + 1;
                       changes := array_append(changes, (at_commit, place, part_key, part_value)::dure.change);
                     end if;
                     existed := array_append(existed, was_present);
                     operation_keys := array_append(operation_keys, part_key);
-                    numbers := array_append(numbers, number);
                   end loop;
                 end;
               end if;
               result := jsonb_build_object('committed', true, 'version', at_commit, 'existed', existed);
-              if has_numbers then result := result || jsonb_build_object('numbers', numbers); end if;
+              if numbers is not null then result := result || jsonb_build_object('numbers', numbers); end if;
               -- If the clock has gone back, the new rows may be due before the watermark.
               marks.entry_due := least(marks.entry_due, written_at);
             end;
           end if;
 
-          declare
-            packed_sizes constant int[] := case when operation_keys <> '{}' then (request->>'sizes')::int[] end;
-            part_key bytea;
-            keyspace_prefix bytea;
-            index_prefix bytea;
-          begin
-            for i in 1 .. cardinality(operation_keys) loop
-              part_key := operation_keys[i];
-              if get_byte(part_key, 0) = 43 then
-                if substring(part_key from length(part_key) - 4) = decode('0064656673', 'hex') then
-                  tracked := '{}';
-                  untracked := '{}';
-                end if;
-                continue;
-              end if;
-              keyspace_prefix := substring(part_key for position(decode('00', 'hex') in part_key));
-              continue when keyspace_prefix = any(untracked) or length(keyspace_prefix) < 2;
-              index_prefix := decode('2b696e64657800', 'hex') || keyspace_prefix;
-              if keyspace_prefix <> all(tracked) then
-                if not exists (select from dure.entry where key = index_prefix || decode('64656673', 'hex')) then
-                  untracked := array_append(untracked, keyspace_prefix);
+          -- Internal keys need no marks, but may invalidate the cache.
+          if decode('2b', 'hex') > any(operation_keys) or decode('2c', 'hex') <= any(operation_keys) or tracked || untracked <> '{}' then
+            declare
+              packed_sizes constant int[] := case when operation_keys <> '{}' then (request->>'sizes')::int[] end;
+              part_key bytea;
+              keyspace_prefix bytea;
+              index_prefix bytea;
+            begin
+              for i in 1 .. cardinality(operation_keys) loop
+                part_key := operation_keys[i];
+                if get_byte(part_key, 0) = 43 then
+                  if substring(part_key from length(part_key) - 4) = decode('0064656673', 'hex') then
+                    tracked := '{}';
+                    untracked := '{}';
+                  end if;
                   continue;
                 end if;
-                tracked := array_append(tracked, keyspace_prefix);
-              end if;
-              part_key := substring(part_key from length(keyspace_prefix) + 1);
-              continue when index_prefix || decode('726f7700', 'hex') || part_key = any(operation_keys);
-              continue when coalesce(packed_sizes[i] < 0, request->'operations'->(i - 1)->>'kind' = 'delete') and not existed[i];
-              index_prefix := index_prefix || decode('646972747900', 'hex');
-              part_key := case when length(index_prefix) + length(part_key) > 1024 then index_prefix else index_prefix || part_key end;
-              continue when part_key = any(operation_keys);
-              -- Long keys share one mark, which must be written once.
-              operation_keys := array_append(operation_keys, part_key);
-              insert into dure.entry values (part_key, '', at_commit)
-                on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
-              place := place + 1;
-              changes := array_append(changes, (at_commit, place, part_key, '')::dure.change);
-            end loop;
-          end;
+                keyspace_prefix := substring(part_key for position(decode('00', 'hex') in part_key));
+                continue when keyspace_prefix = any(untracked) or length(keyspace_prefix) < 2;
+                index_prefix := decode('2b696e64657800', 'hex') || keyspace_prefix;
+                if keyspace_prefix <> all(tracked) then
+                  if not exists (select from dure.entry where key = index_prefix || decode('64656673', 'hex')) then
+                    untracked := array_append(untracked, keyspace_prefix);
+                    continue;
+                  end if;
+                  tracked := array_append(tracked, keyspace_prefix);
+                end if;
+                part_key := substring(part_key from length(keyspace_prefix) + 1);
+                continue when index_prefix || decode('726f7700', 'hex') || part_key = any(operation_keys);
+                continue when coalesce(packed_sizes[i] < 0, request->'operations'->(i - 1)->>'kind' = 'delete') and not existed[i];
+                index_prefix := index_prefix || decode('646972747900', 'hex');
+                part_key := case when length(index_prefix) + length(part_key) > 1024 then index_prefix else index_prefix || part_key end;
+                continue when part_key = any(operation_keys);
+                -- Long keys share one mark, which must be written once.
+                operation_keys := array_append(operation_keys, part_key);
+                insert into dure.entry values (part_key, '', at_commit)
+                  on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
+                place := place + 1;
+                changes := array_append(changes, (at_commit, place, part_key, '')::dure.change);
+              end loop;
+            end;
+          end if;
 
           if request->'name' is not null and result->'error' is null then
             insert into dure.answer values (
@@ -447,7 +460,8 @@ begin
     if cardinality(changes) > 0 then insert into dure.change select * from unnest(changes) where substr(key, 1, 11) <> 'dure-blobs-'::bytea; end if;
   end;
 
-  if not exists (select from dure.moment where at > now_at - interval '1 minute') then
+  if not is_clean then is_clean := exists (select from dure.moment where at > now_at - interval '1 minute'); end if;
+  if not is_clean then
     declare
       horizon bigint := (select max(commit) from dure.moment where at < now_at - interval '10 minutes');
       -- A commit removes more changes than it adds, so the clean-up ends under any load.
@@ -489,6 +503,8 @@ begin
       is_complete := is_complete and removed < rows_max;
       -- A row can fall below the watermark if its id was taken just as the sequence was reset.
       if exists (select from dure.staged where id <= coalesce((select id from dure.drained order by xid desc limit 1), 0)) then delete from dure.drained; end if;
+      -- Only contention opens new rounds. A batch whose leader and sender have died must not wait for the next one.
+      perform nextval('dure.round');
       if is_complete then
         insert into dure.moment values (at_commit, now_at);
         marks.cleaned_at := now_at;
