@@ -48,22 +48,26 @@ export function inSpan<Result>(
 
 /**
  * Runs background work, such as a job, in a span under `parent`: the W3C `traceparent` recorded when the work was
- * created. Any trace that was active when the worker started is ignored. The call gets its own handler scope.
+ * created. Any trace that was active when the worker started is ignored. The call gets its own handler scope. If `form`
+ * is a function, it is called only when a span or an observer needs it.
  */
 export function inSpanOf<Result>(
   { isTraced, runtime }: Traced & { readonly runtime?: HandlerObserver },
   parent: string | undefined,
-  form: SpanDescriptor,
+  form: SpanDescriptor | (() => SpanDescriptor),
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
   if (runtime?.observeHandler !== undefined)
-    return runtime.observeHandler(form, () => inSpanOf({ isTraced }, parent, form, run))
+    return runtime.observeHandler(descriptorOf(form), () => inSpanOf({ isTraced }, parent, form, run))
   const above = contextOfParent(parent)
   return handlerScopes.run({}, () => {
     if (!isTraced && above === undefined) return context.with(ROOT_CONTEXT, run, undefined, undefined)
-    return record(above ?? ROOT_CONTEXT, form, run)
+    return record(above ?? ROOT_CONTEXT, descriptorOf(form), run)
   })
 }
+
+const descriptorOf = (form: SpanDescriptor | (() => SpanDescriptor)): SpanDescriptor =>
+  typeof form === 'function' ? form() : form
 
 /**
  * Runs long-lived work in a span that records only its outcome. Operations inside `run` start their own traces instead

@@ -11,20 +11,31 @@ const RELEASE_TIMEOUT_MS = 2_000
 const CALLER_WAIT_MS = 1_000
 const OTHER_HANDLER_WARNING_MS = 10_000
 
-interface HandlerCall {
+/** A call of application code for which the shutdown of `owner` waits. */
+export class HandlerCall {
   readonly owner: object | undefined
-  isRunning: boolean
+  /** Whoever has called `run` clears this when the code has ended. */
+  isRunning = true
+
+  constructor(owner: object | undefined) {
+    this.owner = owner
+  }
+
+  run<Result>(code: () => Result): Result {
+    return handlerCalls.run(this, code)
+  }
 }
+
 const handlerCalls = new AsyncLocalStorage<HandlerCall>()
 
-/** Runs application code for which the shutdown of `owner` waits. The default owner is that of the enclosing call. */
+/** Runs application code as a `HandlerCall`. The default owner is that of the enclosing call. */
 export function asHandler<Result>(
   run: () => Result | Promise<Result>,
   owner: object | undefined = handlerCalls.getStore()?.owner,
 ): Promise<Result> {
-  const call: HandlerCall = { owner, isRunning: true }
+  const call = new HandlerCall(owner)
   const end = (): void => void (call.isRunning = false)
-  const running = Promise.resolve(handlerCalls.run(call, run))
+  const running = Promise.resolve(call.run(run))
   running.then(end, end)
   return running
 }

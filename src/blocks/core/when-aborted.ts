@@ -1,4 +1,6 @@
-const listenersOf = new WeakMap<AbortSignal, Set<() => void>>()
+import { LinkedList } from '../../foundation/collections/linked-list.ts'
+
+const listenersOf = new WeakMap<AbortSignal, LinkedList<() => void>>()
 
 /**
  * Calls `listener` when the signal aborts, or now if it has. Returns the function that stops listening. All handlers of a
@@ -10,12 +12,12 @@ export function whenAborted(signal: AbortSignal, listener: () => void): () => vo
     return () => {}
   }
   const listeners = listenersOf.get(signal) ?? listenTo(signal)
-  listeners.add(listener)
-  return () => void listeners.delete(listener)
+  const link = listeners.add(listener)
+  return () => listeners.delete(link)
 }
 
-function listenTo(signal: AbortSignal): Set<() => void> {
-  const listeners = new Set<() => void>()
+function listenTo(signal: AbortSignal): LinkedList<() => void> {
+  const listeners = new LinkedList<() => void>()
   listenersOf.set(signal, listeners)
   signal.addEventListener(
     'abort',

@@ -109,17 +109,13 @@ export class JobCompleter {
    * same time. A collision only ends a batch early.
    */
   #nextBatch(written: Set<number>): Pending[] {
-    const fitting = this.#pending.slice(0, countThatFits(this.#pending))
+    const fittingCount = countThatFits(this.#pending)
     // End the batch at the first repeated key, because a commit may write each key only once. Keys repeat if this
     // worker claims a job again while its previous outcome is still queued here, which can happen after a lost claim or
     // a lost commit response.
-    const firstRepeat = fitting.findIndex(({ operations }) => {
-      const hashes = operations.map(hashOfKey)
-      if (hashes.some((hash) => written.has(hash))) return true
-      for (const hash of hashes) written.add(hash)
-      return false
-    })
-    return this.#pending.splice(0, firstRepeat === -1 ? fitting.length : firstRepeat)
+    let count = 0
+    while (count < fittingCount && addIfNew(written, this.#pending[count]!.operations)) count++
+    return this.#pending.splice(0, count)
   }
 
   /** Commits a batch, resolves the completions that are decided, and returns those to retry. */
@@ -128,15 +124,16 @@ export class JobCompleter {
       if (batch.some(({ prepare }) => prepare)) await Promise.all(batch.map(({ prepare }) => prepare?.()))
       const fenced = batch.filter(({ claimed }) => claimed !== undefined)
       const comparisons = fenced.map(({ claimed }) => claimed!)
-      // `fenced[at]` is the completion that needs `comparisons[at]`.
+      const operations: Operation[] = []
       for (const completion of batch) {
-        for (const comparison of completion.onlyIf ?? []) {
+        operations.push(...completion.operations)
+        if (completion.onlyIf === undefined) continue
+        // `fenced[at]` is the completion that needs `comparisons[at]`.
+        for (const comparison of completion.onlyIf) {
           fenced.push(completion)
           comparisons.push(comparison)
         }
       }
-      const operations: Operation[] = []
-      for (const completion of batch) operations.push(...completion.operations)
       const result = await this.#context.store.commit({ comparisons, operations })
       this.#task.succeeded()
       if (result.committed) {
@@ -165,6 +162,14 @@ export class JobCompleter {
       )
     }
   }
+}
+
+/** Adds the hashes of the operations' keys, unless the set has one of them. */
+function addIfNew(written: Set<number>, operations: readonly Operation[]): boolean {
+  const hashes = operations.map(hashOfKey)
+  for (const hash of hashes) if (written.has(hash)) return false
+  for (const hash of hashes) written.add(hash)
+  return true
 }
 
 /** FNV-1a, cut to a small integer. It is much cheaper than decoding the key. */

@@ -46,7 +46,7 @@ export interface Attempt {
   ending?: Moment | undefined
   progress?: ProgressWriter
   /** Whether the handler was called. */
-  hasStarted?: boolean
+  hasStarted: boolean
   hasEnded: boolean
   /** Set once the handler has snoozed the job. It takes effect even if the handler catches the error. */
   snooze?: Snooze

@@ -13,7 +13,6 @@ import { markClaimed } from '../claim/suspects.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import type { WorkOptions } from '../job-handler.ts'
 import { dequeue, enqueue, unclaim } from '../job-moves.ts'
-import { attemptName } from '../job-rows.ts'
 import { QuotaLine } from './quota-line.ts'
 import type { RunningJobs } from './running-jobs.ts'
 
@@ -75,16 +74,15 @@ export class JobQuota<Data> {
     if (claimed.lease.signal.aborted || this.#loop.closing.aborted) stop()
     const unstarted = { ...claimed, begun: claimed.begun - 1 }
     let job = claimed
-    const watch = (): void => this.#running.add(attemptName(job.id, job.version), { interrupt: stop })
-    const unwatch = (): void => this.#running.delete(attemptName(job.id, job.version))
+    let watched = this.#running.add(job, { interrupt: stop })
     const mark = async (state: 'waiting' | 'running'): Promise<void> => {
       const marked = await this.#marking.retryUntilStopped(job.lease.signal, () =>
         markClaimed(context, queue, job, state),
       )
       if (marked === undefined) return stop()
-      unwatch()
+      this.#running.delete(watched)
       job = marked
-      watch()
+      watched = this.#running.add(job, { interrupt: stop })
     }
     const requeue = (): Admission => {
       // Only order requires that a job in the queue keeps the slot of its key.
@@ -93,7 +91,6 @@ export class JobQuota<Data> {
         : unclaim(queue, claimed)
       return { job, dismissal: { operations } }
     }
-    watch()
     try {
       const cost = await this.#costOf(claimed, signal).catch((error: unknown): Refusal => ({ error }))
       if (signal.aborted) return requeue()
@@ -110,7 +107,7 @@ export class JobQuota<Data> {
       if (verdict === 'start' && marking !== undefined) await mark('running')
       return verdict === 'start' && !signal.aborted ? { job } : requeue()
     } finally {
-      unwatch()
+      this.#running.delete(watched)
       this.#stops.delete(stop)
       claimed.lease.signal.removeEventListener('abort', stop)
     }
