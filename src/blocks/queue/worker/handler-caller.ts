@@ -1,0 +1,163 @@
+import { text } from '../../../foundation/bytes.ts'
+import { inSpanOf, type SpanDescriptor } from '../../../tracing/in-span.ts'
+import { messageSpan } from '../../../tracing/message-span.ts'
+import { callAround } from '../../core/around.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { wasStarved } from '../../core/claim/event-loop-watch.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import type { FailurePolicy } from '../../core/failure-policy.ts'
+import { type HandlerPace, paceOf } from '../../core/handler-pace.ts'
+import type { Awareness } from '../../core/handler-run.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { Slot } from '../claim/claim-loop.ts'
+import { refuseIfExhausted } from '../claim/crashed-jobs.ts'
+import type { QueueReader } from '../handle/job-state.ts'
+import type { Job, JobHandler, WorkOptions } from '../job-handler.ts'
+import {
+  type EncodedOutcome,
+  keepMsOf,
+  NO_RESULT,
+  NOT_KEPT,
+  resultOf,
+  unstorableResult,
+} from '../job-outcome.ts'
+import { type KeyOptions, warnOfMissingKey } from '../keys/key-limits.ts'
+import { awaitSchema } from './await-schema.ts'
+import type { BatchCollector } from './batch-collector.ts'
+import type { Attempt } from './handler-job.ts'
+import { isSnooze, Unclaim } from './job-failures.ts'
+import { warnOfShortRetries } from './short-retries.ts'
+
+export interface CallerDefinition<Data, Result> extends QueueReader<Data> {
+  readonly keys: KeyOptions<Data>
+  readonly handler: JobHandler<Data, Result> | BatchCollector<Data, Result>
+  readonly options: WorkOptions<Data>
+}
+
+interface CallerOptions<Data> {
+  readonly where: string
+  readonly policy: FailurePolicy<Job<Data>>
+  /** Fires when the worker stops claiming jobs. */
+  readonly closing: AbortSignal
+}
+
+/** Shows a handler's result to `around`. */
+type Expose = (result: unknown) => void
+
+/** Calls a worker's handler for one attempt: in its span, inside `around`, or as a member of a batch. */
+export class HandlerCaller<Data, Result> {
+  readonly #context: BlockContext
+  readonly #definition: CallerDefinition<Data, Result>
+  readonly #where: string
+  readonly #policy: FailurePolicy<Job<Data>>
+  readonly #closing: AbortSignal
+  readonly #pace: HandlerPace
+
+  constructor(definition: CallerDefinition<Data, Result>, { where, policy, closing }: CallerOptions<Data>) {
+    this.#context = definition.context
+    this.#definition = definition
+    this.#where = where
+    this.#policy = policy
+    this.#closing = closing
+    this.#pace = paceOf(definition.context)
+  }
+
+  /** Reads the job's data and progress, calls the handler in its turn, and returns the encoded result. */
+  async readAndCall(
+    attempt: Attempt,
+    job: Job<Data> & { data: Data; progress: unknown },
+    slot: Slot,
+  ): Promise<EncodedOutcome> {
+    const { claimed, run, refusal } = attempt
+    const { read, handler } = this.#definition
+    try {
+      if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
+      job.data = await read(claimed.data, (validating) => awaitSchema(this.#definition, attempt, validating))
+    } catch (error) {
+      attempt.hasInvalidData = hasCode(error, 'corrupt')
+      throw error
+    } finally {
+      // `onError` needs the data of a job whose last attempt has crashed.
+      refuseIfExhausted(claimed, this.#policy)
+    }
+    const call = (isLate = false): Promise<EncodedOutcome> => {
+      // The attempt may have been cancelled or released while its data was read, or while it waited for its turn.
+      if (run.interruption !== undefined) throw run.interruption
+      if (refusal !== undefined) throw refusal.error
+      // Another handler has blocked the event loop for so long that this job may be running elsewhere.
+      if (wasStarved(claimed.lease.signal)) throw new Unclaim(0)
+      if (isLate && this.#closing.aborted) throw new Unclaim(0)
+      return this.#callHandler(attempt, job, slot)
+    }
+    // A batch takes its turn as a whole.
+    return await (typeof handler === 'function' ? this.#pace.run(call) : call())
+  }
+
+  #callHandler(attempt: Attempt, job: Job<Data>, { member }: Slot): Promise<EncodedOutcome> {
+    const { claimed } = attempt
+    const { queue, keys, handler, options } = this.#definition
+    const span = (): SpanDescriptor => messageSpan('process', queue, job, claimed.name)
+    warnOfShortRetries(this.#definition, options, claimed)
+    if (job.key === undefined) warnOfMissingKey(this.#context, this.#where, keys, job)
+    if (typeof handler !== 'function') {
+      // Without the runtime, a test clock does not wait for a job whose batch is filling.
+      const { isTraced } = this.#context
+      return inSpanOf({ isTraced }, claimed.trace, span, () =>
+        member!.run(
+          job,
+          (awareness) => this.#onStart(attempt, awareness),
+          (result) => this.#encode(attempt, result),
+        ),
+      )
+    }
+    this.#onStart(attempt)
+    return inSpanOf(this.#context, claimed.trace, span, () => {
+      if (this.#context.around === undefined) return this.#handle(handler, attempt, job)
+      const run = (expose?: Expose): Promise<EncodedOutcome> => this.#handle(handler, attempt, job, expose)
+      const named = claimed.name !== undefined && { jobName: claimed.name }
+      const call = {
+        kind: 'job',
+        name: queue,
+        id: job.id,
+        key: job.key,
+        attempt: job.attempt,
+        ...named,
+      } as const
+      return Promise.resolve(callAround(this.#context, call, { run, claims: [job], isSnooze }))
+    })
+  }
+
+  #onStart(attempt: Attempt, awareness?: Awareness): void {
+    const { claimed, run } = attempt
+    claimed.writes = run.shareAwareness(awareness).writes
+    attempt.hasStarted = true
+    run.startTimeout(claimed.handlerTimeoutMs ?? this.#definition.options.timeoutMs)
+  }
+
+  /** The result is serialized as soon as the handler returns it, before other code can mutate it. */
+  async #handle(
+    handler: JobHandler<Data, Result>,
+    attempt: Attempt,
+    job: Job<Data>,
+    expose?: Expose,
+  ): Promise<EncodedOutcome> {
+    const result = await handler(job)
+    expose?.(result)
+    return this.#encode(attempt, result)
+  }
+
+  #encode({ claimed, run: { confirmed } }: Attempt, result: unknown): EncodedOutcome {
+    const where = this.#where
+    const { id } = claimed
+    if (keepMsOf(this.#definition, claimed) === 0 && claimed.callback === undefined) return NOT_KEPT
+    if (result === undefined || confirmed === 'with-result') return NO_RESULT
+    try {
+      return resultOf(result)
+    } catch (err) {
+      const message = `${where}: job ${id} is done, but its result cannot be stored: ${errorText(err)}`
+      logOf(this.#context).warn({ event: 'result-lost', where, job: id, err }, message)
+      return unstorableResult(errorText(err))
+    }
+  }
+}
