@@ -16,8 +16,8 @@ export interface ClaimerOptions extends QueueRef {
   /** The per-key limits that this worker was started with, or `stored` if it does not know the queue's options. */
   readonly perKey: PerKey | 'stored' | undefined
   readonly batches?: Batches | undefined
-  /** Whether a due job with a key should stay in the queue for now. */
-  readonly holdsBack?: (job: StoredJob) => boolean
+  /** Whether a due job with a key should stay in the queue for now. Set it only for a worker with a quota. */
+  readonly holdsBack?: ((job: StoredJob) => boolean) | undefined
   /** The maximum number of jobs in the next claim, if a quota limits it. */
   readonly claimsMax?: () => number | undefined
   readonly breaker: CircuitBreaker

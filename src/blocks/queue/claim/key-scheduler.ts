@@ -1,7 +1,9 @@
 import { text } from '../../../foundation/bytes.ts'
+import type { ClaimRequest } from '../../../ports/key-value/claim.ts'
+import { type KeyStartResult, keyStartsOf, type ServedKeys } from '../../../ports/key-value/key-starts.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
-import { absent } from '../../../ports/key-value/version.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { stampOf } from '../../core/elapsed-time.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -9,11 +11,17 @@ import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { perSecondLimit } from '../../limiter/sliding-window.ts'
 import { nextMoment } from '../job-id.ts'
 import { putRunning } from '../job-moves.ts'
-import { type Holder, positionOf, rowKey, type StoredJob } from '../job-rows.ts'
-import { putNotice, putTurn } from '../keys/group-rows.ts'
+import { decodeJob, type Holder, positionOf, queuePrefix, rowKey, type StoredJob } from '../job-rows.ts'
+import { putNotice, putTurn, runKeyOfGroupJob } from '../keys/group-rows.ts'
 import { describeLimits, readLimits, type StoredLimits, storeLimits } from '../keys/key-limits.ts'
 import { gateWaitMs } from '../rate-gate.ts'
-import { type ClaimAttempt, type ClaimedJob, type ClaimWriter, hasFailed } from './claim-writer.ts'
+import {
+  type ClaimAttempt,
+  type ClaimedJob,
+  type ClaimWriter,
+  hasFailed,
+  type Tenure,
+} from './claim-writer.ts'
 import type { ClaimerOptions } from './claimer-options.ts'
 import type { CommitOrder } from './commit-order.ts'
 import { requeue } from './job-recovery.ts'
@@ -81,6 +89,37 @@ export class KeyScheduler {
   get hasTurns(): boolean {
     if (this.#lease?.signal.aborted) this.#taken.clear()
     return this.#taken.size > 0
+  }
+
+  /**
+   * Sends a claim in which the store also serves the usual keys, and starts their jobs. Returns undefined if the store
+   * cannot do that, or if more than a key's one slot decides whether a job starts.
+   */
+  claimAndStart(request: ClaimRequest, free: number): Promise<KeyStartResult> | undefined {
+    const { queue, perSecond, batches, holdsBack, breaker } = this.#dependencies
+    const limits = this.#limits
+    if (limits?.concurrency !== 1 || limits.perSecond !== undefined) return undefined
+    if (perSecond !== undefined || batches !== undefined || holdsBack !== undefined || breaker.isOpen)
+      return undefined
+    return keyStartsOf(this.#context.store).claimAndStart?.(request, {
+      queuePrefix: queuePrefix(queue),
+      limitsVersion: limits.row.version,
+      free,
+      now: nextMoment(this.#context.runtime),
+    })
+  }
+
+  /** Passes on the jobs that the store has started in `claimAndStart`, and the turns that it has written. */
+  adopt(attempt: ClaimAttempt, served: ServedKeys, version: Version, start: (job: ClaimedJob) => void): void {
+    const { queue, writer, onWritten } = this.#dependencies
+    // Only `serve` changes the limits, and it never runs beside a claim.
+    const tenure = this.#tenure(this.#limits!)
+    for (const { key, value, isOnly, hasNext } of served.started) {
+      const job = writer.adopt(attempt, decodeJob({ key: runKeyOfGroupJob(queue, key), value, version }))
+      if (isOnly) start(Object.assign(job, { keyStateVersion: version }))
+      else start(hasNext ? Object.assign(job, { tenure }) : job)
+    }
+    for (const key of served.turns) onWritten(key)
   }
 
   /** Remembers the rows of job keys (turns and notices) that a claim has taken, for `serve` to process. */
@@ -217,8 +256,12 @@ export class KeyScheduler {
     const isRateLimited = perSecond !== undefined || limits.perSecond !== undefined
     if (limits.concurrency !== 1 || isRateLimited || batches !== undefined) return (job) => job
     const busyKeys = new Set(visits.map(({ group }) => group.next?.job.group))
-    const tenure = { limitsRow: limits.row, untilMs: this.#context.runtime.clock.monotonicMs() + TENURE_MS }
+    const tenure = this.#tenure(limits)
     return (job) => (busyKeys.has(job.group) ? Object.assign(job, { tenure }) : job)
+  }
+
+  #tenure({ row }: StoredLimits): Tenure {
+    return { limitsRow: row, untilMs: this.#context.runtime.clock.monotonicMs() + TENURE_MS }
   }
 
   async #commit(

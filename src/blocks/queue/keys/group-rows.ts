@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { utf8 } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { encodeJob, encodePosition, type JobMetadata, type Position, rowKey } from '../job-rows.ts'
 import type { Gate } from '../rate-gate.ts'
@@ -42,6 +42,10 @@ export const groupJobKey = (
   section: JobSection,
   position: Position,
 ): Uint8Array => groupKey(queue, hash, `${section}\0${encodePosition(position)}`)
+
+/** Returns the key of the `run` row for the key of a job's row in any section. */
+export const runKeyOfGroupJob = (queue: string, key: Uint8Array): Uint8Array =>
+  rowKey(queue, 'run', text(key).split('\0').slice(-3).join('\0'))
 
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)

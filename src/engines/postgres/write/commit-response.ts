@@ -17,6 +17,13 @@ export interface CommitResponse {
    * `movedRowsSql`.
    */
   readonly moved?: string
+  /** The result of the SQL function `start_keys`, if the claim has served job keys. `counts` then includes their rows. */
+  readonly served?: {
+    readonly outcomes: string
+    readonly starts: string
+    readonly turns: string
+    readonly fields: number
+  }
   /** For a bulk cancellation: the number of jobs, and the last key that was read, in hexadecimal, if more may follow. */
   readonly cancelled?: number
   readonly lastKey?: string | null
