@@ -1,11 +1,9 @@
 import { setImmediate } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { revisionSql } from '../../src/engines/postgres/schema/migration.ts'
 import type { Dure } from '../../src/entries/index.ts'
 import { type KeyStarts, keyStartsOf } from '../../src/ports/key-value/key-starts.ts'
 import { eventually } from '../promises/eventually.ts'
 import { openRelease } from '../promises/release/release.ts'
-import { ask } from './ask.ts'
 import { createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres, runPostgresProgram } from './postgres-server.ts'
 import { TcpDoor } from './tcp-door.ts'
@@ -127,6 +125,5 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
     runPostgresProgram('psql', ['-Xq1', '-v', 'ON_ERROR_STOP=1', '-f', '-', url], script)
     await ledger.expectInOrder(5 * KEYS)
     expect(starts.claims).toBeGreaterThan(0)
-    console.log(await ask(url, `select ${revisionSql('dure')} as revision`))
   })
 })

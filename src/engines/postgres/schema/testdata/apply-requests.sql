@@ -229,6 +229,7 @@ begin
               suffix_at int;
               key_bytes_max int;
               is_reserved boolean := true;
+              served jsonb;
             begin
               for i in 0 .. jsonb_array_length(request->'claim') - 1 loop
                 selection := request->'claim'->i;
@@ -290,10 +291,44 @@ begin
                 has_more := array_append(has_more, selected_count = rows_max or size_bytes >= 524288);
               end loop;
               result := jsonb_build_object('committed', true, 'version', 0, 'counts', counts, 'hasMore', has_more);
-              place := 2 * cardinality(old_rows);
-              if place > 0 then
+              if cardinality(old_rows) > 0 then
+                if request->'keys' is not null then
+                  declare
+                    queue constant bytea := decode(request->'keys'->>'queue', 'base64');
+                    last_key constant bytea := substring(old_keys[cardinality(old_keys)] from length(queue) + 1);
+                    room int := request->'keys'->'free';
+                    frontier bytea;
+                  begin
+                    for i in counts[1] + 1 .. cardinality(old_keys) loop
+                      if substring(old_keys[i] from length(queue) + 1 for 3) = 'job' then room := room - 1; end if;
+                    end loop;
+                    -- No key starts ahead of the work that this claim leaves behind. Within a priority, jobs without a key hold back none.
+                    if has_more[2] and counts[2] > 0 then
+                      frontier := case when substring(last_key for 3) = 'job' then substring(last_key from 5 for 3) || 'g'::bytea else substring(last_key from 6 for 19) end;
+                    end if;
+                    if (request->'keys'->'free')::int - room < cardinality(old_keys) then
+                      -- If the limits have changed, the worker finds out when it serves the keys.
+                      if (select version from dure.entry where key = queue || decode('6c696d69747300', 'hex')) = (request->'keys'->'limitsVersion')::bigint then
+                        served := dure.start_keys(queue, old_keys, old_rows, (request->'keys'->>'moment')::bytea, room, frontier,
+                          524288 - size_bytes, label, at_commit + 1, 0);
+                      end if;
+                    end if;
+                    if position('m' in served->>'outcomes') = 0 then
+                      old_rows := '{}';
+                    elsif served is not null then
+                      select array_agg(address), array_agg(old_key), array_agg(new_key), array_agg(new_value) into old_rows, old_keys, new_keys, new_values
+                        from unnest(old_rows, old_keys, new_keys, new_values, string_to_array(served->>'outcomes', null))
+                          as selected (address, old_key, new_key, new_value, outcome)
+                        where outcome = 'm';
+                    end if;
+                  end;
+                  if served is not null then result := result || jsonb_build_object('served', served); end if;
+                end if;
                 at_commit := at_commit + 1;
                 result := result || jsonb_build_object('version', at_commit);
+              end if;
+              place := 2 * cardinality(old_rows);
+              if place > 0 then
                 delete from dure.entry where ctid = any(old_rows);
                 insert into dure.entry select unnest(new_keys), unnest(new_values), at_commit
                   on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
