@@ -37,7 +37,7 @@ begin
       holds := holds and part_version = (parts->i->1)::bigint;
     end loop;
   end if;
-  if holds and request ? 'written' then
+  if holds and request->'written' is not null then
     holds := exists (select from ${schema}.entry
       where key = decode(request->'written'->>0, 'base64') and value = decode(request->'written'->>1, 'base64'));
   end if;

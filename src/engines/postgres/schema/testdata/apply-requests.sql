@@ -79,15 +79,15 @@ begin
         existed boolean[];
         place int;
       begin
-        if request ?| '{end, name, uniqueKey}' then
-          if request ? 'end' then
+        if jsonb_exists_any(request, '{end, name, uniqueKey}') then
+          if request->'end' is not null then
             -- Releases a lease.
             delete from dure.lease where id = (request->>'end')::bigint;
             at_commit := at_commit + 1;
             with gone as (delete from dure.entry where lease = (request->>'end')::bigint returning key)
             insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
             result := '{}';
-          elsif request ? 'name' then
+          elsif request->'name' is not null then
             -- A repeated idempotency key gets its earlier response.
             declare
               previous dure.answer;
@@ -181,7 +181,7 @@ begin
                   holds := holds and part_version = (parts->i->1)::bigint;
                 end loop;
               end if;
-              if holds and request ? 'written' then
+              if holds and request->'written' is not null then
                 holds := exists (select from dure.entry
                   where key = decode(request->'written'->>0, 'base64') and value = decode(request->'written'->>1, 'base64'));
               end if;
