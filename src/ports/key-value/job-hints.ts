@@ -1,3 +1,4 @@
+import type { OfferTaker } from './job-offers.ts'
 import type { KeyRange, KeyValueStore } from './key-value-store.ts'
 
 /**
@@ -28,6 +29,8 @@ export interface Hint {
 export const isAssignment = ({ kind }: Hint): boolean => kind === 'claim' || kind === 'scan'
 
 export interface HintListener {
+  /** A store that makes no offers ignores it. */
+  readonly taker?: OfferTaker | undefined
   onHint(hint: Hint): void
   /** Called if the store ends the subscription, for example because its connection has broken. The worker reports `error`. */
   onEnd(error?: unknown): void
@@ -36,6 +39,8 @@ export interface HintListener {
 export interface HintSubscription {
   /** Reports that the subscriber has claimed a row. If no hint had asked it to, hints may be getting lost. */
   noticeClaim(wasAsked: boolean): void
+  /** Reports that the subscriber is about to wait, so that no write of its own may soon show that it is ready for offers. */
+  noticeIdle?(): void
   /** Ends the subscription, and sends the keys that it has not dealt with to other subscribers. */
   end(unclaimed: readonly Uint8Array[]): void
 }

@@ -7,6 +7,13 @@ import type { PerKey } from '../keys/key-limits.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
 
+export interface OfferedJobs {
+  /** Aborts when the worker takes no more jobs. */
+  readonly closing: AbortSignal
+  /** Acquires a free slot, calls `accept`, and runs the job that it resolves to. */
+  readonly start: (accept: () => Promise<ClaimedJob | undefined>) => void
+}
+
 /** The options of a `JobClaimer`, which its parts share. */
 export interface ClaimerOptions extends QueueRef {
   readonly session: ClaimSession
@@ -20,6 +27,8 @@ export interface ClaimerOptions extends QueueRef {
   readonly holdsBack?: ((job: StoredJob) => boolean) | undefined
   /** The maximum number of jobs in the next claim, if a quota limits it. */
   readonly claimsMax?: () => number | undefined
+  /** Set if the store may claim jobs for the worker, which then has no rate limit, quota or batches. */
+  readonly offers?: OfferedJobs | undefined
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
   /** Whether a retry that the open circuit breaker delays may start now, as a probe. */

@@ -6,6 +6,7 @@ import {
   isAssignment,
   jobHintsOf,
 } from '../../../ports/key-value/job-hints.ts'
+import type { OfferTaker } from '../../../ports/key-value/job-offers.ts'
 import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
 import { nextTick, SharedTimers } from '../../core/shared-timers.ts'
 import { kindOf, partRange, positionOf, rowKey } from '../job-rows.ts'
@@ -71,18 +72,25 @@ export class QueueHints {
     return this.#unread.length > 0
   }
 
+  /** The due rows that other workers were asked to claim, and may not have claimed yet. */
+  get leftToOthers(): Uint8Array[] {
+    const nowMs = this.#context.runtime.clock.wallMs()
+    return this.#standby.map(({ key }) => key).filter((key) => dueAtOf(key) <= nowMs)
+  }
+
   /** Records that the queue has a new row. A job that is not due soon does not make it active. */
   noticeRow(key: Uint8Array): void {
     if (!this.#isDistant(key)) this.#activeUntilMs = this.#nowMs + ACTIVE_MS
   }
 
   /** If it succeeds, every row that a later scan does not see causes a hint to some worker. */
-  async subscribe(): Promise<void> {
+  async subscribe(taker?: OfferTaker): Promise<void> {
     const error = this.#error
     this.#error = undefined
     if (error !== undefined) throw error
     const range = { from: rowKey(this.#queue, 'job'), to: partRange(this.#queue, 'next').to }
     this.#subscription = await jobHintsOf(this.#context.store).subscribeToHints?.(range, {
+      taker,
       onHint: (hint) => this.#onHint(hint),
       onEnd: (error) => {
         this.#error = error
@@ -130,6 +138,7 @@ export class QueueHints {
    * by now, and has not.
    */
   async wait(untilMs: number, signal: AbortSignal): Promise<readonly Uint8Array[]> {
+    this.#subscription?.noticeIdle?.()
     while (this.isSubscribed && !this.hasUnread && !signal.aborted && this.#nowMs < untilMs) {
       const overdue = await this.#checkStandby()
       if (overdue.length > 0) return overdue

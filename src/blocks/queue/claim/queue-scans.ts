@@ -47,6 +47,8 @@ export interface Scan {
   readonly distant: KeyRange | undefined
   /** Whether a key waits for its rate limit, or perhaps for its batch to fill. */
   readonly isRateLimited: boolean
+  /** The delay until the first row that is not due yet. */
+  readonly dueInMs: number
   readonly rescanInMs: number
 }
 
@@ -111,6 +113,7 @@ export class QueueScans {
       found: hasWork ? found : undefined,
       distant: jobs.distant,
       isRateLimited,
+      dueInMs: Math.min(jobs.dueInMs, turns?.dueInMs ?? Number.POSITIVE_INFINITY),
       rescanInMs: hasAbandoned
         ? 0
         : Math.max(1, Math.min(jobs.rescanInMs, turns?.rescanInMs ?? Number.POSITIVE_INFINITY)),

@@ -1,5 +1,5 @@
 import type { Client } from 'pg'
-import { listenerLockSql } from '../schema/watchers.ts'
+import { listenerLockSql } from '../schema/offers.ts'
 
 const sessions = new WeakMap<Client, ListeningSession>()
 

@@ -27,6 +27,8 @@ export interface CommitResponse {
   /** For a bulk cancellation: the number of jobs, and the last key that was read, in hexadecimal, if more may follow. */
   readonly cancelled?: number
   readonly lastKey?: string | null
+  /** For the withdrawal of a permit: whether the server no longer had it. */
+  readonly isLost?: boolean
   /** For a packed commit: `1` for each row that existed, and `0` for the others. */
   readonly present?: string
   /** Set by the client for a request that it has withdrawn, because a comparison depends on a lost write. */

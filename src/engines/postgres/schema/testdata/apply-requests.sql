@@ -14,6 +14,7 @@ declare
   first_marks dure.swept;
   -- Whether the clean-up is known not to be due.
   is_clean boolean;
+  has_offers boolean;
   -- An assignment evaluates a function directly, whereas PERFORM starts the executor.
   ignored boolean;
   answers jsonb[] := '{}';
@@ -32,6 +33,12 @@ begin
   first_marks := marks;
   now_at := clock_timestamp();
   is_clean := marks.cleaned_at > now_at - interval '1 minute' and marks.cleaned_at <= now_at;
+
+  has_offers := exists (select from dure.offer where due >= marks.entry_due);
+  if has_offers then
+    at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
+      and (due <= now_at or not exists (select from dure.lease where id = offer.lease and lease.due > now_at))), at_commit);
+  end if;
 
   -- Expiry comes first, so that requests are not compared with expired rows.
   declare
@@ -79,7 +86,11 @@ begin
         existed boolean[];
         place int;
       begin
-        if jsonb_exists_any(request, '{end, name, uniqueKey}') then
+        if has_offers and jsonb_exists_any(request, '{claim, end}') then
+          at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
+            and (lease = (request->>'end')::bigint or position(queue in decode(request#>>'{claim, 0, sources, 0, from}', 'base64')) = 1)), at_commit);
+        end if;
+        if jsonb_exists_any(request, '{end, name, permit, cancel, uniqueKey}') then
           if request->'end' is not null then
             -- Releases a lease.
             delete from dure.lease where id = (request->>'end')::bigint;
@@ -101,6 +112,34 @@ begin
                 result := '{"error": "reused"}';
               end if;
             end;
+          elsif request->'permit' is not null then
+            declare
+              owner constant text := request->>'channel';
+              owner_subscription constant bigint := request->'subscription';
+              wanted constant bigint := request->'permit';
+            begin
+              if request->'label' is not null then
+                with replaced as (
+                  delete from dure.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
+                )
+                insert into dure.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
+                  decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
+                result := '{}';
+              else
+                if has_offers then
+                  at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
+                    and (channel = owner and permit = wanted)), at_commit);
+                end if;
+                update dure.permit set label = null where channel = owner and subscription = owner_subscription and number = wanted;
+                -- Without the permit, its offer may be lost too.
+                result := jsonb_build_object('isLost', not found);
+              end if;
+            end;
+          elsif request->'cancel' is not null then
+            result := dure.cancel_jobs(request->'cancel', at_commit + 1, now_at);
+            at_commit := greatest(at_commit, (result->'version')::bigint);
+            -- If the clock has gone back, the outcomes may be due before the watermark.
+            marks.entry_due := least(marks.entry_due, now_at);
           else
             request := dure.free_stale_key(request->'uniqueKey');
             if request is null then result := '{}'; end if;
@@ -547,15 +586,8 @@ begin
       end if;
     end;
   end if;
-  if marks <> first_marks then
-    delete from dure.swept where step = marks.step;
-    -- If the snapshot hides the row, this fails with 40001, which callers retry.
-    insert into dure.swept values (marks.step + 1, marks.entry_due, marks.cleaned_at, marks.cleaned_commit)
-      on conflict do nothing;
-  end if;
 
   if at_commit > first_commit then
-    update dure.state set commits = at_commit where commits = first_commit;
     declare
       -- Each key with a zero byte appended, in order. width_bucket then counts the keys that are below a bound.
       after_changed bytea[];
@@ -566,6 +598,7 @@ begin
       prefixes bytea[];
       hinted bytea[] := '{}';
       one dure.watcher;
+      is_offered boolean;
       sent text;
     begin
       select array_agg(after), array_agg(after) filter (where is_put), array_agg(key) filter (where is_put) into after_changed, after_put, put_keys
@@ -589,10 +622,31 @@ begin
         elsif one.from_key <> all(hinted) then
           hinted := hinted || one.from_key;
           new_keys := put_keys[width_bucket(one.from_key, after_put) + 1 : width_bucket(one.to_key, after_put)];
-          if new_keys <> '{}' then sent := dure.send_hints(new_keys); end if;
+          is_offered := false;
+          if cardinality(new_keys) = 1 then
+            if substring(new_keys[1] from length(one.prefix) + 1 for 4) = decode('6a6f6200', 'hex') and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable')) then
+              is_offered := dure.offer_job(one.prefix, new_keys[1], at_commit + 1, case when has_offers then marks.entry_due end);
+            end if;
+            if is_offered then
+              at_commit := at_commit + 1;
+              if marks.entry_due < now_at - interval '1 second' then
+                marks.entry_due := least(now_at, (select min(due) from dure.entry where due between marks.entry_due and now_at));
+              end if;
+              -- If the clock has gone back, the offer may be due before the watermark.
+              marks.entry_due := least(marks.entry_due, clock_timestamp());
+            end if;
+          end if;
+          if new_keys <> '{}' and not is_offered then sent := dure.send_hints(new_keys); end if;
         end if;
       end loop;
     end;
+    update dure.state set commits = at_commit where commits = first_commit;
+  end if;
+  if marks <> first_marks then
+    delete from dure.swept where step = marks.step;
+    -- If the snapshot hides the row, this fails with 40001, which callers retry.
+    insert into dure.swept values (marks.step + 1, marks.entry_due, marks.cleaned_at, marks.cleaned_commit)
+      on conflict do nothing;
   end if;
   return to_jsonb(answers);
 end

@@ -1,0 +1,226 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { Call } from '../../core/call.ts'
+import type { Connections } from '../connections.ts'
+import { bytesOfHex, hexOf } from '../entry-row.ts'
+import { base64 } from '../requests.ts'
+import type { Rider, Writes } from '../write/writes.ts'
+
+const CALL_MS = 5_000
+const RETRY_MS = 1_000
+/** A worker sends a batch only for a permit at most this often, because its next jobs may not be ones that can be offered. */
+const OWN_BATCH_INTERVAL_MS = 1_000
+/** The functions of revision 10, which a restored dump can bring back, take a permit's request for an empty commit. */
+const EMPTY_COMMIT = { compare: [], operations: [] }
+
+/** A permit that may be open on the server. */
+interface Granted {
+  readonly number: number
+  readonly permit: Permit
+  /** While it is `accepting`, a withdrawal would revoke the offer. Once it is `withdrawing`, offers are ignored. */
+  state: 'open' | 'accepting' | 'withdrawing'
+  acceptedVersion: number
+  /** An offer that has overtaken the response to the previous acceptance. */
+  next: StoredRow | undefined
+}
+
+interface Subscriber {
+  readonly id: number
+  readonly taker: OfferTaker
+  granted: Granted | undefined
+  lastNumber: number
+  ownBatchAtMs: number
+  hasEnded: boolean
+}
+
+/**
+ * Keeps a permit open on the server for each subscribed worker that could start a job at once, and passes it the offers.
+ * Grants and withdrawals ride on the store's batches: a worker stops being ready with a claim, and becomes ready with a completion.
+ */
+export class Permits {
+  readonly #connections: Connections
+  readonly #writes: Writes
+  readonly #channel: string
+  readonly #subscribers = new Map<number, Subscriber>()
+  #lastNumber = 0
+  #retryTimer: NodeJS.Timeout | undefined
+  #isClosed = false
+
+  constructor(connections: Connections, writes: Writes, channel: string) {
+    this.#connections = connections
+    this.#writes = writes
+    this.#channel = channel
+    writes.riders = () => this.#riders()
+  }
+
+  add(id: number, taker: OfferTaker): void {
+    this.#subscribers.set(id, {
+      id,
+      taker,
+      granted: undefined,
+      lastNumber: 0,
+      ownBatchAtMs: 0,
+      hasEnded: false,
+    })
+  }
+
+  end(id: number): void {
+    const subscriber = this.#subscribers.get(id)
+    if (subscriber === undefined) return
+    subscriber.hasEnded = true
+    if (subscriber.granted === undefined) this.#subscribers.delete(id)
+    else if (subscriber.granted.state !== 'accepting') this.#withdraw(subscriber.granted)
+  }
+
+  /** The server closes the permit of a worker that it asks to claim. */
+  noticeAssignment(id: number): void {
+    const granted = this.#subscribers.get(id)?.granted
+    if (granted?.state === 'open') granted.state = 'withdrawing'
+  }
+
+  /** See `HintSubscription.noticeIdle`. */
+  noticeIdle(id: number): void {
+    const subscriber = this.#subscribers.get(id)
+    const nowMs = performance.now()
+    if (subscriber === undefined || subscriber.granted !== undefined || nowMs < subscriber.ownBatchAtMs)
+      return
+    if (!subscriber.taker.isReady) return
+    subscriber.ownBatchAtMs = nowMs + OWN_BATCH_INTERVAL_MS
+    void this.sendBatch()
+  }
+
+  /** An offer for an unknown permit is ignored. The server revokes it when it is overdue. */
+  onOffer([number, version, key, value]: readonly string[]): void {
+    for (const subscriber of this.#subscribers.values()) {
+      const { granted } = subscriber
+      if (granted?.number !== Number(number)) continue
+      const row = {
+        key: bytesOfHex(key!),
+        value: bytesOfHex(value!),
+        version: versionFromNumber(Number(version)),
+      }
+      if (granted.state === 'accepting') granted.next = row
+      else if (granted.state === 'open' && subscriber.taker.isReady) this.#deliver(subscriber, granted, row)
+      else this.#withdraw(granted)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    clearTimeout(this.#retryTimer)
+  }
+
+  #deliver(subscriber: Subscriber, granted: Granted, row: StoredRow): void {
+    granted.state = 'accepting'
+    let attempts = 0
+    // An earlier attempt may have been applied, so a later one must not refuse.
+    const accept = (ahead: readonly Uint8Array[]): Promise<boolean> =>
+      this.#accept(subscriber, granted, row, attempts++ === 0 ? ahead : [])
+    if (!granted.permit.onOffer({ row, accept })) this.#withdraw(granted)
+  }
+
+  async #accept(
+    subscriber: Subscriber,
+    granted: Granted,
+    { key, version }: StoredRow,
+    ahead: readonly Uint8Array[],
+  ): Promise<boolean> {
+    const connections = this.#connections
+    const isLast = !subscriber.taker.isReady
+    const valuesFor = (keys: readonly Uint8Array[]): unknown[] => [
+      `\\x${hexOf(key)}`,
+      version,
+      isLast,
+      `{${keys.map((each) => `"\\\\x${hexOf(each)}"`)}}`,
+    ]
+    const [result] = await connections.queryVerified(new Call(CALL_MS), {
+      text: (hasSeenCommits) =>
+        `call ${connections.schema}.run_accept_offer($1, $2, $3 = ${hasSeenCommits}, $4::text::bytea[], null)`,
+      values: valuesFor(ahead),
+      resentValues: valuesFor([]),
+      hasEffect: true,
+    })
+    const isAccepted = result!.is_accepted === true
+    if (isAccepted) {
+      connections.seenCommits.saw(version)
+      granted.acceptedVersion = version
+    }
+    const { next } = granted
+    granted.next = undefined
+    granted.state = 'open'
+    if (isAccepted && isLast && next === undefined) this.#forget(subscriber, granted)
+    else if (!isAccepted || subscriber.hasEnded || !subscriber.taker.isReady) this.#withdraw(granted)
+    else if (next !== undefined) this.#deliver(subscriber, granted, next)
+    return isAccepted
+  }
+
+  /** The withdrawal also revokes an offer that has not been accepted. */
+  #withdraw(granted: Granted): void {
+    granted.state = 'withdrawing'
+    void this.sendBatch()
+  }
+
+  #forget(subscriber: Subscriber, granted: Granted): void {
+    if (subscriber.granted === granted) subscriber.granted = undefined
+    if (subscriber.hasEnded) this.#subscribers.delete(subscriber.id)
+  }
+
+  /** Sends the pending grants and withdrawals. Like any batch, it also revokes the offers that are overdue. */
+  async sendBatch(): Promise<void> {
+    if (this.#isClosed) return
+    try {
+      await this.#writes.drain(new Call(CALL_MS))
+    } catch (error) {
+      // The worker's own requests report an outage. A withdrawal must get through, to learn whether an offer was lost.
+      if (!(error instanceof DureError)) throw error
+      if (this.#isClosed) return
+      clearTimeout(this.#retryTimer)
+      this.#retryTimer = setTimeout(() => {
+        if ([...this.#subscribers.values()].some(({ granted }) => granted?.state === 'withdrawing'))
+          void this.sendBatch()
+      }, RETRY_MS).unref()
+    }
+  }
+
+  #riders(): Rider[] {
+    const riders: Rider[] = []
+    for (const subscriber of this.#subscribers.values()) {
+      // The server makes no offers to a session that has ended, and revokes those that it has made.
+      if (subscriber.granted?.permit.signal.aborted) this.#forget(subscriber, subscriber.granted)
+      const { granted, taker, hasEnded } = subscriber
+      if (granted === undefined) {
+        if (!hasEnded && taker.isReady) riders.push(this.#grant(subscriber))
+      } else if (granted.state === 'withdrawing' || (granted.state === 'open' && !taker.isReady))
+        riders.push(this.#withdrawal(subscriber, granted))
+    }
+    return riders
+  }
+
+  #grant(subscriber: Subscriber): Rider {
+    const permit = subscriber.taker.grant()
+    const [replaces, number] = [subscriber.lastNumber, ++this.#lastNumber]
+    subscriber.lastNumber = number
+    subscriber.granted = { number, permit, state: 'open', acceptedVersion: 0, next: undefined }
+    const fence = [base64(permit.fencingRow.key), permit.fencingRow.version]
+    return {
+      json: this.#request(subscriber, { permit: number, replaces, label: base64(permit.label), fence }),
+    }
+  }
+
+  #withdrawal(subscriber: Subscriber, granted: Granted): Rider {
+    granted.state = 'withdrawing'
+    return {
+      json: this.#request(subscriber, { permit: granted.number }),
+      onResponse: ({ isLost }) => {
+        this.#forget(subscriber, granted)
+        if (isLost) granted.permit.onLost(granted.acceptedVersion)
+      },
+    }
+  }
+
+  #request({ id }: Subscriber, fields: object): string {
+    return JSON.stringify({ channel: this.#channel, subscription: id, ...fields, ...EMPTY_COMMIT })
+  }
+}

@@ -1,0 +1,239 @@
+// The commit that adds a job also claims it for an idle worker; see "Offers" in DESIGN.md.
+
+import { bytesSql } from './change-marks.ts'
+import { ASYNCHRONOUS_COMMIT } from './clients.ts'
+import { fragment } from './fragment.ts'
+import { ENTER_READ_COMMITTED_SQL, isStaleSnapshotPossibleSql } from './lock-function.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
+import { HIGH_CHURN_OPTIONS } from './staging.ts'
+import { indexSql } from './tables.ts'
+
+/** Begins the NOTIFY payload of an offer. The permit's number and the version, key and unlabelled value of the `run` row follow. */
+export const OFFER_NOTIFICATION = 'offer'
+/** Begins the payload for another subscriber, which checks that the offer is accepted. Its id, the version and the new row's key follow. */
+export const STANDBY_NOTIFICATION = 'standby'
+/** How long a worker has to accept a job. After that, the next commit or expiry poll revokes the offer. */
+export const OFFER_MS = 100
+/** A NOTIFY payload must be shorter than 8,000 bytes, and has the key and the value in hexadecimal. */
+const ROW_BYTES_MAX = 3_900
+/** While jobs are offered, the watermark of expiry is at most this old, because lookups of offers start there too. */
+const WATERMARK_INTERVAL = "interval '1 second'"
+const NEWLINE = bytesSql('\n')
+
+/** The key of an advisory lock that a client's listening session shares for as long as it lasts. */
+export const listenerLockSql = (channel: string): string => `hashtextextended(${channel}, 0)`
+
+/** A subquery for the latest permit of the row `subscriber`, which has the columns `channel` and `id`. */
+export const latestPermitSql = (schema: string, subscriber: string): string =>
+  `(select ctid, * from ${schema}.permit where channel = ${subscriber}.channel and subscription = ${subscriber}.id order by number desc limit 1)`
+
+export const offersSql = (schema: string): string => `
+-- While its label is not null, the latest permit of a subscription lets commits claim jobs for that worker. These are not columns
+-- of watcher, because adding those would wait for every transaction that has called add_job.
+create unlogged table if not exists ${schema}.permit (
+  channel text,
+  subscription bigint,
+  -- Like that of state, the key ascends.
+  number bigint,
+  label bytea,
+  fence_key bytea not null,
+  fence_version bigint not null,
+  primary key (channel, subscription, number)
+) with (${HIGH_CHURN_OPTIONS});
+
+-- The claims that their worker has not accepted yet, and which may therefore be undone. A queue has at most one.
+create unlogged table if not exists ${schema}.offer (
+  version bigint primary key,
+  queue bytea not null,
+  run_key bytea not null,
+  channel text not null,
+  subscription bigint not null,
+  permit bigint not null,
+  lease bigint not null,
+  due timestamptz not null
+) with (${HIGH_CHURN_OPTIONS});
+${indexSql(schema, 'offer_due', 'offer (due)')}
+
+${offerJobSql(schema)}
+${acceptOfferSql(schema)}
+
+-- Moves the jobs of these offers back, closes their permits, and returns the number of the latest commit. The caller holds the lock.
+create or replace function ${schema}.revoke_offers(versions bigint[], at_commit bigint) returns bigint language plpgsql as $function$
+declare
+  revoked ${schema}.offer;
+  job_key bytea;
+  job bytea;
+begin
+  if versions = '{}' then return at_commit; end if;
+  -- This waits for a concurrent acceptance, and then skips its offer.
+  for revoked in delete from ${schema}.offer where version = any(versions) returning * loop
+    update ${schema}.permit set label = null where channel = revoked.channel and subscription = revoked.subscription and number = revoked.permit;
+    delete from ${schema}.entry where key = revoked.run_key and version = revoked.version
+      returning substring(value from position(${NEWLINE} in value) + 1) into job;
+    continue when not found;
+    at_commit := at_commit + 1;
+    job_key := overlay(revoked.run_key placing 'job' from length(revoked.queue) + 1);
+    with changed as (
+      insert into ${schema}.change values (at_commit, 1, revoked.run_key, null), (at_commit, 2, job_key, job) returning key, value
+    )
+    insert into ${schema}.entry select key, value, at_commit from changed where value is not null
+      on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
+  end loop;
+  return at_commit;
+end
+$function$;
+`
+
+/** The due time in the position at the end of `key`, which begins with `queue` and a kind of three letters. */
+const dueAtSql = (key: string): string =>
+  `('x0000' || encode(substring(${key} from length(queue) + 8 for 12), 'escape'))::bit(64)::bigint`
+
+const offerJobSql = (schema: string): string => `
+-- Picks a subscriber of the queue at random. If that has a permit, it claims the new row for it as the commit at_commit, and
+-- returns true. Other offers of the queue are due after offers_from, or there are none if that is null. The caller holds the lock.
+create or replace function ${schema}.offer_job(queue bytea, new_key bytea, at_commit bigint, offers_from timestamptz)
+returns boolean language plpgsql as $function$
+declare
+  now_at constant timestamptz := clock_timestamp();
+  run_key constant bytea := overlay(new_key placing 'run' from length(queue) + 1);
+  taker record;
+  head bytea;
+  label bytea;
+  ignored text;
+begin
+  select granted.*, standby, standby_id, session.lease, job.value as job into taker
+    from (
+      select channel, id, lead(channel) over shuffled as standby, lead(id) over shuffled as standby_id from ${schema}.watcher
+      where prefix = queue and due > now_at and id < 0 and not pg_try_advisory_xact_lock(${listenerLockSql('channel')})
+      window shuffled as (order by random()) limit 1
+    ) as chosen, lateral ${latestPermitSql(schema, 'chosen')} as granted,
+    lateral (select lease from ${schema}.entry where key = fence_key and version = fence_version and granted.label is not null offset 0) as session,
+    lateral (select value from ${schema}.entry where key = new_key and length(key) + length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as job
+    where not exists (select from ${schema}.entry where key = any(array[queue || ${bytesSql('halt\0')}, run_key]));
+  if not found then return false; end if;
+  if offers_from is not null then
+    if exists (select from ${schema}.offer where due >= offers_from and offer.queue = offer_job.queue) then return false; end if;
+  end if;
+  -- Only a job that was added without a delay is due by every clock. The worker must check the others before it starts them.
+  head := substring(taker.job for position(${NEWLINE} in taker.job));
+  if encode(substring(new_key from length(queue) + 8 for 12), 'escape') !~ '^[0-9a-f]{12}$' then return false; end if;
+  if position((',"addedAt":' || ${dueAtSql('new_key')} || ',"begun":0')::bytea in head) = 0
+    or position('"expiresAt":' in head) + position('"debounce":' in head) + position('"by":{' in head) > 0
+  then
+    return false;
+  end if;
+  -- A label has the time of its claim.
+  label := overlay(taker.label placing lpad(to_hex((1000 * date_part('epoch', now_at))::bigint), 12, '0')::bytea from position('@' in taker.label) + 1);
+  with moved as (
+    update ${schema}.entry set key = run_key, value = label || value, version = at_commit, due = null, lease = null where key = new_key
+  ), feed as (
+    insert into ${schema}.change values (at_commit, 1, new_key, null), (at_commit, 2, run_key, label || taker.job)
+  ), offered as (
+    insert into ${schema}.offer
+      values (at_commit, queue, run_key, taker.channel, taker.subscription, taker.number, taker.lease, now_at + interval '${OFFER_MS} milliseconds')
+  )
+  -- The watches of the new row are being notified already.
+  select count(pg_notify(channel, id::text)) into ignored from ${schema}.watcher
+    where prefix = any(array['', ${bytesSql('+queue\0')}, queue]) and due > now_at and id > 0 and from_key <= run_key and (run_key < to_key) is not false;
+  ignored := pg_notify(taker.channel, concat_ws(' ', '${OFFER_NOTIFICATION}', taker.number, at_commit, encode(run_key, 'hex'), encode(taker.job, 'hex')));
+  if taker.standby is not null then
+    ignored := pg_notify(taker.standby, concat_ws(' ', '${STANDBY_NOTIFICATION}', taker.standby_id, at_commit, encode(new_key, 'hex')));
+  end if;
+  return true;
+end
+$function$;`
+
+const acceptOfferSql = (schema: string): string => `
+-- Returns whether the claim is the caller's. It refuses while one of the rows in ahead exists. It needs neither the lock nor a flush,
+-- because the claim is durable: a crash that loses the offer leaves an ordinary claim. It may be repeated, without ahead.
+create or replace function ${schema}.accept_offer(claimed_key bytea, offered bigint, is_last boolean, ahead bytea[])
+returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
+declare
+  ignored constant text := ${ASYNCHRONOUS_COMMIT};
+  accepted ${schema}.offer;
+begin
+  if ahead <> '{}' then
+    if exists (select from ${schema}.entry where key = any(ahead)) then return false; end if;
+  end if;
+  -- This waits for a concurrent revocation, which the last statement then sees.
+  delete from ${schema}.offer where version = offered returning * into accepted;
+  if found and is_last then
+    -- Whoever has locked the permit is closing it, and may wait for the offer next.
+    update ${schema}.permit set label = null where ctid = (
+      select ctid from ${schema}.permit where channel = accepted.channel and subscription = accepted.subscription and number = accepted.permit
+      for update skip locked);
+  end if;
+  return exists (select from ${schema}.entry where key = claimed_key and version = offered);
+end
+$function$;
+
+create or replace procedure ${schema}.run_accept_offer(claimed_key bytea, offered bigint, is_last boolean, ahead bytea[], inout is_accepted boolean)
+language plpgsql as $procedure$
+begin
+  ${ENTER_READ_COMMITTED_SQL}
+  is_accepted := ${schema}.accept_offer(claimed_key, offered, is_last, ahead);
+end
+$procedure$;`
+
+// The parts of `apply_requests`. They share its variable `has_offers`, which is false if the table `offer` is empty.
+
+const revokeSql = (schema: string, condition: string): string => fragment`
+at_commit := ${schema}.revoke_offers(array(select version from ${schema}.offer where due >= marks.entry_due
+  and (${condition})), at_commit);`
+
+/** Precedes expiry, which moves the watermark, and after which recovery would charge the offered jobs an attempt. */
+export const revokeOverdueSql = (schema: string): string => fragment`
+has_offers := exists (select from ${schema}.offer where due >= marks.entry_due);
+if has_offers then
+  ${revokeSql(schema, `due <= now_at or not exists (select from ${schema}.lease where id = offer.lease and lease.due > now_at)`)}
+end if;`
+
+/** No claim overtakes an offered job that its worker may still decline, and no lease is released before its offers. */
+export const revokeBeforeRequestSql = (schema: string): string => fragment`
+if has_offers and jsonb_exists_any(request, '{claim, end}') then
+  ${revokeSql(schema, `lease = (request->>'end')::bigint or position(queue in decode(request#>>'{claim, 0, sources, 0, from}', 'base64')) = 1`)}
+end if;`
+
+/** Applies a request that grants a permit, or withdraws it. Both may be repeated. */
+export const permitRequestSql = (schema: string): string => fragment`
+declare
+  owner constant text := request->>'channel';
+  owner_subscription constant bigint := request->'subscription';
+  wanted constant bigint := request->'permit';
+begin
+  if request->'label' is not null then
+    with replaced as (
+      delete from ${schema}.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
+    )
+    insert into ${schema}.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
+      decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
+    result := '{}';
+  else
+    if has_offers then
+      ${revokeSql(schema, 'channel = owner and permit = wanted')}
+    end if;
+    update ${schema}.permit set label = null where channel = owner and subscription = owner_subscription and number = wanted;
+    -- Without the permit, its offer may be lost too.
+    result := jsonb_build_object('isLost', not found);
+  end if;
+end;`
+
+/**
+ * Offers the row `key` of the queue `queue`, which is the only one that the batch has put there, and sets `isOffered`.
+ * A stale snapshot may show a permit that has been closed.
+ */
+export const offerNewRowSql = (
+  schema: string,
+  { queue, key, isOffered }: Readonly<Record<'queue' | 'key' | 'isOffered', string>>,
+): string => fragment`
+if substring(${key} from length(${queue}) + 1 for 4) = ${bytesSql('job\0')} and not ${isStaleSnapshotPossibleSql} then
+  ${isOffered} := ${schema}.offer_job(${queue}, ${key}, at_commit + 1, case when has_offers then marks.entry_due end);
+end if;
+if ${isOffered} then
+  at_commit := at_commit + 1;
+  if marks.entry_due < now_at - ${WATERMARK_INTERVAL} then
+    marks.entry_due := least(now_at, (select min(due) from ${schema}.entry where due between marks.entry_due and now_at));
+  end if;
+  -- If the clock has gone back, the offer may be due before the watermark.
+  marks.entry_due := least(marks.entry_due, clock_timestamp());
+end if;`

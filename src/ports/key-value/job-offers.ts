@@ -1,0 +1,36 @@
+import type { Comparison, StoredRow } from './key-value-store.ts'
+
+/**
+ * A subscriber to hints that would rather get new jobs already claimed. A store that supports this claims a queue's only new
+ * job in the transaction that adds it, and offers it. Unless the subscriber accepts it soon, the store moves it back.
+ */
+export interface OfferTaker {
+  /** Whether a new job could start at once. The store asks before each of its writes, and so before each claim. */
+  readonly isReady: boolean
+  /** Called while `isReady` is true. The store uses the permit until that becomes false. */
+  grant(): Permit
+}
+
+/** What the store needs to claim jobs for a worker. */
+export interface Permit {
+  /** The label of the claims. The store replaces the 12 digits after its `@` with the time of each. */
+  readonly label: Uint8Array
+  /** No job is offered unless this holds. The row must be attached to a lease. */
+  readonly fencingRow: Comparison
+  /** Aborts when that lease has ended. */
+  readonly signal: AbortSignal
+  /** Called only while `isReady` is true. It returns false to decline, and must otherwise call `accept`. */
+  onOffer(offer: Offer): boolean
+  /** Called if the store has lost its record of offers. Claims with the label and a later version were never accepted. */
+  onLost(acceptedVersion: number): void
+}
+
+export interface Offer {
+  /** The `run` row, without its label. */
+  readonly row: StoredRow
+  /**
+   * Resolves to whether the job may start, which it may not while one of the rows `ahead` exists. After an error, call it
+   * again until the permit's signal aborts.
+   */
+  accept(ahead: readonly Uint8Array[]): Promise<boolean>
+}
