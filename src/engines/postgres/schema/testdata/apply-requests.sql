@@ -91,59 +91,60 @@ begin
             and (lease = (request->>'end')::bigint or position(queue in decode(request#>>'{claim, 0, sources, 0, from}', 'base64')) = 1)), at_commit);
         end if;
         if jsonb_exists_any(request, '{end, name, permit, cancel, uniqueKey}') then
-          if request->'end' is not null then
-            -- Releases a lease.
-            delete from dure.lease where id = (request->>'end')::bigint;
-            at_commit := at_commit + 1;
-            with gone as (delete from dure.entry where lease = (request->>'end')::bigint returning key)
-            insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
-            result := '{}';
-          elsif request->'name' is not null then
-            -- A repeated idempotency key gets its earlier response.
-            declare
-              previous dure.answer;
-            begin
-              if request->'decode' is not null then request := request || jsonb_build_object('name', dure.idempotency_name(request->>'name')); end if;
-              select * into previous from dure.answer
-                where name = request->>'name' order by print = request->>'print' desc, committed desc limit 1;
-              if found and previous.print = request->>'print' then
-                result := previous.result;
-              elsif found and previous.committed then
-                result := '{"error": "reused"}';
-              end if;
-            end;
-          elsif request->'permit' is not null then
-            declare
-              owner constant text := request->>'channel';
-              owner_subscription constant bigint := request->'subscription';
-              wanted constant bigint := request->'permit';
-            begin
-              if request->'label' is not null then
-                with replaced as (
-                  delete from dure.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
-                )
-                insert into dure.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
-                  decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
-                result := '{}';
-              else
-                if has_offers then
-                  at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
-                    and (channel = owner and permit = wanted)), at_commit);
+          case
+            when request->'end' is not null then
+              -- Releases a lease.
+              delete from dure.lease where id = (request->>'end')::bigint;
+              at_commit := at_commit + 1;
+              with gone as (delete from dure.entry where lease = (request->>'end')::bigint returning key)
+              insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
+              result := '{}';
+            when request->'name' is not null then
+              -- A repeated idempotency key gets its earlier response.
+              declare
+                previous dure.answer;
+              begin
+                if request->'decode' is not null then request := request || jsonb_build_object('name', dure.idempotency_name(request->>'name')); end if;
+                select * into previous from dure.answer
+                  where name = request->>'name' order by print = request->>'print' desc, committed desc limit 1;
+                if found and previous.print = request->>'print' then
+                  result := previous.result;
+                elsif found and previous.committed then
+                  result := '{"error": "reused"}';
                 end if;
-                update dure.permit set label = null where channel = owner and subscription = owner_subscription and number = wanted;
-                -- Without the permit, its offer may be lost too.
-                result := jsonb_build_object('isLost', not found);
-              end if;
-            end;
-          elsif request->'cancel' is not null then
-            result := dure.cancel_jobs(request->'cancel', at_commit + 1, now_at);
-            at_commit := greatest(at_commit, (result->'version')::bigint);
-            -- If the clock has gone back, the outcomes may be due before the watermark.
-            marks.entry_due := least(marks.entry_due, now_at);
-          else
-            request := dure.free_stale_key(request->'uniqueKey');
-            if request is null then result := '{}'; end if;
-          end if;
+              end;
+            when request->'permit' is not null then
+              declare
+                owner constant text := request->>'channel';
+                owner_subscription constant bigint := request->'subscription';
+                wanted constant bigint := request->'permit';
+              begin
+                if request->'label' is not null then
+                  with replaced as (
+                    delete from dure.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
+                  )
+                  insert into dure.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
+                    decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
+                  result := '{}';
+                else
+                  if has_offers then
+                    at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
+                      and (channel = owner and permit = wanted)), at_commit);
+                  end if;
+                  update dure.permit set label = null where channel = owner and subscription = owner_subscription and number = wanted;
+                  -- Without the permit, its offer may be lost too.
+                  result := jsonb_build_object('isLost', not found);
+                end if;
+              end;
+            when request->'cancel' is not null then
+              result := dure.cancel_jobs(request->'cancel', at_commit + 1, now_at);
+              at_commit := greatest(at_commit, (result->'version')::bigint);
+              -- If the clock has gone back, the outcomes may be due before the watermark.
+              marks.entry_due := least(marks.entry_due, now_at);
+            when request->'uniqueKey' is not null then
+              request := dure.free_stale_key(request->'uniqueKey');
+              if request is null then result := '{}'; end if;
+          end case;
         end if;
 
         if result is null then
