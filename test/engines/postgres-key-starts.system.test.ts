@@ -197,6 +197,36 @@ describe.runIf(requirePostgres())('keys that start in a claim on PostgreSQL', { 
     expect(worker.started).toHaveLength(50)
   })
 
+  test('turns and notices with foreign row keys are moved, and the other keys start', async () => {
+    const queue = 'foreign'
+    const hash = hashOf('key0')
+    const { version } = await store.put(rowKey(queue, 'limits'), utf8('{"concurrency":1}'))
+    const turns = [
+      '',
+      'x',
+      `zz\0${'0'.repeat(16)}\0${'a'.repeat(12)}`,
+      `09\0${'-'.repeat(16)}\0${'b'.repeat(12)}`,
+    ]
+    const foreign = [
+      ...['', '\\'.repeat(12), 'é'.repeat(40)].map((name) => rowKey(queue, 'new', name)),
+      ...turns.map((name) => rowKey(queue, 'next', name)),
+    ]
+    await commit(foreign.map((key) => ({ kind: 'put', key, value: utf8('') })))
+    await addJobs(queue, 1)
+    const selections = (['new', 'next'] as const).map((kind) => ({
+      limit: 20,
+      sources: [{ prefix: rowKey(queue, kind), from: utf8(''), into: rowKey(queue, 'taken', `${kind}\0`) }],
+    }))
+    const result = await keyStartsOf(store).claimAndStart!(
+      { selections, label: utf8('worker\n') },
+      { queuePrefix: queuePrefix(queue), limitsVersion: version, free: 20, now: { atMs: NOW_MS, order: 1 } },
+    )
+    expect(
+      result.committed && result.selected.flatMap(({ rows }) => rows.map(({ key }) => text(key))).sort(),
+    ).toEqual(foreign.map((key) => text(key)).sort())
+    expect(result.served?.started.map(({ key }) => text(key))).toEqual([expect.stringContaining(hash)])
+  })
+
   test('a claim starts nothing under limits that have changed', async () => {
     const served: ServedKeys[] = []
     await using worker = await claimerWith(recording(served), 1)

@@ -114,8 +114,9 @@ export class KeyScheduler {
     const { queue, writer, onWritten } = this.#dependencies
     // Only `serve` changes the limits, and it never runs beside a claim.
     const tenure = this.#tenure(this.#limits!)
+    const runPrefix = rowKey(queue, 'run')
     for (const { key, value, isOnly, hasNext } of served.started) {
-      const job = writer.adopt(attempt, decodeJob({ key: runKeyOfGroupJob(queue, key), value, version }))
+      const job = writer.adopt(attempt, decodeJob({ key: runKeyOfGroupJob(runPrefix, key), value, version }))
       if (isOnly) start(Object.assign(job, { keyStateVersion: version }))
       else start(hasNext ? Object.assign(job, { tenure }) : job)
     }

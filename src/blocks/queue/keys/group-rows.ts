@@ -1,10 +1,12 @@
 import { createHash } from 'node:crypto'
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { encodeJob, encodePosition, type JobMetadata, type Position, rowKey } from '../job-rows.ts'
 import type { Gate } from '../rate-gate.ts'
 
 const NO_BYTES = new Uint8Array()
+/** The length of an encoded position without its id. */
+const PLACE_BYTES = encodePosition({ id: '', priority: 0, dueAt: 0 }).length - 1
 const HASH_HALF = 36 ** 6
 
 /**
@@ -44,8 +46,8 @@ export const groupJobKey = (
 ): Uint8Array => groupKey(queue, hash, `${section}\0${encodePosition(position)}`)
 
 /** Returns the key of the `run` row for the key of a job's row in any section. */
-export const runKeyOfGroupJob = (queue: string, key: Uint8Array): Uint8Array =>
-  rowKey(queue, 'run', text(key).split('\0').slice(-3).join('\0'))
+export const runKeyOfGroupJob = (runPrefix: Uint8Array, key: Uint8Array): Uint8Array =>
+  concatBytes([runPrefix, key.subarray(key.lastIndexOf(0) - PLACE_BYTES)])
 
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)
