@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { SagaSteps } from '../../src/blocks/saga/steps.ts'
 import { type Dure, type Job, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { openRelease } from '../promises/release/release.ts'
@@ -11,6 +12,8 @@ import { PostgresServer, requirePostgres } from './postgres-server.ts'
 const POLL = { timeout: 60_000, interval: 10 }
 const PATIENT = { timeoutMs: 60_000 }
 const WARM_UP = 'warm-up'
+/** The job `a@k` has the key `k`. */
+const KEYS = { key: (data: string) => data.split('@')[1], perKey: { concurrency: 1 } }
 
 /** A producer, workers in clients of their own, and what they have run. A job whose name starts with `long` waits for `finish`. */
 async function startScene(url: string, clientUrl = url) {
@@ -18,10 +21,10 @@ async function startScene(url: string, clientUrl = url) {
   const runs: string[] = []
   const finished = Promise.withResolvers<void>()
   const producer = await openOn(clientUrl)
-  const queue = producer.queue<string>('q')
+  const queue = producer.queue<string>('q', KEYS)
   const count = async (rows: string) => (await ask(url, `select from dure.${rows}`)).length
   const handle = async ({ data, attempt }: Job<string>): Promise<void> => {
-    if (data !== WARM_UP) runs.push(attempt === 1 ? data : `${data}, attempt ${attempt}`)
+    if (!data.startsWith(WARM_UP)) runs.push(attempt === 1 ? data : `${data}, attempt ${attempt}`)
     if (data.startsWith('long')) await finished.promise
   }
   const permits = () => count('permit where label is not null')
@@ -38,11 +41,11 @@ async function startScene(url: string, clientUrl = url) {
     async work(options: Parameters<typeof queue.work>[1] = { concurrency: 5 }, client?: Dure) {
       const dure = client ?? (await openOn(clientUrl))
       onTestFinished(() => finished.resolve())
-      return { dure, worker: await dure.queue<string>('q').work(handle, options) }
+      return { dure, worker: await dure.queue<string>('q', KEYS).work(handle, options) }
     },
-    /** Runs jobs until that many workers are ready for offers. */
-    async activate(workers = 1): Promise<void> {
-      const runOne = async () => (await queue.add(WARM_UP, PATIENT)).result()
+    /** Runs jobs until that many workers are ready for offers. A worker learns the limits of keys from its first job with one. */
+    async activate(workers = 1, data = WARM_UP): Promise<void> {
+      const runOne = async () => (await queue.add(data, PATIENT)).result()
       await expect.poll(() => runOne().then(permits), POLL).toBeGreaterThanOrEqual(workers)
       offers.count = 0
     },
@@ -233,14 +236,14 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
   )
 
   test('a stalled worker cannot accept a job that has passed to another', async () => {
-    const { url, work, offers, makeOverdue, expectRuns, job, worker } = await withOffer('hold')
+    const { url, work, offers, makeOverdue, runs, job, worker } = await withOffer('hold')
     await ask(url, "update dure.watcher set due = '-infinity'")
     await makeOverdue()
     await work()
     await job.result()
     offers.release()
     await worker.close(PATIENT)
-    await expectRuns('a')
+    expect(runs).toEqual(['a'])
   })
 
   test('a standby claims the job of a stalled worker, without waiting for the expiry poll', async () => {
@@ -324,6 +327,71 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     )
     await queue.add('long')
     expect(await notified).toBe('7')
+  })
+
+  describe('with a key', () => {
+    async function withKeys(fate: 'deliver' | 'hold' | 'lose') {
+      const scene = await newScene()
+      const working = await scene.work()
+      await scene.activate(1, `${WARM_UP}@other`)
+      await expect.poll(() => scene.count("entry where position('group' in key) > 0"), POLL).toBe(0)
+      await scene.activate()
+      await scene.intercept(fate)
+      return { ...scene, ...working }
+    }
+
+    test("an idle key's job is offered, and leaves no row of the key behind", async () => {
+      const { queue, offers, count, url, expectRuns } = await withKeys('deliver')
+      await (await queue.add('a@k')).result()
+      await ask(url, `select dure.add_job('q', '"b@k"', key => 'k')`)
+      await expectRuns('a@k', 'b@k')
+      await expect.poll(() => count("entry where position('group' in key) > 0"), POLL).toBe(0)
+      expect(offers.count).toBe(2)
+    })
+
+    test("a busy key's job is not offered", async () => {
+      const { queue, offers, expectRuns, finish } = await withKeys('deliver')
+      await queue.add('long@k')
+      await expectRuns('long@k')
+      expect(await queue.get((await queue.add('b@k')).id).state()).toMatchObject({ state: 'waiting' })
+      finish()
+      await expectRuns('long@k', 'b@k')
+      expect(offers.count).toBe(1)
+    })
+
+    test('a job is not offered after the limits have changed', async () => {
+      const { url, queue, offers } = await withKeys('deliver')
+      await ask(url, 'update dure.permit set limits_version = limits_version - 1')
+      await (await queue.add('a@k')).result()
+      expect(offers.count).toBe(0)
+    })
+
+    test.for(['revoked', 'discarded'])('the job of a %s offer stays ahead of later ones', async (way) => {
+      const { url, queue, offers, expectRuns } = await withKeys('lose')
+      await queue.add('a@k')
+      await vi.waitUntil(() => offers.count === 1, POLL)
+      offers.release()
+      if (way === 'discarded') await ask(url, 'delete from dure.offer; delete from dure.permit')
+      await queue.addMany(['b@k', 'c@k'])
+      await expectRuns('a@k', 'b@k', 'c@k')
+    })
+  })
+
+  test('the start of a saga is offered, and a lost offer only delays it', async () => {
+    const { url, producer, offers, permits, intercept, makeOverdue } = await newScene()
+    let stepCount = 0
+    const body = (steps: SagaSteps) => steps.step('only', () => ++stepCount)
+    await (await openOn(url)).saga('s', body).work()
+    const saga = producer.saga('s', body)
+    let startCount = 0
+    const start = () => saga.start(undefined, { id: `run ${startCount++}` })
+    await expect.poll(async () => (await start()).result().then(permits), POLL).toBe(1)
+    const [offersBefore, stepsBefore] = [offers.count, stepCount]
+    await intercept('lose')
+    const run = await start()
+    await vi.waitUntil(() => offers.count > offersBefore, POLL)
+    await makeOverdue()
+    expect(await run.result()).toBe(stepsBefore + 1)
   })
 
   test('after a crash of PostgreSQL, the worker returns the job that it never saw, and keeps the one that it runs', async () => {

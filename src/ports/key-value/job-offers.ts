@@ -17,6 +17,8 @@ export interface Permit {
   readonly label: Uint8Array
   /** No job is offered unless this holds. The row must be attached to a lease. */
   readonly fencingRow: Comparison
+  /** If set, the only job of an idle key is offered too, while the row of the queue's limits has this version; see `KeyStarts`. */
+  readonly limitsVersion: number | undefined
   /** Aborts when that lease has ended. */
   readonly signal: AbortSignal
   /** Called only while `isReady` is true. It returns false to decline, and must otherwise call `accept`. */

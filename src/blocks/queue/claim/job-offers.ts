@@ -1,17 +1,19 @@
 import type { Offer, OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
+import { unclaim } from '../job-moves.ts'
 import { decodeJobOrError, labelOf } from '../job-rows.ts'
 import type { ClaimAttempt, ClaimedJob, ClaimWriter } from './claim-writer.ts'
 import type { ClaimerOptions, OfferedJobs } from './claimer-options.ts'
 import { requeue, requeueUnchanged } from './job-recovery.ts'
+import type { KeyScheduler } from './key-scheduler.ts'
 import type { WorkFinder } from './work-finder.ts'
 
 interface Dependencies extends ClaimerOptions {
   readonly offers: OfferedJobs
   readonly writer: ClaimWriter
   readonly finder: WorkFinder
-  /** Whether the worker has other work to do first. */
-  readonly hasWork: () => boolean
+  readonly keys: KeyScheduler
+  readonly claimer: { readonly hasKeysToQueue: boolean; isCaughtUp: boolean }
 }
 
 /** Takes the jobs that the store has claimed for this worker in the transactions that added them. */
@@ -32,10 +34,10 @@ export class JobOffers implements OfferTaker {
   }
 
   get isReady(): boolean {
-    const { slots, breaker, session, finder, hasWork, offers } = this.#dependencies
+    const { slots, breaker, session, finder, claimer, offers } = this.#dependencies
     if (slots.free === 0 || breaker.isOpen || offers.closing.aborted || session.current === undefined)
       return false
-    return finder.isEmpty && !finder.hasDueJob && !hasWork()
+    return finder.isEmpty && !finder.hasDueJob && !claimer.hasKeysToQueue
   }
 
   grant(): Permit {
@@ -44,6 +46,7 @@ export class JobOffers implements OfferTaker {
     return {
       label: labelOf(attempt.holder),
       fencingRow: session.fencingRow,
+      limitsVersion: this.#dependencies.keys.simpleLimitsVersion,
       signal: session.lease.signal,
       onOffer: (offer) => this.#take(attempt, offer),
       onLost: (acceptedVersion) => void this.#requeueUnseen(attempt, acceptedVersion),
@@ -51,7 +54,7 @@ export class JobOffers implements OfferTaker {
   }
 
   #take(attempt: ClaimAttempt, { row, accept }: Offer): boolean {
-    const { writer, finder, offers, slots } = this.#dependencies
+    const { writer, finder, offers, slots, claimer } = this.#dependencies
     const { signal } = attempt.session.lease
     const job = decodeJobOrError(row)
     if (job instanceof Error || signal.aborted) {
@@ -60,6 +63,9 @@ export class JobOffers implements OfferTaker {
       return false
     }
     finder.offered(slots.free === 1)
+    claimer.isCaughtUp = slots.free > 1
+    // The store has created the key's state in the same commit.
+    if (job.group !== undefined) Object.assign(job, { keyStateVersion: job.version })
     offers.start(() => {
       const accepting: Promise<ClaimedJob | undefined> = this.#task
         .retryUntilAborted(signal, () => accept(finder.hints.leftToOthers))
@@ -77,7 +83,11 @@ export class JobOffers implements OfferTaker {
   async #requeueUnseen(attempt: ClaimAttempt, acceptedVersion: number): Promise<void> {
     const { context, queue, writer } = this.#dependencies
     const unseen = (await writer.findWritten(attempt)).filter(({ version }) => version > acceptedVersion)
-    const requeues = unseen.map((row) => requeueUnchanged(queue, row))
+    const requeues = unseen.map((row) => {
+      const job = decodeJobOrError(row)
+      if (job instanceof Error || job.group === undefined) return requeueUnchanged(queue, row)
+      return { row, operations: unclaim(queue, writer.adopt(attempt, job)) }
+    })
     await this.#task.retryUntilAborted(attempt.session.lease.signal, () => requeue(context, requeues))
   }
 }

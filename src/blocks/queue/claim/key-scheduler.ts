@@ -91,19 +91,25 @@ export class KeyScheduler {
     return this.#taken.size > 0
   }
 
+  /** The version of the per-key limits, if they are known and so simple that a store can apply them. */
+  get simpleLimitsVersion(): Version | undefined {
+    const limits = this.#limits
+    return limits?.concurrency === 1 && limits.perSecond === undefined ? limits.row.version : undefined
+  }
+
   /**
    * Sends a claim in which the store also serves the usual keys, and starts their jobs. Returns undefined if the store
    * cannot do that, or if more than a key's one slot decides whether a job starts.
    */
   claimAndStart(request: ClaimRequest, free: number): Promise<KeyStartResult> | undefined {
     const { queue, perSecond, batches, holdsBack, breaker } = this.#dependencies
-    const limits = this.#limits
-    if (limits?.concurrency !== 1 || limits.perSecond !== undefined) return undefined
+    const limitsVersion = this.simpleLimitsVersion
+    if (limitsVersion === undefined) return undefined
     if (perSecond !== undefined || batches !== undefined || holdsBack !== undefined || breaker.isOpen)
       return undefined
     return keyStartsOf(this.#context.store).claimAndStart?.(request, {
       queuePrefix: queuePrefix(queue),
-      limitsVersion: limits.row.version,
+      limitsVersion,
       free,
       now: nextMoment(this.#context.runtime),
     })

@@ -203,9 +203,16 @@ export class Permits {
     const [replaces, number] = [subscriber.lastNumber, ++this.#lastNumber]
     subscriber.lastNumber = number
     subscriber.granted = { number, permit, state: 'open', acceptedVersion: 0, next: undefined }
+    const { limitsVersion } = permit
     const fence = [base64(permit.fencingRow.key), permit.fencingRow.version]
     return {
-      json: this.#request(subscriber, { permit: number, replaces, label: base64(permit.label), fence }),
+      json: this.#request(subscriber, {
+        permit: number,
+        replaces,
+        label: base64(permit.label),
+        fence,
+        limitsVersion,
+      }),
     }
   }
 

@@ -27,7 +27,7 @@ export const listenerLockSql = (channel: string): string => `hashtextextended(${
 export const latestPermitSql = (schema: string, subscriber: string): string =>
   `(select ctid, * from ${schema}.permit where channel = ${subscriber}.channel and subscription = ${subscriber}.id order by number desc limit 1)`
 
-export const offersSql = (schema: string): string => `
+export const offersSql = (schema: string): string => fragment`
 -- While its label is not null, the latest permit of a subscription lets commits claim jobs for that worker. These are not columns
 -- of watcher, because adding those would wait for every transaction that has called add_job.
 create unlogged table if not exists ${schema}.permit (
@@ -38,6 +38,8 @@ create unlogged table if not exists ${schema}.permit (
   label bytea,
   fence_key bytea not null,
   fence_version bigint not null,
+  -- The version of the queue's per-key limits, if the worker knows that they allow one job at a time and have no rate limit.
+  limits_version bigint,
   primary key (channel, subscription, number)
 ) with (${HIGH_CHURN_OPTIONS});
 
@@ -46,6 +48,8 @@ create unlogged table if not exists ${schema}.offer (
   version bigint primary key,
   queue bytea not null,
   run_key bytea not null,
+  -- The hash of the job's key, if it has one.
+  hash bytea,
   channel text not null,
   subscription bigint not null,
   permit bigint not null,
@@ -61,87 +65,132 @@ ${acceptOfferSql(schema)}
 create or replace function ${schema}.revoke_offers(versions bigint[], at_commit bigint) returns bigint language plpgsql as $function$
 declare
   revoked ${schema}.offer;
-  job_key bytea;
   job bytea;
+  place bytea;
+  keys bytea[];
+  contents bytea[];
+  ignored int;
 begin
   if versions = '{}' then return at_commit; end if;
   -- This waits for a concurrent acceptance, and then skips its offer.
   for revoked in delete from ${schema}.offer where version = any(versions) returning * loop
     update ${schema}.permit set label = null where channel = revoked.channel and subscription = revoked.subscription and number = revoked.permit;
-    delete from ${schema}.entry where key = revoked.run_key and version = revoked.version
-      returning substring(value from position(${NEWLINE} in value) + 1) into job;
+    select substring(value from position(${NEWLINE} in value) + 1) into job from ${schema}.entry where key = revoked.run_key and version = revoked.version;
     continue when not found;
     at_commit := at_commit + 1;
-    job_key := overlay(revoked.run_key placing 'job' from length(revoked.queue) + 1);
-    with changed as (
-      insert into ${schema}.change values (at_commit, 1, revoked.run_key, null), (at_commit, 2, job_key, job) returning key, value
-    )
-    insert into ${schema}.entry select key, value, at_commit from changed where value is not null
-      on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
+    place := substring(revoked.run_key from length(revoked.queue) + 5);
+    if revoked.hash is null then
+      keys := array[revoked.run_key, revoked.queue || ${bytesSql('job\0')} || place];
+      contents := array[null, job];
+    else
+      -- As in unclaim of job-moves.ts, the job keeps its key's slot, and so stays ahead of the jobs that were added since.
+      keys := array[revoked.run_key, revoked.queue || ${bytesSql('group\0')} || revoked.hash || ${bytesSql('\0c\0')} || place,
+        revoked.queue || ${bytesSql('new\0')} || revoked.hash];
+      contents := array[null, job, ''];
+    end if;
+    with ${writeChangesSql(schema)} select 0 into ignored;
   end loop;
   return at_commit;
 end
 $function$;
 `
 
-/** The due time in the position at the end of `key`, which begins with `queue` and a kind of three letters. */
-const dueAtSql = (key: string): string =>
-  `('x0000' || encode(substring(${key} from length(queue) + 8 for 12), 'escape'))::bit(64)::bigint`
-
-const offerJobSql = (schema: string): string => `
--- Picks a subscriber of the queue at random. If that has a permit, it claims the new row for it as the commit at_commit, and
--- returns true. Other offers of the queue are due after offers_from, or there are none if that is null. The caller holds the lock.
+const offerJobSql = (schema: string): string => fragment`
+-- new_key is the row of a job, or the notice of a job key. This picks a subscriber of the queue at random. If that has a permit, it claims
+-- the job for it as the commit at_commit, and returns true. Other offers are due after offers_from, or there are none if that is null.
+-- The caller holds the lock, and provides the planner settings.
 create or replace function ${schema}.offer_job(queue bytea, new_key bytea, at_commit bigint, offers_from timestamptz)
 returns boolean language plpgsql as $function$
 declare
   now_at constant timestamptz := clock_timestamp();
-  run_key constant bytea := overlay(new_key placing 'run' from length(queue) + 1);
   taker record;
+  hash bytea;
+  run_key bytea;
+  job bytea;
+  -- The changes of the commit, which end with the run row. A null value is a deletion.
+  keys bytea[] := array[new_key];
+  contents bytea[] := '{null}';
   head bytea;
-  label bytea;
+  due_digits text;
   ignored text;
 begin
-  select granted.*, standby, standby_id, session.lease, job.value as job into taker
+  select granted.*, standby, standby_id, session.lease, added.value into taker
     from (
       select channel, id, lead(channel) over shuffled as standby, lead(id) over shuffled as standby_id from ${schema}.watcher
       where prefix = queue and due > now_at and id < 0 and not pg_try_advisory_xact_lock(${listenerLockSql('channel')})
       window shuffled as (order by random()) limit 1
     ) as chosen, lateral ${latestPermitSql(schema, 'chosen')} as granted,
     lateral (select lease from ${schema}.entry where key = fence_key and version = fence_version and granted.label is not null offset 0) as session,
-    lateral (select value from ${schema}.entry where key = new_key and length(key) + length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as job
-    where not exists (select from ${schema}.entry where key = any(array[queue || ${bytesSql('halt\0')}, run_key]));
+    lateral (select value from ${schema}.entry where key = new_key and length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as added
+    where not exists (select from ${schema}.entry where key = queue || ${bytesSql('halt\0')});
   if not found then return false; end if;
   if offers_from is not null then
     if exists (select from ${schema}.offer where due >= offers_from and offer.queue = offer_job.queue) then return false; end if;
   end if;
-  -- Only a job that was added without a delay is due by every clock. The worker must check the others before it starts them.
-  head := substring(taker.job for position(${NEWLINE} in taker.job));
-  if encode(substring(new_key from length(queue) + 8 for 12), 'escape') !~ '^[0-9a-f]{12}$' then return false; end if;
-  if position((',"addedAt":' || ${dueAtSql('new_key')} || ',"begun":0')::bytea in head) = 0
+
+  if substring(new_key from length(queue) + 1 for 3) = 'job' then
+    run_key := overlay(new_key placing 'run' from length(queue) + 1);
+    job := taker.value;
+  else
+    ${planOnlyJobSql(schema)}
+  end if;
+
+  -- Only a job that was added without a delay is due by every clock. A worker must check one with these fields before it starts it.
+  head := substring(job for position(${NEWLINE} in job));
+  due_digits := encode(substring(run_key from length(queue) + 8 for 12), 'escape');
+  if length(run_key) + length(job) > ${ROW_BYTES_MAX} or length(due_digits) <> 12 or btrim(due_digits, '0123456789abcdef') <> '' then return false; end if;
+  if position((',"addedAt":' || ('x0000' || due_digits)::bit(64)::bigint || ',"begun":0')::bytea in head) = 0
     or position('"expiresAt":' in head) + position('"debounce":' in head) + position('"by":{' in head) > 0
   then
     return false;
   end if;
+
+  keys := array_append(keys, run_key);
   -- A label has the time of its claim.
-  label := overlay(taker.label placing lpad(to_hex((1000 * date_part('epoch', now_at))::bigint), 12, '0')::bytea from position('@' in taker.label) + 1);
-  with moved as (
-    update ${schema}.entry set key = run_key, value = label || value, version = at_commit, due = null, lease = null where key = new_key
-  ), feed as (
-    insert into ${schema}.change values (at_commit, 1, new_key, null), (at_commit, 2, run_key, label || taker.job)
-  ), offered as (
+  contents := array_append(contents,
+    overlay(taker.label placing lpad(to_hex((1000 * date_part('epoch', now_at))::bigint), 12, '0')::bytea from position('@' in taker.label) + 1) || job);
+  with ${writeChangesSql(schema)}, offered as (
     insert into ${schema}.offer
-      values (at_commit, queue, run_key, taker.channel, taker.subscription, taker.number, taker.lease, now_at + interval '${OFFER_MS} milliseconds')
+      values (at_commit, queue, run_key, hash, taker.channel, taker.subscription, taker.number, taker.lease, now_at + interval '${OFFER_MS} milliseconds')
   )
   -- The watches of the new row are being notified already.
   select count(pg_notify(channel, id::text)) into ignored from ${schema}.watcher
-    where prefix = any(array['', ${bytesSql('+queue\0')}, queue]) and due > now_at and id > 0 and from_key <= run_key and (run_key < to_key) is not false;
-  ignored := pg_notify(taker.channel, concat_ws(' ', '${OFFER_NOTIFICATION}', taker.number, at_commit, encode(run_key, 'hex'), encode(taker.job, 'hex')));
+    where prefix = any(array['', ${bytesSql('+queue\0')}, queue]) and due > now_at and id > 0
+      and exists (select from unnest(keys[2:]) as key where from_key <= key and (key < to_key) is not false);
+  ignored := pg_notify(taker.channel, concat_ws(' ', '${OFFER_NOTIFICATION}', taker.number, at_commit, encode(run_key, 'hex'), encode(job, 'hex')));
   if taker.standby is not null then
     ignored := pg_notify(taker.standby, concat_ws(' ', '${STANDBY_NOTIFICATION}', taker.standby_id, at_commit, encode(new_key, 'hex')));
   end if;
   return true;
 end
 $function$;`
+
+/** Offers only the one job of an idle key, so there is no order to check. */
+const planOnlyJobSql = (schema: string): string => `
+declare
+  plan record;
+begin
+  if not exists (select from ${schema}.entry where key = queue || ${bytesSql('limits\0')} and version = taker.limits_version) then return false; end if;
+  -- The delay of the job is checked below.
+  plan := ${schema}.plan_key(queue, new_key, 'ffffffffffffffff');
+  if plan.verdict is distinct from 'only' then return false; end if;
+  hash := substring(new_key from length(queue) + 5);
+  run_key := plan.run_key;
+  job := plan.run_value;
+  keys := keys || array[plan.job_key, plan.slot_key, plan.state_key];
+  contents := contents || array[null, '', plan.new_state];
+end;`
+
+/** Common table expressions that write the changes in the variables `keys` and `contents` as the commit `at_commit`. */
+const writeChangesSql = (schema: string): string => `
+changed as (
+  insert into ${schema}.change select at_commit, generate_series(1, cardinality(keys)), unnest(keys), unnest(contents) returning key, value
+), deleted as (
+  delete from ${schema}.entry where key = any(array(select key from changed where value is null))
+), written as (
+  insert into ${schema}.entry select key, value, at_commit from changed where value is not null
+    on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null
+)`
 
 const acceptOfferSql = (schema: string): string => `
 -- Returns whether the claim is the caller's. It refuses while one of the rows in ahead exists. It needs neither the lock nor a flush,
@@ -206,7 +255,7 @@ begin
       delete from ${schema}.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
     )
     insert into ${schema}.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
-      decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
+      decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint, (request->'limitsVersion')::bigint) on conflict do nothing;
     result := '{}';
   else
     if has_offers then
@@ -226,7 +275,7 @@ export const offerNewRowSql = (
   schema: string,
   { queue, key, isOffered }: Readonly<Record<'queue' | 'key' | 'isOffered', string>>,
 ): string => fragment`
-if substring(${key} from length(${queue}) + 1 for 4) = ${bytesSql('job\0')} and not ${isStaleSnapshotPossibleSql} then
+if substring(${key} from length(${queue}) + 1 for 4) in (${bytesSql('job\0')}, ${bytesSql('new\0')}) and not ${isStaleSnapshotPossibleSql} then
   ${isOffered} := ${schema}.offer_job(${queue}, ${key}, at_commit + 1, case when has_offers then marks.entry_due end);
 end if;
 if ${isOffered} then
