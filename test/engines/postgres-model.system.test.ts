@@ -3,11 +3,9 @@ import { postgres } from '../../src/entries/postgres.ts'
 import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { realEnvironment } from '../model/harness/real-environment.ts'
 import { runSeed } from '../model/run-seed.ts'
-import { HeldOffers } from './held-offers.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [2, 5, 8, 9])
-const seedsWithLostOffers = testSeeds(process.env.DURE_SEED, [1, 3, 4, 6, 11, 10000001])
 
 describe.runIf(requirePostgres())('the model-based test on PostgreSQL', { timeout: 240_000 }, () => {
   const server = new PostgresServer()
@@ -17,15 +15,6 @@ describe.runIf(requirePostgres())('the model-based test on PostgreSQL', { timeou
   test.concurrent.for(seeds)('the guarantees hold with seed %i', async (seed) => {
     const open = () => postgres({ url: server.url, schema: `seed_${seed}` }).open()
     const failure = await runSeed(seed, { createEnvironment: () => realEnvironment(open), shrinkRuns: 0 })
-    if (failure !== undefined) expect.fail(failure.report)
-  })
-
-  test.for(seedsWithLostOffers)('the guarantees hold with seed %i if offers are lost', async (seed) => {
-    const offers = new HeldOffers()
-    offers.fate = () => (offers.count % 2 === 1 ? 'lose' : 'deliver')
-    const open = () => postgres({ url: server.url, schema: `lossy_${seed}` }).open()
-    const failure = await runSeed(seed, { createEnvironment: () => realEnvironment(open), shrinkRuns: 0 })
-    console.log('OFFERS', seed, offers.count)
     if (failure !== undefined) expect.fail(failure.report)
   })
 })

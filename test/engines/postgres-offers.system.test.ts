@@ -2,7 +2,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { SagaSteps } from '../../src/blocks/saga/steps.ts'
 import { type Dure, type Job, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { openRelease } from '../promises/release/release.ts'
 import { ask } from './ask.ts'
 import { HeldOffers } from './held-offers.ts'
 import { requirePooler, startPooler } from './pooler.ts'
@@ -428,6 +427,8 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     await work()
     await activate()
     await intercept('lose')
+    // The copies in which mutants run lack this module.
+    const { openRelease } = await import('../promises/release/release.ts')
     const release = openRelease('72005c79')
     await using old = await (await release.load()).open({
       engine: (await release.loadPostgres()).postgres({ url }),
