@@ -7,6 +7,7 @@ import { HeldOffers } from './held-offers.ts'
 import { requirePooler, startPooler } from './pooler.ts'
 import { connect, createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
+import { TcpDoor } from './tcp-door.ts'
 
 const POLL = { timeout: 60_000, interval: 10 }
 const PATIENT = { timeoutMs: 60_000 }
@@ -273,6 +274,33 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     )
     await queue.add('a')
     expect(await count('offer')).toBe(0)
+  })
+
+  test('an acceptance is refused while a row that comes first exists, and may be repeated', async () => {
+    const { url } = await withOffer('lose')
+    const [{ call }] = (await ask(
+      url,
+      "select format('dure.accept_offer(%L, %s, false', run_key, version) as call from dure.offer",
+    )) as [{ call: string }]
+    const accept = async (ahead: string) => (await ask(url, `select ${call}, ${ahead}) as result`))[0]!.result
+    expect(await accept('array(select key from dure.entry)')).toBe(false)
+    expect([await accept("array['gone'::bytea]"), await accept("'{}'")]).toEqual([true, true])
+  })
+
+  test('the job runs once if the response to its acceptance is lost', async () => {
+    const { url, work, activate, intercept, queue, count, expectRuns } = await newScene()
+    const { host } = new URL(url)
+    const door = await TcpDoor.before(host)
+    onTestFinished(() => door[Symbol.asyncDispose]())
+    await work({ concurrency: 1 }, await openOn(url.replace(host, door.endpoint)))
+    await activate()
+    await intercept('deliver')
+    door.swallowAnswersTo((said) => said.includes('run_accept_offer'))
+    const job = await queue.add('a')
+    await vi.waitUntil(async () => door.hasSwallowed && (await count('offer')) === 0, POLL)
+    door.answerAgain()
+    await job.result()
+    await expectRuns('a')
   })
 
   test('a closing worker returns the job that it has not seen', async () => {

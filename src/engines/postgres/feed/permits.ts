@@ -115,20 +115,20 @@ export class Permits {
   #deliver(subscriber: Subscriber, granted: Granted, row: StoredRow): void {
     granted.state = 'accepting'
     let attempts = 0
-    // An earlier attempt may have been applied, so a later one must not refuse.
     const accept = (ahead: readonly Uint8Array[]): Promise<boolean> =>
-      this.#accept(subscriber, granted, row, attempts++ === 0 ? ahead : [])
+      this.#accept(subscriber, granted, row, attempts++ === 0 ? ahead : undefined)
     if (!granted.permit.onOffer({ row, accept })) this.#withdraw(granted)
   }
 
+  /** `ahead` is undefined if an earlier attempt may have been applied. This one then can neither refuse nor close the permit. */
   async #accept(
     subscriber: Subscriber,
     granted: Granted,
     { key, version }: StoredRow,
-    ahead: readonly Uint8Array[],
+    ahead: readonly Uint8Array[] | undefined,
   ): Promise<boolean> {
     const connections = this.#connections
-    const isLast = !subscriber.taker.isReady
+    const isLast = ahead !== undefined && !subscriber.taker.isReady
     const valuesFor = (keys: readonly Uint8Array[]): unknown[] => [
       `\\x${hexOf(key)}`,
       version,
@@ -138,7 +138,7 @@ export class Permits {
     const [result] = await connections.queryVerified(new Call(CALL_MS), {
       text: (hasSeenCommits) =>
         `call ${connections.schema}.run_accept_offer($1, $2, $3 = ${hasSeenCommits}, $4::text::bytea[], null)`,
-      values: valuesFor(ahead),
+      values: valuesFor(ahead ?? []),
       resentValues: valuesFor([]),
       hasEffect: true,
     })
@@ -163,7 +163,8 @@ export class Permits {
   }
 
   #forget(subscriber: Subscriber, granted: Granted): void {
-    if (subscriber.granted === granted) subscriber.granted = undefined
+    if (subscriber.granted !== granted) return
+    subscriber.granted = undefined
     if (subscriber.hasEnded) this.#subscribers.delete(subscriber.id)
   }
 

@@ -124,7 +124,7 @@ begin
                     delete from dure.permit where channel = owner and subscription = owner_subscription and number = (request->'replaces')::bigint
                   )
                   insert into dure.permit values (owner, owner_subscription, wanted, decode(request->>'label', 'base64'),
-                    decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint) on conflict do nothing;
+                    decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint, (request->'limitsVersion')::bigint) on conflict do nothing;
                   result := '{}';
                 else
                   if has_offers then
@@ -625,7 +625,7 @@ begin
           new_keys := put_keys[width_bucket(one.from_key, after_put) + 1 : width_bucket(one.to_key, after_put)];
           is_offered := false;
           if cardinality(new_keys) = 1 then
-            if substring(new_keys[1] from length(one.prefix) + 1 for 4) = decode('6a6f6200', 'hex') and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable')) then
+            if substring(new_keys[1] from length(one.prefix) + 1 for 4) in (decode('6a6f6200', 'hex'), decode('6e657700', 'hex')) and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable')) then
               is_offered := dure.offer_job(one.prefix, new_keys[1], at_commit + 1, case when has_offers then marks.entry_due end);
             end if;
             if is_offered then
