@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { DEFAULT_GRACE_MS } from '../../src/blocks/core/handler-run.ts'
 import type { SagaSteps } from '../../src/blocks/saga/steps.ts'
 import { type Dure, type Job, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
@@ -374,6 +375,23 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
       await expectRuns('a@k', 'b@k')
       await expect.poll(() => count("entry where position('group' in key) > 0"), POLL).toBe(0)
       expect(offers.count).toBe(2)
+    })
+
+    test('cancelling a job on offer does not hold its key for the grace period', async () => {
+      const { url, queue, offers, count, expectRuns } = await withKeys('hold')
+      const { id } = await queue.add('a@k')
+      await vi.waitUntil(() => offers.count === 1, POLL)
+      // The worker's acceptance waits for this lock, so the cancellation comes first.
+      const blocker = await connect(url)
+      await blocker.query('begin; select from dure.offer for update')
+      offers.release()
+      await queue.get(id).cancel()
+      const marks = () => count("entry where position('aborted' in key) > 0")
+      expect(await marks()).toBeGreaterThan(0)
+      await blocker.query('commit')
+      await expect.poll(marks, { ...POLL, timeout: DEFAULT_GRACE_MS / 2 }).toBe(0)
+      await queue.add('b@k')
+      await expectRuns('b@k')
     })
 
     test("a busy key's job is not offered", async () => {

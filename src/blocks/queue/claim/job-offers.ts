@@ -1,7 +1,8 @@
 import type { Offer, OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
+import { holdsBackOthers, unmarkAborted } from '../aborted-handlers.ts'
 import { unclaim } from '../job-moves.ts'
-import { decodeJobOrError, labelOf } from '../job-rows.ts'
+import { decodeJobOrError, labelOf, type StoredJob } from '../job-rows.ts'
 import type { ClaimAttempt, ClaimedJob, ClaimWriter } from './claim-writer.ts'
 import type { ClaimerOptions, OfferedJobs } from './claimer-options.ts'
 import { requeue, requeueUnchanged } from './job-recovery.ts'
@@ -71,12 +72,21 @@ export class JobOffers implements OfferTaker {
         .retryUntilAborted(signal, () => accept(finder.hints.leftToOthers))
         .then((isAccepted) => {
           if (this.#accepting === accepting) this.#accepting = undefined
-          return isAccepted ? writer.adopt(attempt, job) : undefined
+          return isAccepted ? writer.adopt(attempt, job) : this.#unmark(job, signal)
         })
       this.#accepting = accepting
       return accepting
     })
     return true
+  }
+
+  /** If the offer has ended by a cancellation, the job's key or saga waits for a handler that will never start. */
+  async #unmark(job: StoredJob, signal: AbortSignal): Promise<undefined> {
+    if (!holdsBackOthers(job)) return
+    const { context, queue } = this.#dependencies
+    await this.#task.retryUntilAborted(signal, () =>
+      unmarkAborted(context, queue, { id: job.id, token: job.version }),
+    )
   }
 
   /** Returns the job of an offer that never arrived. If the session ends first, recovery does. */
