@@ -1,8 +1,11 @@
+import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DEFAULT_GRACE_MS } from '../../src/blocks/core/handler-run.ts'
+import { rowKey } from '../../src/blocks/queue/job-rows.ts'
 import type { SagaSteps } from '../../src/blocks/saga/steps.ts'
 import { type Dure, type Job, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
 import { ask } from './ask.ts'
 import { HeldOffers } from './held-offers.ts'
 import { requirePooler, startPooler } from './pooler.ts'
@@ -321,13 +324,77 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     expect(await queue.get((await queue.add('a')).id).state()).toMatchObject({ state: 'waiting' })
   })
 
-  test('a job that is cancelled while it is on offer does not run', async () => {
-    const { job, offers, activate, runs, count } = await withOffer('hold')
+  test('a job that is cancelled while it is on offer does not run, and counts no run', async () => {
+    const { job, offers, runs, worker, producer } = await withOffer('hold')
+    // The worker would claim the job once its offer is revoked.
+    await producer.store.put(rowKey('q', 'halt'), utf8('{}'))
     await job.cancel()
     offers.release()
-    await expect.poll(() => count('offer'), POLL).toBe(0)
-    await activate()
-    expect([runs, (await job.state())?.state]).toEqual([[], 'cancelled'])
+    await worker.close(PATIENT)
+    expect(runs).toEqual([])
+    expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  })
+
+  describe('with a worker that has stalled', () => {
+    async function withStalledWorker() {
+      const scene = await withOffer('hold')
+      // It hears of nothing, and its scans find nothing.
+      await ask(scene.url, "update dure.watcher set due = '-infinity'")
+      vi.spyOn(scene.dure.store, 'range').mockImplementation(async function* () {})
+      return scene
+    }
+
+    test('clear() cancels the job on offer', async () => {
+      const { queue, job } = await withStalledWorker()
+      expect(await queue.clear()).toBe(1)
+      expect(await job.state()).toMatchObject({ state: 'cancelled', runs: 0 })
+    })
+
+    test('pause() returns the job on offer to the queue', async () => {
+      const { queue, job } = await withStalledWorker()
+      await queue.pause()
+      expect(await job.state()).toMatchObject({ state: 'waiting', runs: 0 })
+    })
+
+    test('another worker runs the job on offer before it is idle', async () => {
+      const { work, runs } = await withStalledWorker()
+      await (await work()).dure.close({ whenIdle: true })
+      expect(runs).toEqual(['a'])
+    })
+  })
+
+  test('a revoked job is not offered to the next worker', async () => {
+    const { work, activate, intercept, queue, offers, makeOverdue } = await newScene()
+    await Promise.all([work(), work(), work(), work()])
+    await activate(4)
+    await intercept('lose')
+    // The chosen worker may be between two permits.
+    while (offers.count === 0) {
+      const job = await queue.add('a')
+      await makeOverdue()
+      await job.result()
+    }
+    expect(offers.count).toBe(1)
+  })
+
+  test('a worker that is too far away to accept in time stops taking offers', async () => {
+    const { url, work, queue, offers } = await newScene()
+    await queue.count()
+    await ask(
+      url,
+      `create function far() returns trigger language plpgsql as $$ begin
+        while current_query() like '%accept_offer%' loop
+          perform pg_sleep(0.1);
+          exit when not exists (select from dure.offer);
+        end loop;
+        return null;
+      end $$;
+      create trigger far before delete on dure.offer execute function far()`,
+    )
+    await work()
+    while (offers.count === 0) await (await queue.add('a', PATIENT)).result()
+    for (let count = 0; count < 5; count++) await (await queue.add('a', PATIENT)).result()
+    expect(offers.count).toBe(1)
   })
 
   test('a paused queue makes no offers', async () => {
@@ -411,6 +478,19 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
       expect(offers.count).toBe(0)
     })
 
+    test('cancelling the job on offer frees its key at once', async () => {
+      const { queue, producer, offers, count, expectRuns } = await withKeys('lose')
+      const { id } = await queue.add('a@k')
+      await vi.waitUntil(() => offers.count === 1, POLL)
+      offers.release()
+      await producer.store.put(rowKey('q', 'halt'), utf8('{}'))
+      await queue.get(id).cancel()
+      expect(await count("entry where position('group' in key) > 0 and due is not null")).toBe(0)
+      await queue.add('b@k')
+      await queue.resume()
+      await expectRuns('b@k')
+    })
+
     test.for(['revoked', 'discarded'])('the job of a %s offer stays ahead of later ones', async (way) => {
       const { url, queue, offers, expectRuns } = await withKeys('lose')
       await queue.add('a@k')
@@ -466,6 +546,34 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     finish()
     await long.result()
     await expectRuns('long', 'a')
+  })
+
+  test('a worker also returns the job that it never saw if the outage outlasts its lease', async () => {
+    await using crashing = new PostgresServer()
+    await crashing.start()
+    await using cleanup = new AsyncDisposableStack()
+    const { work, activate, intercept, queue, offers, expectRuns, producer } = await startScene(crashing.url)
+    cleanup.use(producer)
+    const engine = postgres({ url: crashing.url })
+    const dure = cleanup.use(await open({ engine, livenessTimeoutMs: 3_000 }))
+    await work({ concurrency: 5 }, dure)
+    // The signal of this job shows when the lease has ended.
+    let signal: AbortSignal | undefined
+    await dure.queue<void>('witness').work(async (job) => {
+      signal ??= job.signal
+      if (!signal.aborted) await once(signal, 'abort')
+    })
+    await producer.queue<void>('witness').add()
+    await vi.waitUntil(() => signal, POLL)
+    await activate()
+    await intercept('lose')
+    await queue.add('a')
+    await vi.waitUntil(() => offers.count === 1, POLL)
+    offers.release()
+    await crashing.kill()
+    await vi.waitUntil(() => signal!.aborted, POLL)
+    await crashing.start()
+    await expectRuns('a')
   })
 
   test('a worker of 0.7.0 runs the job of a revoked offer, and its producer causes offers', async () => {
