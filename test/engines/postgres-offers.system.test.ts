@@ -1,76 +1,14 @@
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { DEFAULT_GRACE_MS } from '../../src/blocks/core/handler-run.ts'
-import { rowKey } from '../../src/blocks/queue/job-rows.ts'
 import type { SagaSteps } from '../../src/blocks/saga/steps.ts'
-import { type Dure, type Job, open } from '../../src/entries/index.ts'
+import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { utf8 } from '../../src/foundation/bytes.ts'
 import { ask } from './ask.ts'
-import { HeldOffers } from './held-offers.ts'
+import { blockClaims, PATIENT, POLL, startScene, startWithOffer, WARM_UP } from './offer-scene.ts'
 import { requirePooler, startPooler } from './pooler.ts'
 import { connect, createDatabase, openOn } from './postgres-databases.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 import { TcpDoor } from './tcp-door.ts'
-
-const POLL = { timeout: 60_000, interval: 10 }
-const PATIENT = { timeoutMs: 60_000 }
-const WARM_UP = 'warm-up'
-/** The job `a@k` has the key `k`. */
-const KEYS = { key: (data: string) => data.split('@')[1], perKey: { concurrency: 1 } }
-
-/** A producer, workers in clients of their own, and what they have run. A job whose name starts with `long` waits for `finish`. */
-async function startScene(url: string, clientUrl = url) {
-  const offers = new HeldOffers()
-  const runs: string[] = []
-  const finished = Promise.withResolvers<void>()
-  const producer = await openOn(clientUrl)
-  const queue = producer.queue<string>('q', KEYS)
-  const count = async (rows: string) => (await ask(url, `select from dure.${rows}`)).length
-  const handle = async ({ data, attempt }: Job<string>): Promise<void> => {
-    if (!data.startsWith(WARM_UP)) runs.push(attempt === 1 ? data : `${data}, attempt ${attempt}`)
-    if (data.startsWith('long')) await finished.promise
-  }
-  const permits = () => count('permit where label is not null')
-  return {
-    url,
-    offers,
-    runs,
-    producer,
-    queue,
-    count,
-    permits,
-    handle,
-    finish: () => finished.resolve(),
-    async work(options: Parameters<typeof queue.work>[1] = { concurrency: 5 }, client?: Dure) {
-      const dure = client ?? (await openOn(clientUrl))
-      onTestFinished(() => finished.resolve())
-      return { dure, worker: await dure.queue<string>('q', KEYS).work(handle, options) }
-    },
-    /** Runs jobs until that many workers are ready for offers. A worker learns the limits of keys from its first job with one. */
-    async activate(workers = 1, data = WARM_UP): Promise<void> {
-      const runOne = async () => (await queue.add(data, PATIENT)).result()
-      await expect.poll(() => runOne().then(permits), POLL).toBeGreaterThanOrEqual(workers)
-      offers.count = 0
-    },
-    /** From now on, no offer becomes overdue by itself, and its notification has this fate. */
-    async intercept(fate: 'deliver' | 'hold' | 'lose'): Promise<void> {
-      offers.fate = () => fate
-      await ask(
-        url,
-        `create or replace function later() returns trigger language plpgsql as $$ begin new.due = now() + '1 hour'; return new; end $$;
-        drop trigger if exists later on dure.offer;
-        create trigger later before insert on dure.offer for each row execute function later()`,
-      )
-    },
-    makeOverdue: () =>
-      ask(
-        url,
-        `select pg_advisory_xact_lock(hashtextextended('dure dure', 0)); update dure.offer set due = clock_timestamp()`,
-      ),
-    expectRuns: (...names: string[]) => expect.poll(() => runs, POLL).toEqual(names),
-  }
-}
 
 describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, () => {
   const server = new PostgresServer('max_connections = 300\nfsync = off\n')
@@ -79,16 +17,8 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
 
   const newScene = async (settings = {}) => startScene(await createDatabase(server.url, settings))
 
-  /** One worker, and a job that is on offer to it. */
-  async function withOffer(fate: 'hold' | 'lose', options?: { concurrency: number }) {
-    const scene = await newScene()
-    const working = await scene.work(options)
-    await scene.activate()
-    await scene.intercept(fate)
-    const job = scene.queue.get((await scene.queue.add('a', PATIENT)).id)
-    await vi.waitUntil(() => scene.offers.count === 1, POLL)
-    return { ...scene, ...working, job }
-  }
+  const withOffer = async (fate: 'hold' | 'lose', options?: { concurrency: number }) =>
+    startWithOffer(await createDatabase(server.url), fate, options)
 
   type Scene = Awaited<ReturnType<typeof startScene>>
   const inTransaction = async (
@@ -324,79 +254,6 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     expect(await queue.get((await queue.add('a')).id).state()).toMatchObject({ state: 'waiting' })
   })
 
-  test('a job that is cancelled while it is on offer does not run, and counts no run', async () => {
-    const { job, offers, runs, worker, producer } = await withOffer('hold')
-    // The worker would claim the job once its offer is revoked.
-    await producer.store.put(rowKey('q', 'halt'), utf8('{}'))
-    await job.cancel()
-    offers.release()
-    await worker.close(PATIENT)
-    expect(runs).toEqual([])
-    expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
-  })
-
-  describe('with a worker that has stalled', () => {
-    async function withStalledWorker() {
-      const scene = await withOffer('hold')
-      // It hears of nothing, and its scans find nothing.
-      await ask(scene.url, "update dure.watcher set due = '-infinity'")
-      vi.spyOn(scene.dure.store, 'range').mockImplementation(async function* () {})
-      return scene
-    }
-
-    test('clear() cancels the job on offer', async () => {
-      const { queue, job } = await withStalledWorker()
-      expect(await queue.clear()).toBe(1)
-      expect(await job.state()).toMatchObject({ state: 'cancelled', runs: 0 })
-    })
-
-    test('pause() returns the job on offer to the queue', async () => {
-      const { queue, job } = await withStalledWorker()
-      await queue.pause()
-      expect(await job.state()).toMatchObject({ state: 'waiting', runs: 0 })
-    })
-
-    test('another worker runs the job on offer before it is idle', async () => {
-      const { work, runs } = await withStalledWorker()
-      await (await work()).dure.close({ whenIdle: true })
-      expect(runs).toEqual(['a'])
-    })
-  })
-
-  test('a revoked job is not offered to the next worker', async () => {
-    const { work, activate, intercept, queue, offers, makeOverdue } = await newScene()
-    await Promise.all([work(), work(), work(), work()])
-    await activate(4)
-    await intercept('lose')
-    // The chosen worker may be between two permits.
-    while (offers.count === 0) {
-      const job = await queue.add('a')
-      await makeOverdue()
-      await job.result()
-    }
-    expect(offers.count).toBe(1)
-  })
-
-  test('a worker that is too far away to accept in time stops taking offers', async () => {
-    const { url, work, queue, offers } = await newScene()
-    await queue.count()
-    await ask(
-      url,
-      `create function far() returns trigger language plpgsql as $$ begin
-        while current_query() like '%accept_offer%' loop
-          perform pg_sleep(0.1);
-          exit when not exists (select from dure.offer);
-        end loop;
-        return null;
-      end $$;
-      create trigger far before delete on dure.offer execute function far()`,
-    )
-    await work()
-    while (offers.count === 0) await (await queue.add('a', PATIENT)).result()
-    for (let count = 0; count < 5; count++) await (await queue.add('a', PATIENT)).result()
-    expect(offers.count).toBe(1)
-  })
-
   test('a paused queue makes no offers', async () => {
     const { work, activate, queue, offers, expectRuns } = await newScene()
     await work()
@@ -444,23 +301,6 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
       expect(offers.count).toBe(2)
     })
 
-    test('cancelling a job on offer does not hold its key for the grace period', async () => {
-      const { url, queue, offers, count, expectRuns } = await withKeys('hold')
-      const { id } = await queue.add('a@k')
-      await vi.waitUntil(() => offers.count === 1, POLL)
-      // The worker's acceptance waits for this lock, so the cancellation comes first.
-      const blocker = await connect(url)
-      await blocker.query('begin; select from dure.offer for update')
-      offers.release()
-      await queue.get(id).cancel()
-      const marks = () => count("entry where position('aborted' in key) > 0")
-      expect(await marks()).toBeGreaterThan(0)
-      await blocker.query('commit')
-      await expect.poll(marks, { ...POLL, timeout: DEFAULT_GRACE_MS / 2 }).toBe(0)
-      await queue.add('b@k')
-      await expectRuns('b@k')
-    })
-
     test("a busy key's job is not offered", async () => {
       const { queue, offers, expectRuns, finish } = await withKeys('deliver')
       await queue.add('long@k')
@@ -483,7 +323,7 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
       const { id } = await queue.add('a@k')
       await vi.waitUntil(() => offers.count === 1, POLL)
       offers.release()
-      await producer.store.put(rowKey('q', 'halt'), utf8('{}'))
+      await blockClaims(producer)
       await queue.get(id).cancel()
       expect(await count("entry where position('group' in key) > 0 and due is not null")).toBe(0)
       await queue.add('b@k')

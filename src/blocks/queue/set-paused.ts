@@ -1,7 +1,8 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { offerRevocationsOf } from '../../ports/key-value/job-offers.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { combineInCallOrder } from '../core/call-order.ts'
-import { type QueueRef, rowKey } from './job-rows.ts'
+import { type QueueRef, queuePrefix, rowKey } from './job-rows.ts'
 
 /** Pauses or resumes a queue. Of the concurrent calls of one process, the last one wins. */
 export function setPaused(
@@ -17,7 +18,11 @@ export function setPaused(
   const call = { subject: `the pause of the queue ${queue}`, kind, request: isPaused, options: { ...given } }
   return combineInCallOrder<boolean, void>(context, call, async ([...calls], left) => {
     const options = { ...rest, ...left }
-    await (calls.at(-1)!.request ? store.put(key, utf8('{}'), options) : store.delete(key, options))
+    const isPausing = calls.at(-1)!.request
+    await (isPausing ? store.put(key, utf8('{}'), options) : store.delete(key, options))
+    // With `tx`, this would wait for the caller's own transaction.
+    if (isPausing && kind !== undefined)
+      await offerRevocationsOf(store).revokeOffer?.(queuePrefix(queue), left)
     for (const each of calls) each.resolve()
   })
 }

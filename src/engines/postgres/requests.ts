@@ -34,6 +34,10 @@ export function encodeRequest({
   return `${request.slice(0, -1)},${JSON.stringify({ ...nameOf(idempotencyKey), print }).slice(1)}`
 }
 
+/** Encodes an empty commit that revokes the offer of a queue. */
+export const encodeRevocation = (queuePrefix: Uint8Array): string =>
+  JSON.stringify({ compare: [], operations: [], revoke: base64(queuePrefix) })
+
 /** Encodes a commit that also requires a row to have a certain value. */
 export const encodeIfWritten = (
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },

@@ -1,4 +1,12 @@
-import type { Comparison, StoredRow } from './key-value-store.ts'
+import type { CallOptions, Comparison, KeyValueStore, StoredRow } from './key-value-store.ts'
+
+/** An optional capability of stores that make offers. */
+export interface OfferRevocations {
+  /** Moves a job of this queue that no worker has accepted yet back to the waiting ones, because it looks like a running job. */
+  revokeOffer?(queuePrefix: Uint8Array, options?: CallOptions): Promise<void>
+}
+
+export const offerRevocationsOf = (store: KeyValueStore): OfferRevocations => store as OfferRevocations
 
 /**
  * A subscriber to hints that would rather get new jobs already claimed. A store that supports this claims a queue's only new
@@ -23,8 +31,8 @@ export interface Permit {
   readonly signal: AbortSignal
   /** Called only while `isReady` is true. It returns false to decline, and must otherwise call `accept`. */
   onOffer(offer: Offer): boolean
-  /** Called if the store has lost its record of offers. Claims with the label and a later version were never accepted. */
-  onLost(acceptedVersion: number): void
+  /** Called if the store has lost its record of offers, or may have done so in an outage that has ended the lease. */
+  onLost(): void
 }
 
 export interface Offer {

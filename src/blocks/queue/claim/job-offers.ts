@@ -1,11 +1,11 @@
 import type { Offer, OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
-import { holdsBackOthers, unmarkAborted } from '../aborted-handlers.ts'
 import { unclaim } from '../job-moves.ts'
-import { decodeJobOrError, labelOf, type StoredJob } from '../job-rows.ts'
+import { decodeJobOrError, labelOf } from '../job-rows.ts'
 import type { ClaimAttempt, ClaimedJob, ClaimWriter } from './claim-writer.ts'
 import type { ClaimerOptions, OfferedJobs } from './claimer-options.ts'
-import { requeue, requeueUnchanged } from './job-recovery.ts'
+import { type Requeue, requeue, requeueUnchanged } from './job-recovery.ts'
 import type { KeyScheduler } from './key-scheduler.ts'
 import type { WorkFinder } from './work-finder.ts'
 
@@ -15,6 +15,14 @@ interface Dependencies extends ClaimerOptions {
   readonly finder: WorkFinder
   readonly keys: KeyScheduler
   readonly claimer: { readonly hasKeysToQueue: boolean; isCaughtUp: boolean }
+}
+
+/** What a worker knows of one permit. */
+interface Grant {
+  readonly attempt: ClaimAttempt
+  accepting: Promise<unknown> | undefined
+  /** Claims with the permit's label and a later version have not started. */
+  acceptedVersion: number
 }
 
 /** Takes the jobs that the store has claimed for this worker in the transactions that added them. */
@@ -44,18 +52,20 @@ export class JobOffers implements OfferTaker {
   grant(): Permit {
     const session = this.#dependencies.session.current!
     const attempt = this.#dependencies.writer.begin(session)
+    const grant: Grant = { attempt, accepting: undefined, acceptedVersion: 0 }
     return {
       label: labelOf(attempt.holder),
       fencingRow: session.fencingRow,
       limitsVersion: this.#dependencies.keys.simpleLimitsVersion,
       signal: session.lease.signal,
-      onOffer: (offer) => this.#take(attempt, offer),
-      onLost: (acceptedVersion) => void this.#requeueUnseen(attempt, acceptedVersion),
+      onOffer: (offer) => this.#take(grant, offer),
+      onLost: () => void this.#requeueUnseen(grant),
     }
   }
 
-  #take(attempt: ClaimAttempt, { row, accept }: Offer): boolean {
+  #take(grant: Grant, { row, accept }: Offer): boolean {
     const { writer, finder, offers, slots, claimer } = this.#dependencies
+    const { attempt } = grant
     const { signal } = attempt.session.lease
     const job = decodeJobOrError(row)
     if (job instanceof Error || signal.aborted) {
@@ -72,32 +82,39 @@ export class JobOffers implements OfferTaker {
         .retryUntilAborted(signal, () => accept(finder.hints.leftToOthers))
         .then((isAccepted) => {
           if (this.#accepting === accepting) this.#accepting = undefined
-          return isAccepted ? writer.adopt(attempt, job) : this.#unmark(job, signal)
+          if (!isAccepted) return undefined
+          grant.acceptedVersion = row.version
+          return writer.adopt(attempt, job)
         })
       this.#accepting = accepting
+      grant.accepting = accepting
       return accepting
     })
     return true
   }
 
-  /** If the offer has ended by a cancellation, the job's key or saga waits for a handler that will never start. */
-  async #unmark(job: StoredJob, signal: AbortSignal): Promise<undefined> {
-    if (!holdsBackOthers(job)) return
-    const { context, queue } = this.#dependencies
-    await this.#task.retryUntilAborted(signal, () =>
-      unmarkAborted(context, queue, { id: job.id, token: job.version }),
+  /** Returns the job of an offer that the store has forgotten. Recovery would charge it an attempt. */
+  async #requeueUnseen(grant: Grant): Promise<void> {
+    const { context, writer, offers } = this.#dependencies
+    const { attempt } = grant
+    const { signal } = attempt.session.lease
+    await grant.accepting
+    const requeues = this.#requeuesOf(grant, await writer.findWritten(attempt))
+    await this.#task.retryUntilAborted(signal, () => requeue(context, requeues))
+    if (!signal.aborted) return
+    // After an outage, recovery leaves the claims of an ended session to its process for a while.
+    await this.#task.retryUntilAborted(offers.closing, async () =>
+      requeue(context, this.#requeuesOf(grant, await writer.findLabelled(attempt))),
     )
   }
 
-  /** Returns the job of an offer that never arrived. If the session ends first, recovery does. */
-  async #requeueUnseen(attempt: ClaimAttempt, acceptedVersion: number): Promise<void> {
-    const { context, queue, writer } = this.#dependencies
-    const unseen = (await writer.findWritten(attempt)).filter(({ version }) => version > acceptedVersion)
-    const requeues = unseen.map((row) => {
+  #requeuesOf({ attempt, acceptedVersion }: Grant, claims: readonly StoredRow[]): Requeue[] {
+    const { queue, writer } = this.#dependencies
+    const unseen = claims.filter(({ version }) => version > acceptedVersion)
+    return unseen.map((row) => {
       const job = decodeJobOrError(row)
       if (job instanceof Error || job.group === undefined) return requeueUnchanged(queue, row)
       return { row, operations: unclaim(queue, writer.adopt(attempt, job)) }
     })
-    await this.#task.retryUntilAborted(attempt.session.lease.signal, () => requeue(context, requeues))
   }
 }

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import { offerRevocationsOf } from '../../../ports/key-value/job-offers.ts'
 import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -9,7 +10,15 @@ import { readPages } from '../../core/rows/read-pages.ts'
 import { debounceKey } from '../debounce.ts'
 import { findJob } from '../find-job.ts'
 import { countJobs } from '../job-counts.ts'
-import { decodeJobOrError, kindOf, partRange, positionOf, type QueueRef, withoutLabel } from '../job-rows.ts'
+import {
+  decodeJobOrError,
+  kindOf,
+  partRange,
+  positionOf,
+  type QueueRef,
+  queuePrefix,
+  withoutLabel,
+} from '../job-rows.ts'
 import { Section } from '../keys/group-rows.ts'
 import { wholeQueue } from '../option-advice.ts'
 import { clearInBulk } from './clear-in-bulk.ts'
@@ -30,6 +39,7 @@ export async function clearQueue(target: QueueRef, options?: CallOptions): Promi
     misplaced: wholeQueue('queue.clear', advice),
     context: target.context,
   })
+  await offerRevocationsOf(target.context.store).revokeOffer?.(queuePrefix(target.queue), options)
   let count = await clearInBulk(target, REASON, options)
   for (const kind of ['job', 'group', 'run'] as const) {
     for await (const page of readPages(target.context.store, partRange(target.queue, kind), {

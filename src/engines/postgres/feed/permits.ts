@@ -6,12 +6,15 @@ import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { bytesOfHex, hexOf } from '../entry-row.ts'
 import { base64 } from '../requests.ts'
+import { OFFER_MS } from '../schema/offers.ts'
 import type { Rider, Writes } from '../write/writes.ts'
 
 const CALL_MS = 5_000
 const RETRY_MS = 1_000
 /** A worker sends a batch only for a permit at most this often, because its next jobs may not be ones that can be offered. */
 const OWN_BATCH_INTERVAL_MS = 1_000
+/** How long a client takes no offers after it was too far from the server to accept one in time. */
+const TOO_FAR_MS = 60_000
 /** The functions of revision 10, which a restored dump can bring back, take a permit's request for an empty commit. */
 const EMPTY_COMMIT = { compare: [], operations: [] }
 
@@ -21,7 +24,6 @@ interface Granted {
   readonly permit: Permit
   /** While it is `accepting`, a withdrawal would revoke the offer. Once it is `withdrawing`, offers are ignored. */
   state: 'open' | 'accepting' | 'withdrawing'
-  acceptedVersion: number
   /** An offer that has overtaken the response to the previous acceptance. */
   next: StoredRow | undefined
 }
@@ -45,6 +47,8 @@ export class Permits {
   readonly #channel: string
   readonly #subscribers = new Map<number, Subscriber>()
   #lastNumber = 0
+  #fastestAcceptMs = Number.POSITIVE_INFINITY
+  #grantsFromMs = 0
   #retryTimer: NodeJS.Timeout | undefined
   #isClosed = false
 
@@ -86,7 +90,7 @@ export class Permits {
     const nowMs = performance.now()
     if (subscriber === undefined || subscriber.granted !== undefined || nowMs < subscriber.ownBatchAtMs)
       return
-    if (!subscriber.taker.isReady) return
+    if (!this.#mayGrant(subscriber)) return
     subscriber.ownBatchAtMs = nowMs + OWN_BATCH_INTERVAL_MS
     void this.sendBatch()
   }
@@ -135,6 +139,7 @@ export class Permits {
       isLast,
       `{${keys.map((each) => `"\\\\x${hexOf(each)}"`)}}`,
     ]
+    const startMs = performance.now()
     const [result] = await connections.queryVerified(new Call(CALL_MS), {
       text: (hasSeenCommits) =>
         `call ${connections.schema}.run_accept_offer($1, $2, $3 = ${hasSeenCommits}, $4::text::bytea[], null)`,
@@ -143,10 +148,9 @@ export class Permits {
       hasEffect: true,
     })
     const isAccepted = result!.is_accepted === true
-    if (isAccepted) {
-      connections.seenCommits.saw(version)
-      granted.acceptedVersion = version
-    }
+    this.#fastestAcceptMs = Math.min(this.#fastestAcceptMs, performance.now() - startMs)
+    if (isAccepted) connections.seenCommits.saw(version)
+    else if (this.#fastestAcceptMs >= OFFER_MS) this.#grantsFromMs = performance.now() + TOO_FAR_MS
     const { next } = granted
     granted.next = undefined
     granted.state = 'open'
@@ -188,22 +192,29 @@ export class Permits {
   #riders(): Rider[] {
     const riders: Rider[] = []
     for (const subscriber of this.#subscribers.values()) {
-      // The server makes no offers to a session that has ended, and revokes those that it has made.
-      if (subscriber.granted?.permit.signal.aborted) this.#forget(subscriber, subscriber.granted)
-      const { granted, taker, hasEnded } = subscriber
+      // The server makes no offers to a session that has ended, and revokes those that it has made, unless a restart has lost them.
+      if (subscriber.granted?.permit.signal.aborted) {
+        subscriber.granted.permit.onLost()
+        this.#forget(subscriber, subscriber.granted)
+      }
+      const { granted, taker } = subscriber
       if (granted === undefined) {
-        if (!hasEnded && taker.isReady) riders.push(this.#grant(subscriber))
+        if (this.#mayGrant(subscriber)) riders.push(this.#grant(subscriber))
       } else if (granted.state === 'withdrawing' || (granted.state === 'open' && !taker.isReady))
         riders.push(this.#withdrawal(subscriber, granted))
     }
     return riders
   }
 
+  #mayGrant({ hasEnded, taker }: Subscriber): boolean {
+    return !hasEnded && taker.isReady && performance.now() >= this.#grantsFromMs
+  }
+
   #grant(subscriber: Subscriber): Rider {
     const permit = subscriber.taker.grant()
     const [replaces, number] = [subscriber.lastNumber, ++this.#lastNumber]
     subscriber.lastNumber = number
-    subscriber.granted = { number, permit, state: 'open', acceptedVersion: 0, next: undefined }
+    subscriber.granted = { number, permit, state: 'open', next: undefined }
     const { limitsVersion } = permit
     const fence = [base64(permit.fencingRow.key), permit.fencingRow.version]
     return {
@@ -223,7 +234,7 @@ export class Permits {
       json: this.#request(subscriber, { permit: granted.number }),
       onResponse: ({ isLost }) => {
         this.#forget(subscriber, granted)
-        if (isLost) granted.permit.onLost(granted.acceptedVersion)
+        if (isLost) granted.permit.onLost()
       },
     }
   }

@@ -97,9 +97,9 @@ $function$;
 
 const offerJobSql = (schema: string): string => fragment`
 -- new_key is the row of a job, or the notice of a job key. This picks a subscriber of the queue at random. If that has a permit, it claims
--- the job for it as the commit at_commit, and returns true. Other offers are due after offers_from, or there are none if that is null.
--- The caller holds the lock, and provides the planner settings.
-create or replace function ${schema}.offer_job(queue bytea, new_key bytea, at_commit bigint, offers_from timestamptz)
+-- the job for it as the commit at_commit, and returns true.
+-- The caller holds the lock, provides the planner settings, and knows that the queue has no other offer.
+create or replace function ${schema}.offer_job(queue bytea, new_key bytea, at_commit bigint)
 returns boolean language plpgsql as $function$
 declare
   now_at constant timestamptz := clock_timestamp();
@@ -124,9 +124,6 @@ begin
     lateral (select value from ${schema}.entry where key = new_key and length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as added
     where not exists (select from ${schema}.entry where key = queue || ${bytesSql('halt\0')});
   if not found then return false; end if;
-  if offers_from is not null then
-    if exists (select from ${schema}.offer where due >= offers_from and offer.queue = offer_job.queue) then return false; end if;
-  end if;
 
   if substring(new_key from length(queue) + 1 for 3) = 'job' then
     run_key := overlay(new_key placing 'run' from length(queue) + 1);
@@ -224,7 +221,7 @@ begin
 end
 $procedure$;`
 
-// The parts of `apply_requests`. They share its variable `has_offers`, which is false if the table `offer` is empty.
+// The parts of `apply_requests`. They share its variable `offered_queues`: the queues that had an offer when the batch began.
 
 const revokeSql = (schema: string, condition: string): string => fragment`
 at_commit := ${schema}.revoke_offers(array(select version from ${schema}.offer where due >= marks.entry_due
@@ -232,16 +229,25 @@ at_commit := ${schema}.revoke_offers(array(select version from ${schema}.offer w
 
 /** Precedes expiry, which moves the watermark, and after which recovery would charge the offered jobs an attempt. */
 export const revokeOverdueSql = (schema: string): string => fragment`
-has_offers := exists (select from ${schema}.offer where due >= marks.entry_due);
-if has_offers then
+offered_queues := array(select queue from ${schema}.offer where due >= marks.entry_due);
+if offered_queues <> '{}' then
   ${revokeSql(schema, `due <= now_at or not exists (select from ${schema}.lease where id = offer.lease and lease.due > now_at)`)}
 end if;`
 
-/** No claim overtakes an offered job that its worker may still decline, and no lease is released before its offers. */
+/**
+ * No claim overtakes an offered job that its worker may still decline, and no lease is released before its offers. A commit
+ * that compares the offered claim, such as a cancellation, fails, so that its client does not take the job for a running one.
+ */
 export const revokeBeforeRequestSql = (schema: string): string => fragment`
-if has_offers and jsonb_exists_any(request, '{claim, end}') then
-  ${revokeSql(schema, `lease = (request->>'end')::bigint or position(queue in decode(request#>>'{claim, 0, sources, 0, from}', 'base64')) = 1`)}
+if offered_queues <> '{}' then
+  if request->'compare' <> '[]' or jsonb_exists_any(request, '{claim, end, expected, revoke}') then
+    ${revokeSql(schema, IS_AFFECTED_BY_REQUEST)}
+  end if;
 end if;`
+
+const IS_AFFECTED_BY_REQUEST = `lease = (request->>'end')::bigint
+    or position(queue in decode(coalesce(request->>'revoke', request#>>'{claim, 0, sources, 0, from}'), 'base64')) = 1
+    or request->'compare' @> to_jsonb(array[array[version]]) or version = any((request->>'expected')::bigint[])`
 
 /** Applies a request that grants a permit, or withdraws it. Both may be repeated. */
 export const permitRequestSql = (schema: string): string => fragment`
@@ -258,7 +264,7 @@ begin
       decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint, (request->'limitsVersion')::bigint) on conflict do nothing;
     result := '{}';
   else
-    if has_offers then
+    if offered_queues <> '{}' then
       ${revokeSql(schema, 'channel = owner and permit = wanted')}
     end if;
     update ${schema}.permit set label = null where channel = owner and subscription = owner_subscription and number = wanted;
@@ -269,14 +275,16 @@ end;`
 
 /**
  * Offers the row `key` of the queue `queue`, which is the only one that the batch has put there, and sets `isOffered`.
- * A stale snapshot may show a permit that has been closed.
+ * A stale snapshot may show a permit that has been closed. A job whose offer the batch has revoked is not offered again.
  */
 export const offerNewRowSql = (
   schema: string,
   { queue, key, isOffered }: Readonly<Record<'queue' | 'key' | 'isOffered', string>>,
 ): string => fragment`
-if substring(${key} from length(${queue}) + 1 for 4) in (${bytesSql('job\0')}, ${bytesSql('new\0')}) and not ${isStaleSnapshotPossibleSql} then
-  ${isOffered} := ${schema}.offer_job(${queue}, ${key}, at_commit + 1, case when has_offers then marks.entry_due end);
+if substring(${key} from length(${queue}) + 1 for 4) in (${bytesSql('job\0')}, ${bytesSql('new\0')})
+  and ${queue} <> all(offered_queues) and not ${isStaleSnapshotPossibleSql}
+then
+  ${isOffered} := ${schema}.offer_job(${queue}, ${key}, at_commit + 1);
 end if;
 if ${isOffered} then
   at_commit := at_commit + 1;

@@ -14,7 +14,7 @@ declare
   first_marks dure.swept;
   -- Whether the clean-up is known not to be due.
   is_clean boolean;
-  has_offers boolean;
+  offered_queues bytea[];
   -- An assignment evaluates a function directly, whereas PERFORM starts the executor.
   ignored boolean;
   answers jsonb[] := '{}';
@@ -34,8 +34,8 @@ begin
   now_at := clock_timestamp();
   is_clean := marks.cleaned_at > now_at - interval '1 minute' and marks.cleaned_at <= now_at;
 
-  has_offers := exists (select from dure.offer where due >= marks.entry_due);
-  if has_offers then
+  offered_queues := array(select queue from dure.offer where due >= marks.entry_due);
+  if offered_queues <> '{}' then
     at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
       and (due <= now_at or not exists (select from dure.lease where id = offer.lease and lease.due > now_at))), at_commit);
   end if;
@@ -86,9 +86,13 @@ begin
         existed boolean[];
         place int;
       begin
-        if has_offers and jsonb_exists_any(request, '{claim, end}') then
-          at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
-            and (lease = (request->>'end')::bigint or position(queue in decode(request#>>'{claim, 0, sources, 0, from}', 'base64')) = 1)), at_commit);
+        if offered_queues <> '{}' then
+          if request->'compare' <> '[]' or jsonb_exists_any(request, '{claim, end, expected, revoke}') then
+            at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
+              and (lease = (request->>'end')::bigint
+                  or position(queue in decode(coalesce(request->>'revoke', request#>>'{claim, 0, sources, 0, from}'), 'base64')) = 1
+                  or request->'compare' @> to_jsonb(array[array[version]]) or version = any((request->>'expected')::bigint[]))), at_commit);
+          end if;
         end if;
         if jsonb_exists_any(request, '{end, name, permit, cancel, uniqueKey}') then
           case
@@ -127,7 +131,7 @@ begin
                     decode(request->'fence'->>0, 'base64'), (request->'fence'->1)::bigint, (request->'limitsVersion')::bigint) on conflict do nothing;
                   result := '{}';
                 else
-                  if has_offers then
+                  if offered_queues <> '{}' then
                     at_commit := dure.revoke_offers(array(select version from dure.offer where due >= marks.entry_due
                       and (channel = owner and permit = wanted)), at_commit);
                   end if;
@@ -625,8 +629,10 @@ begin
           new_keys := put_keys[width_bucket(one.from_key, after_put) + 1 : width_bucket(one.to_key, after_put)];
           is_offered := false;
           if cardinality(new_keys) = 1 then
-            if substring(new_keys[1] from length(one.prefix) + 1 for 4) in (decode('6a6f6200', 'hex'), decode('6e657700', 'hex')) and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable')) then
-              is_offered := dure.offer_job(one.prefix, new_keys[1], at_commit + 1, case when has_offers then marks.entry_due end);
+            if substring(new_keys[1] from length(one.prefix) + 1 for 4) in (decode('6a6f6200', 'hex'), decode('6e657700', 'hex'))
+              and one.prefix <> all(offered_queues) and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable'))
+            then
+              is_offered := dure.offer_job(one.prefix, new_keys[1], at_commit + 1);
             end if;
             if is_offered then
               at_commit := at_commit + 1;
