@@ -13,7 +13,7 @@ describe.runIf(requirePostgres())('the model-based test on PostgreSQL', { timeou
   afterAll(() => server[Symbol.asyncDispose]())
 
   test.concurrent.for(seeds)('the guarantees hold with seed %i', async (seed) => {
-    const open = () => postgres({ url: server.url, schema: `seed_${seed}` }).open()
+    const open = async () => ({ store: await postgres({ url: server.url, schema: `seed_${seed}` }).open() })
     const failure = await runSeed(seed, { createEnvironment: () => realEnvironment(open), shrinkRuns: 0 })
     if (failure !== undefined) expect.fail(failure.report)
   })

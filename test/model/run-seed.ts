@@ -8,6 +8,7 @@ import { guard } from './guard/application.ts'
 import { type Environment, virtualEnvironment } from './harness/environment.ts'
 import type { Feature } from './harness/feature.ts'
 import { recentScenarios } from './harness/recent.ts'
+import type { Scenario } from './harness/scenario.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
@@ -89,6 +90,8 @@ export function seedsLike(seed: number, count: number): number[] {
 
 interface SeedOptions {
   readonly createEnvironment?: () => Environment
+  /** Replaces the features and the scenarios that the number of the seed selects. */
+  readonly drawn?: { readonly features: Record<string, Feature>; readonly scenarios: fc.Arbitrary<Scenario> }
   /** How many smaller scenarios to try after a failure. */
   readonly shrinkRuns?: number
 }
@@ -96,14 +99,14 @@ interface SeedOptions {
 /** Runs the scenario of a seed. If it fails, returns the smallest scenario found that violates the same guarantee. */
 export async function runSeed(
   seed: number,
-  { createEnvironment = virtualEnvironment, shrinkRuns = 400 }: SeedOptions = {},
+  { createEnvironment = virtualEnvironment, drawn, shrinkRuns = 400 }: SeedOptions = {},
 ): Promise<Failure | undefined> {
-  const features = featuresOf(seed)
+  const features = drawn?.features ?? featuresOf(seed)
   if (features === SAGA_REPLAY) return runProgram(seed, shrinkRuns)
   if (features === SAGA_MESSAGES) return runScenario(seed, shrinkRuns)
   let failure: Failure | undefined
   let runs = 0
-  const property = fc.asyncProperty(recentScenarios(features), async (scenario) => {
+  const property = fc.asyncProperty(drawn?.scenarios ?? recentScenarios(features), async (scenario) => {
     if (runs++ > shrinkRuns) return true
     await using environment = createEnvironment()
     const run = new ScenarioRun(environment, features)

@@ -180,6 +180,13 @@ const larger: readonly Suite[] = [
     servers: ['postgres', 'mariadb'],
   },
   {
+    name: 'offers',
+    description: '100 scenarios of the model in which PostgreSQL offers jobs to idle workers',
+    paths: ['test/engines/postgres-model-offers'],
+    env: { DURE_SEED: '1-100' },
+    servers: ['postgres'],
+  },
+  {
     name: 'mutants',
     description: 'Every planted bug, which a simulation or a test must detect',
     paths: ['test/mutants/'],

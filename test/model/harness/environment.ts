@@ -25,6 +25,8 @@ export interface Connection {
   disconnect?(keepAliveAgeMs?: number): () => void
   /** Holds back the timers, requests and keep-alives of the process, as a blocked event loop does. */
   pause?(durationMs: number): void
+  /** Holds back what the store sends to the process, until the result is called. With `isLost`, that breaks the connections. */
+  stall?(): (isLost: boolean) => void
   /** See `TestProcess.compute`. Do not combine it with `disconnect`, because the keep-alive after it would get through. */
   compute?(durationMs: number): void
   /** The leases that the process holds now. */

@@ -1,17 +1,18 @@
 import { setTimeout } from 'node:timers/promises'
-import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
 import type { Timer } from '../../../src/runtime/runtime.ts'
 import type { Connection, Environment } from './environment.ts'
 import { never } from './handler.ts'
 
+type RealStore = Pick<Connection, 'store' | 'stall'>
+
 /** A real store, on real time. A crash closes the connection under a process, which then never hears from it again. */
-export function realEnvironment(open: () => Promise<KeyValueStore>): Environment {
+export function realEnvironment(open: () => Promise<RealStore>): Environment {
   const connections: Connection[] = []
   const closing: Promise<void>[] = []
 
   async function connect(name: string, onRequest: () => void): Promise<Connection> {
-    const store = await open()
+    const { store, ...faults } = await open()
     const timers: Timer[] = []
     let isDead = false
     const guarded = new Proxy(store, {
@@ -26,6 +27,7 @@ export function realEnvironment(open: () => Promise<KeyValueStore>): Environment
       },
     })
     const connection: Connection = {
+      ...faults,
       store: guarded,
       runtime: {
         ...nodeTime,

@@ -98,6 +98,10 @@ export class ScenarioRun {
           disturbance.worker === undefined ? world.workers : [worker],
           disturbance.durationMs,
         )
+      case 'stall':
+        for (const each of disturbance.worker === undefined ? world.workers : [worker])
+          world.stall(each, disturbance.durationMs, disturbance.isLost)
+        return
       case 'deploy':
         await this.#stop(worker, disturbance.close)
         return this.#start(index, disturbance.release)

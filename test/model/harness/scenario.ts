@@ -35,7 +35,19 @@ export interface Outage {
   readonly durationMs: number
 }
 
-export type Disturbance = Drawn<typeof disturbance> | Outage
+/**
+ * One worker, or by default all, receives nothing from the store while the next operations run. A stall is far shorter than a
+ * lease, so it exempts nothing from a guarantee.
+ */
+export interface Stall {
+  readonly kind: 'stall'
+  readonly worker: number | undefined
+  readonly durationMs: number
+  /** Whether it ends with broken connections, which lose the notifications and the responses. */
+  readonly isLost: boolean
+}
+
+export type Disturbance = Drawn<typeof disturbance> | Outage | Stall
 
 export interface Scenario {
   readonly workers: number

@@ -206,6 +206,16 @@ export class World {
     connection.runtime.timer(durationMs + 2, () => (process.isPaused = false))
   }
 
+  stall({ name, state, connection }: Process, durationMs: number, isLost: boolean): void {
+    const end = state === 'gone' ? undefined : connection.stall?.()
+    if (end === undefined) return
+    // The timers of a process end with it, and its store must still be able to close.
+    setTimeout(() => {
+      this.log(`the stall of ${name} ends`)
+      end(isLost)
+    }, durationMs)
+  }
+
   exit(process: Process): void {
     if (process.state === 'gone') return
     process.state = 'gone'

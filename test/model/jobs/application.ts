@@ -35,6 +35,12 @@ export const jobs: Feature<Setup, Operation> = {
   create: (world, drawn) => new JobsApplication(world, drawn),
 }
 
+/** The jobs, with a further check of their history. */
+export const jobsWith = (check: (history: History) => void): Feature<Setup, Operation> => ({
+  ...jobs,
+  create: (world, drawn) => new JobsApplication(world, drawn, check),
+})
+
 const holderOf = ({ options: { uniqueKey } }: Job, pending: readonly Job[]): Job | undefined =>
   uniqueKey === undefined ? undefined : pending.find(({ options }) => options.uniqueKey === uniqueKey)
 
@@ -45,13 +51,15 @@ class JobsApplication implements Application<Operation> {
   readonly #history: History
   readonly #queue: Queue<number, string>
   readonly #workers = new Map<Process, QueueWorker>()
+  readonly #checkFurther: ((history: History) => void) | undefined
   #open: Observation['open'] = new Map()
   #claimed: readonly Job[] = []
   #isPaused = false
   #keyLimit = Infinity
 
-  constructor(world: World, setup: Setup) {
+  constructor(world: World, setup: Setup, checkFurther?: (history: History) => void) {
     this.#world = world
+    this.#checkFurther = checkFurther
     this.#invalid = new InvalidData(setup)
     this.#history = {
       world,
@@ -110,6 +118,8 @@ class JobsApplication implements Application<Operation> {
           job.cancelled = this.#world.log(`${job.name} is cancelled`)
         return
       }
+      case 'clear':
+        return this.#clear()
       case 'retry': {
         const job = this.#target([...deadLetters, ...this.#open.keys()], operation.job)
         if (job === undefined) return
@@ -221,6 +231,7 @@ class JobsApplication implements Application<Operation> {
     this.#history.effects = await readEffects(this.#world.observer)
     if (this.#world.environment.isVirtual) verify(laws, this.#history)
     verify([...keyGuarantees, ...attemptGuarantees, ...guarantees], this.#history)
+    this.#checkFurther?.(this.#history)
     if (this.#world.environment.isVirtual)
       verify([...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
   }
@@ -316,6 +327,18 @@ class JobsApplication implements Application<Operation> {
   async #listPending(): Promise<Job[]> {
     const listed = await collect(this.#queue.list())
     return listed.filter(({ state }) => !hasEnded(state)).map((state) => this.#identify(state))
+  }
+
+  /** `clear` returns only a number, so the list shows which jobs it has cancelled. */
+  async #clear(): Promise<void> {
+    const count = await this.#queue.clear()
+    const listed = await collect(this.#queue.list())
+    const cleared = [...this.#open.keys()].filter(
+      (job) => !job.cancelled && listed.some(({ id, state }) => id === job.id && state === 'cancelled'),
+    )
+    for (const job of cleared) job.cancelled = this.#world.log(`${job.name} is cleared`)
+    if (count !== cleared.length)
+      throw new Error(`clear() returned ${count}, and cancelled ${cleared.length} jobs`)
   }
 
   async #add(add: Add): Promise<void> {

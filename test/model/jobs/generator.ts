@@ -208,4 +208,5 @@ export const deadLettersOperation: typeof operation = operation.map((drawn) =>
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
 
 export type Setup = Drawn<typeof setup> & SetupWithSchema & { readonly work: RetryLimits }
-export type Operation = Drawn<typeof operation> & OperationWithData
+/** Only `offers.ts` draws `clear`. */
+export type Operation = (Drawn<typeof operation> | { readonly kind: 'clear' }) & OperationWithData
