@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Dure, Job } from '../../src/entries/index.ts'
+import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../promises/eventually.ts'
 import { EMPTY } from './queue-suite.ts'
@@ -29,6 +30,32 @@ export function jobControlSuite(clients: () => readonly [Dure, Dure]): void {
       code: 'lease-lost',
     })
     expect(await queue.get(id).state()).toMatchObject({ attempts: 2, failures: [{ attempt: 1 }] })
+  })
+
+  test('one key is paused, and another gets a limit of its own', async () => {
+    const options = { key: (tenant: string) => tenant, perKey: { concurrency: 1 } }
+    const [queue, served] = clients().map((dure) => dure.queue<string>('tenants', options))
+    const running: string[] = []
+    const { promise: finished, resolve: finish } = withResolvers<void>()
+    await using _worker = await served!.work(
+      ({ data }) => {
+        running.push(data)
+        return finished
+      },
+      { concurrency: 10 },
+    )
+    await queue!.key('gold').setLimits({ concurrency: 3 })
+    await queue!.key('broken').pause()
+    await queue!.addMany(['broken', 'gold', 'free'].flatMap((tenant) => Array<string>(4).fill(tenant)))
+    await eventually(() => running.toSorted()).toEqual(['free', 'gold', 'gold', 'gold'])
+    finish()
+    await eventually(() => queue!.count()).toMatchObject({ waiting: 4, running: 0 })
+    expect(await queue!.key('broken').state()).toMatchObject({ isPaused: true, backlog: 4 })
+    await queue!.key('broken').resume()
+    await eventually(() => running.length).toEqual(12)
+    expect(await collect(queue!.keys())).toEqual([
+      { key: 'gold', limits: { concurrency: 3 }, isPaused: false },
+    ])
   })
 
   test('runAt, a snooze and retryInMs each delay a job, and retry makes it due', async () => {

@@ -13,13 +13,13 @@ import {
   partRange,
   peekJob,
   positionOf,
-  type RowKind,
   rankOf,
   rowKey,
   withoutLabel,
 } from './job-rows.ts'
 import { groupKey, hashOf, Section } from './keys/group-rows.ts'
 import type { CountingStore } from './read-queues.ts'
+import type { RowKind } from './row-kind.ts'
 
 type CountingContext = Pick<BlockContext, 'runtime'> & { readonly store: CountingStore }
 

@@ -13,10 +13,13 @@ import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
 import { olderThan } from './dead-letter/resolve-dead-letters.ts'
 import { debounceKey } from './debounce.ts'
 import { decodeLocator, isOfEarlierJob } from './find-job.ts'
+import { changeKey } from './handle/change-key.ts'
+import { keyScopeOf } from './handle/key-handle.ts'
 import { deleteRecords } from './history/delete-records.ts'
 import { decodeRecord, deleteRecord, endedAtOf, idOfRecord, nameOfRecord } from './history/record-rows.ts'
 import { decodeOutcome } from './job-outcome.ts'
 import { decodeJob, partRange, positionOf, type QueueRef, rowKey, withoutLabel } from './job-rows.ts'
+import { NO_CONTROL } from './keys/control-rows.ts'
 import { groupKey, hashOf } from './keys/group-rows.ts'
 import { keyOf } from './keys/key-limits.ts'
 
@@ -73,7 +76,10 @@ export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Prom
   const kept = key === undefined ? new Map<string, OpenState>() : await findOpenJobs(ref, key, call)
   const { jobs, busy } = await deleteEndedJobs(ref, { key, isOld, keepsKeys: key === undefined }, call)
   for (const id of busy) kept.set(id, 'running')
-  if (key !== undefined && olderThanMs === undefined) await forgetKey(ref.context, ref.queue, key, call)
+  if (key !== undefined && olderThanMs === undefined) {
+    await forgetKey(ref.context, ref.queue, key, call)
+    await changeKey(keyScopeOf(ref), key, NO_CONTROL, call)
+  }
   return { jobs, kept: [...kept].map(([id, state]) => ({ id, state })) }
 }
 

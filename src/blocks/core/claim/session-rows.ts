@@ -1,5 +1,5 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
-import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
@@ -23,4 +23,20 @@ export async function sessionLeaseIds(store: KeyValueStore): Promise<readonly st
     if (id !== undefined) ids.push(id)
   }
   return ids
+}
+
+/** Ends the id of a session whose workers obey the limits and the pause of single keys, and the pause of a saga. */
+export const SESSION_SUFFIX = '-2'
+
+const QUOTE = 0x22
+
+/** Counts the processes of earlier releases that hold a session. Only their rows hold a string, the id of a lease. */
+export async function countOlderSessions(store: KeyValueStore, options: ReadOptions): Promise<number> {
+  let count = 0
+  for await (const { key, value } of store.range(prefixRange(sessionKey('')), {
+    ...options,
+    valueBytesMax: 1,
+  }))
+    if (value[0] === QUOTE && !text(key).endsWith(SESSION_SUFFIX)) count++
+  return count
 }

@@ -1,5 +1,5 @@
 import { text } from '../../../foundation/bytes.ts'
-import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 
 /**
@@ -10,16 +10,19 @@ export const COMMIT_BYTES_MAX = 1_500_000
 
 /**
  * Returns how many jobs from the start of the list fit into one commit; the first job is always included. It assumes
- * that no job has more comparisons than operations, and reserves room for `extraComparisons`.
+ * that a job without `comparisons` has no more of them than operations, and reserves room for `extraComparisons`.
  */
 export function countThatFits(
-  jobs: readonly { readonly operations: readonly Operation[] }[],
+  jobs: readonly {
+    readonly operations: readonly Operation[]
+    readonly comparisons?: readonly Comparison[]
+  }[],
   extraComparisons = 0,
 ): number {
   let count = extraComparisons
   let sizeBytes = 0
-  const end = jobs.findIndex(({ operations }, at) => {
-    count += operations.length
+  const end = jobs.findIndex(({ operations, comparisons }, at) => {
+    count += Math.max(operations.length, comparisons?.length ?? 0)
     for (const each of operations) sizeBytes += each.kind === 'put' ? each.value.length : 0
     return at > 0 && (count > limits.commitOperationsMax || sizeBytes > COMMIT_BYTES_MAX)
   })

@@ -2,14 +2,12 @@ import { text } from '../../../foundation/bytes.ts'
 import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { decodeJobOrError, partRange, positionOf } from '../job-rows.ts'
+import { decodeJobOrError, METADATA_BYTES_MAX, partRange, positionOf } from '../job-rows.ts'
 import { groupKey, Section } from '../keys/group-rows.ts'
 
 const ROWS_MAX = 5_000
 /** The scan skips a key after this many jobs, and the store counts them, so that one backlog does not use up the scan. */
 const JOBS_PER_KEY_MAX = 1_000
-/** An upper bound of the size of a job's metadata. */
-const METADATA_BYTES_MAX = 65_536
 
 export interface KeyBacklog {
   readonly key: string

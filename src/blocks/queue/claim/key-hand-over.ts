@@ -23,7 +23,7 @@ import { dismissalOf } from './prepare-job.ts'
 import { readGroup } from './read-group.ts'
 
 /**
- * A hand-over has fewer comparisons than operations, so this leaves room to compare the session, the pause flag and the
+ * A hand-over has no more comparisons than operations, so this leaves room to compare the session, the pause flag and the
  * per-key limits.
  */
 const OPERATIONS_MAX = limits.commitOperationsMax - 3
@@ -119,6 +119,8 @@ export class KeyHandOver {
       count: 1,
       freedSlot: ended.slot,
       holdsBack: () => false,
+      // Only the scheduler counts such jobs, so the key must wait for its turn.
+      countSlotless: async () => 1,
       dismissalOf: (job) => dismissalOf(this.#dependencies, job),
     })
     const [next] = group.startable
@@ -176,6 +178,7 @@ export class KeyHandOver {
     const comparisons = [
       ...attempt.preconditions,
       batch[0]!.limitsRow,
+      ...batch.map(({ ended }) => ended.tenure!.controlRow),
       ...rows.map(({ key, version }) => ({ key, version })),
     ]
     const operations = batch.flatMap((each) => each.operations)

@@ -12,8 +12,16 @@ import { perSecondLimit } from '../../limiter/sliding-window.ts'
 import { nextMoment } from '../job-id.ts'
 import { putRunning } from '../job-moves.ts'
 import { decodeJob, type Holder, positionOf, queuePrefix, rowKey, type StoredJob } from '../job-rows.ts'
-import { putNotice, putTurn, runKeyOfGroupJob } from '../keys/group-rows.ts'
-import { describeLimits, readLimits, type StoredLimits, storeLimits } from '../keys/key-limits.ts'
+import { controlKey, limitsOf } from '../keys/control-rows.ts'
+import { hashOf, putNotice, putTurn, runKeyOfGroupJob } from '../keys/group-rows.ts'
+import {
+  describeLimits,
+  type PerKey,
+  readLimits,
+  type StoredLimits,
+  storeLimits,
+} from '../keys/key-limits.ts'
+import { SlotlessJobs } from '../keys/slotless-jobs.ts'
 import { gateWaitMs } from '../rate-gate.ts'
 import {
   type ClaimAttempt,
@@ -24,6 +32,7 @@ import {
 } from './claim-writer.ts'
 import type { ClaimerOptions } from './claimer-options.ts'
 import type { CommitOrder } from './commit-order.ts'
+import { ControlCache } from './control-cache.ts'
 import { requeue } from './job-recovery.ts'
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
 import { dismissalOf } from './prepare-job.ts'
@@ -73,6 +82,8 @@ export class KeyScheduler {
    * key to their row keys.
    */
   readonly #taken = new Map<string, Set<Uint8Array>>()
+  readonly #controls: ControlCache
+  readonly #slotless: SlotlessJobs
   #lease: Lease | undefined
   #frontier: PlanInput['frontier']
   #limits: StoredLimits | undefined
@@ -80,6 +91,8 @@ export class KeyScheduler {
   constructor(dependencies: Dependencies) {
     this.#context = dependencies.context
     this.#dependencies = dependencies
+    this.#controls = new ControlCache(dependencies.context.store, dependencies.queue)
+    this.#slotless = new SlotlessJobs(dependencies.context.store, dependencies.queue)
   }
 
   /**
@@ -94,7 +107,7 @@ export class KeyScheduler {
   /** The version of the per-key limits, if they are known and so simple that a store can apply them. */
   get simpleLimitsVersion(): Version | undefined {
     const limits = this.#limits
-    return limits?.concurrency === 1 && limits.perSecond === undefined ? limits.row.version : undefined
+    return limits !== undefined && isSimple(limits) ? limits.row.version : undefined
   }
 
   /**
@@ -118,13 +131,14 @@ export class KeyScheduler {
   /** Passes on the jobs that the store has started in `claimAndStart`, and the turns that it has written. */
   adopt(attempt: ClaimAttempt, served: ServedKeys, version: Version, start: (job: ClaimedJob) => void): void {
     const { queue, writer, onWritten } = this.#dependencies
-    // Only `serve` changes the limits, and it never runs beside a claim.
-    const tenure = this.#tenure(this.#limits!)
+    // Only `serve` changes the limits, and it never runs beside a claim. The store leaves keys with a control row to it.
+    const tenureOf = ({ group }: StoredJob): Tenure =>
+      this.#tenure(this.#limits!, { key: controlKey(queue, hashOf(group!)), version: absent })
     const runPrefix = rowKey(queue, 'run')
     for (const { key, value, isOnly, hasNext } of served.started) {
       const job = writer.adopt(attempt, decodeJob({ key: runKeyOfGroupJob(runPrefix, key), value, version }))
       if (isOnly) start(Object.assign(job, { keyStateVersion: version }))
-      else start(hasNext ? Object.assign(job, { tenure }) : job)
+      else start(hasNext ? Object.assign(job, { tenure: tenureOf(job) }) : job)
     }
     for (const key of served.turns) onWritten(key)
   }
@@ -144,31 +158,11 @@ export class KeyScheduler {
    * round-robin order. If a commit is refused or fails, its keys stay claimed by this worker for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, order, batches, onMalformed, onWritten } = this.#dependencies
+    const { queue, writer, batches, onMalformed, onWritten } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
-    const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
-    const count = batches?.size ?? Math.min(Math.max(1, Math.ceil(free / taken.length)), JOBS_PER_TURN_MAX)
-    const { concurrency } = limits
-    const holdsBack = this.#holdsBackAllButProbe()
+    if (this.#controls.isStale) await this.#controls.refresh()
     const readAtMs = this.#context.runtime.clock.wallMs()
-    const visits = await Promise.all(
-      taken.map(async ([hash, keys]): Promise<Visit> => {
-        const [group, gate] = await Promise.all([
-          readGroup(this.#context, {
-            queue,
-            hash,
-            concurrency,
-            count,
-            holdsBack,
-            dismissalOf: (job) => dismissalOf(this.#dependencies, job),
-            order,
-          }),
-          limits.perSecond === undefined ? undefined : this.#readGate(hash, limits.perSecond),
-        ])
-        const turns = [...keys].flatMap((key) => positionOf(key) ?? [])
-        return { group, gate, turns, hasNotice: turns.length < keys.size }
-      }),
-    )
+    const visits = await this.#readVisits(limits, free)
     const malformed = visits.flatMap(({ group }) => group.malformed)
     if (malformed.length > 0) await onMalformed(malformed)
     const dismissed = visits.flatMap(({ group }) => group.dismissed)
@@ -179,7 +173,6 @@ export class KeyScheduler {
     const plans = planTurns({
       queue,
       visits,
-      limits,
       batches,
       frontier: this.#frontier,
       stamp: stampOf(this.#context.runtime),
@@ -192,7 +185,9 @@ export class KeyScheduler {
     const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
       [...this.#taken.get(hash)!].map((key, at) => {
         const { started, comparisons, operations } =
-          at === 0 ? plan : { started: [], comparisons: [], operations: [] }
+          at === 0
+            ? { ...plan, comparisons: [this.#controls.get(hash).row, ...plan.comparisons] }
+            : { started: [], comparisons: [], operations: [] }
         return {
           hash,
           taken: key,
@@ -213,6 +208,7 @@ export class KeyScheduler {
       )
     const commits: Promise<void>[] = []
     const sized = units.map((unit) => ({
+      comparisons: unit.comparisons,
       operations: operationsOf(queue, unit, { session: '', worker: '' }),
     }))
     for (let at = 0; at < units.length; ) {
@@ -222,6 +218,36 @@ export class KeyScheduler {
     }
     for (const outcome of await Promise.allSettled(commits))
       if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  /** Reads the first claimed keys, each under the limits that this worker believes it to have. */
+  #readVisits(perKey: PerKey, free: number): Promise<Visit[]> {
+    const { queue, order, batches } = this.#dependencies
+    const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
+    const count = batches?.size ?? Math.min(Math.max(1, Math.ceil(free / taken.length)), JOBS_PER_TURN_MAX)
+    const holdsBack = this.#holdsBackAllButProbe()
+    return Promise.all(
+      taken.map(async ([hash, keys]): Promise<Visit> => {
+        const control = this.#controls.get(hash)
+        const limits = limitsOf(control, perKey)
+        const [group, gate] = await Promise.all([
+          readGroup(this.#context, {
+            queue,
+            hash,
+            concurrency: limits.concurrency,
+            isPaused: control.isPaused,
+            count,
+            holdsBack,
+            countSlotless: (hash) => this.#slotless.count(hash),
+            dismissalOf: (job) => dismissalOf(this.#dependencies, job),
+            order,
+          }),
+          limits.perSecond === undefined ? undefined : this.#readGate(hash, limits.perSecond),
+        ])
+        const turns = [...keys].flatMap((key) => positionOf(key) ?? [])
+        return { group, gate, limits, turns, hasNotice: turns.length < keys.size }
+      }),
+    )
   }
 
   /**
@@ -260,15 +286,17 @@ export class KeyScheduler {
   /** Returns a function that gives a started job a tenure if only its key's one slot holds back the next job. */
   #granterOfTenure(visits: readonly Visit[], limits: StoredLimits): (job: ClaimedJob) => ClaimedJob {
     const { perSecond, batches } = this.#dependencies
-    const isRateLimited = perSecond !== undefined || limits.perSecond !== undefined
-    if (limits.concurrency !== 1 || isRateLimited || batches !== undefined) return (job) => job
-    const busyKeys = new Set(visits.map(({ group }) => group.next?.job.group))
-    const tenure = this.#tenure(limits)
-    return (job) => (busyKeys.has(job.group) ? Object.assign(job, { tenure }) : job)
+    if (perSecond !== undefined || batches !== undefined) return (job) => job
+    const tenures = new Map<StoredJob['group'], Tenure>()
+    for (const { group, limits: own } of visits) {
+      if (group.next === undefined || !isSimple(own)) continue
+      tenures.set(group.next.job.group, this.#tenure(limits, this.#controls.get(group.hash).row))
+    }
+    return (job) => (tenures.has(job.group) ? Object.assign(job, { tenure: tenures.get(job.group) }) : job)
   }
 
-  #tenure({ row }: StoredLimits): Tenure {
-    return { limitsRow: row, untilMs: this.#context.runtime.clock.monotonicMs() + TENURE_MS }
+  #tenure({ row }: StoredLimits, controlRow: Comparison): Tenure {
+    return { limitsRow: row, controlRow, untilMs: this.#context.runtime.clock.monotonicMs() + TENURE_MS }
   }
 
   async #commit(
@@ -287,6 +315,7 @@ export class KeyScheduler {
       const result = await store.commit({ comparisons, operations })
       if (!result.committed) {
         if (result.found[preconditions.length] !== limits.row.version) this.#limits = undefined
+        this.#controls.refused(comparisons, result.found)
         return void (await writer.refused(attempt, result.found.slice(0, preconditions.length)))
       }
       for (const job of jobs) start(writer.claimed(attempt, job, result.version))
@@ -338,6 +367,9 @@ export class KeyScheduler {
     return limits
   }
 }
+
+/** Whether only its one slot decides when a key's next job starts. */
+const isSimple = ({ concurrency, perSecond }: PerKey): boolean => concurrency === 1 && perSecond === undefined
 
 /**
  * Returns the operation that restores a turn (a row that schedules a job key) if it belongs to a delayed job and was

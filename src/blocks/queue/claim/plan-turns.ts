@@ -36,6 +36,8 @@ export interface Visit {
   /** The key's claimed entries in the round-robin order. Empty if only its notice of a new job was claimed. */
   readonly turns: readonly Position[]
   readonly hasNotice: boolean
+  /** The key's own limits, or else those of the queue. */
+  readonly limits: PerKey
   /** The key's rate limit, if there is one, with its row and the time until it allows a job. */
   readonly gate: { readonly limit: Limit; readonly row: Comparison; readonly waitMs: number } | undefined
 }
@@ -43,7 +45,6 @@ export interface Visit {
 export interface PlanInput {
   readonly queue: string
   readonly visits: readonly Visit[]
-  readonly limits: PerKey
   /** The number of free concurrency slots of this worker. */
   readonly free: number
   /** For a batch worker, a key starts one batch per turn. */
@@ -130,11 +131,12 @@ function opensAt({ gate, group: { state } }: Visit, nowMs: number): number | und
 
 /** The jobs that a key may start now, given its rate limit. While its batch fills there are none, until `filledAt`. */
 function readyJobs(
-  { limits: { concurrency }, batches }: PlanInput,
+  { batches }: PlanInput,
   visit: Visit,
   nowMs: number,
 ): { readonly jobs: readonly StoredJob[]; readonly filledAt?: number } {
   const { startable, next } = visit.group
+  const { concurrency } = visit.limits
   let size = Number.POSITIVE_INFINITY
   if (visit.gate) size = takeStarts(visit.gate.limit, (opensAt(visit, nowMs) ?? nowMs) - nowMs, size).count
   if (startable.length === 0 || size === 0) return { jobs: [] }
@@ -218,7 +220,8 @@ function planOf(
   contender: Contender | undefined,
   filledAt?: number,
 ): GroupPlan {
-  const { queue, limits } = input
+  const { queue } = input
+  const { limits } = visit
   const { hash, state, stateRow, startable, delayed, sorted } = visit.group
   const now = input.nextMoment()
   const comparisons: Comparison[] = [stateRow]

@@ -14,6 +14,7 @@ import {
 } from '../job-rows.ts'
 import { groupKey, Section, sectionOf } from '../keys/group-rows.ts'
 import { CONCURRENCY_MAX } from '../keys/key-limits.ts'
+import { SLOTLESS_MARK } from '../keys/slotless-jobs.ts'
 import type { CommitOrder, Sorted } from './commit-order.ts'
 import type { Requeue } from './job-recovery.ts'
 import { mayBeDismissed } from './prepare-job.ts'
@@ -58,8 +59,10 @@ export interface Group {
   /** What the state, or a later scan, shows about the order of the jobs. */
   sorted?: Sorted | undefined
   readonly slots: Set<number>
-  /** The number of further slots that aborted handlers occupy. */
+  /** The number of further slots that aborted handlers occupy, or jobs that started before the key had a limit. */
   abortedSlots: number
+  /** The mark that says that jobs of the second kind may be running. */
+  slotlessMark?: StoredRow
   /** Due jobs that the concurrency limit allows to start, in order. */
   readonly startable: StoredJob[]
   /** The first due job after those in `startable`, and whether it has to wait for a concurrency slot of its key. */
@@ -69,7 +72,7 @@ export interface Group {
   /** A due job that a quota or the circuit breaker holds back. */
   heldBack?: StoredJob
   readonly malformed: MalformedRow[]
-  /** The writes for due jobs that have expired, or are postponed. */
+  /** The writes for due jobs that have expired, or are postponed, and for a mark that is no longer needed. */
   readonly dismissed: Requeue[]
 }
 
@@ -82,6 +85,10 @@ interface GroupQuery {
   readonly holdsBack: (job: StoredJob) => boolean
   readonly dismissalOf: (job: StoredJob) => Promise<Requeue | undefined>
   readonly order: CommitOrder
+  /** Counts the key's running jobs that occupy no slot. */
+  readonly countSlotless: (hash: string) => Promise<number>
+  /** If set, no job is read. */
+  readonly isPaused?: boolean
   /** A slot that counts as free, because the caller's commit completes its job. */
   readonly freedSlot?: number | undefined
 }
@@ -109,6 +116,7 @@ export async function readGroup(context: BlockContext, query: GroupQuery): Promi
       Math.floor((OPERATIONS_MAX - group.delayed.length) / (concurrency === undefined ? 2 : 3)),
     )
   const due = await readDueJobs(context, { ...query, count: countMax() }, group)
+  if (due.length > 0) await addSlotlessJobs(query, group)
   let [free, sizeBytes] = [freeSlots(group, query), 0]
   for (const job of due.sort(compareJobs)) {
     const needsSlot = job.slot === undefined ? free-- <= 0 : free < 0 && group.abortedSlots > 0
@@ -122,6 +130,18 @@ export async function readGroup(context: BlockContext, query: GroupQuery): Promi
   if (concurrency === 1 && (group.next !== undefined || group.delayed.length > 0))
     await startOldest(query, group)
   return group
+}
+
+/** Counts the jobs that started before the key had a limit as occupied slots. Once none is left, the mark is deleted. */
+async function addSlotlessJobs(
+  { hash, concurrency, countSlotless }: GroupQuery,
+  group: Group,
+): Promise<void> {
+  const row = group.slotlessMark
+  if (row === undefined || concurrency === undefined) return
+  const count = await countSlotless(hash)
+  group.abortedSlots += count
+  if (count === 0) group.dismissed.push({ row, operations: [{ kind: 'delete', key: row.key }] })
 }
 
 const freeSlots = (
@@ -181,11 +201,15 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
       if (skipped !== undefined && rest.startsWith(skipped)) continue
       skipped = undefined
       if (rest === Section.state) {
-        group.state = decodeState(row)
+        group.state = decodeState(row.value)
         group.stateRow = { key: row.key, version: row.version }
         // A scan precedes the state that records it, unless a copy to another store has lowered the versions.
         const { sorted } = group.state
         if (sorted && sorted.version < row.version) group.sorted = sorted
+        continue
+      }
+      if (rest === SLOTLESS_MARK) {
+        group.slotlessMark = row
         continue
       }
       if (rest[0] === Section.slots) {
@@ -195,6 +219,7 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
         else if (await isMarkValid(context, row)) group.abortedSlots++
         continue
       }
+      if (query.isPaused) return due
       const job = decodeJobOrError(row)
       if (job instanceof Error) {
         group.malformed.push({ row, error: job })
@@ -226,7 +251,7 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
   }
 }
 
-function decodeState({ value }: StoredRow): GroupState {
+export function decodeState(value: Uint8Array): GroupState {
   try {
     return { ...(JSON.parse(text(value)) as GroupState) }
   } catch {

@@ -25,12 +25,12 @@ import {
   partRange,
   peekJob,
   positionOf,
-  type RowKind,
   rankOf,
   rowKey,
 } from '../job-rows.ts'
 import { groupKey, hashOf } from '../keys/group-rows.ts'
 import { keyOf } from '../keys/key-limits.ts'
+import type { RowKind } from '../row-kind.ts'
 import { hasEnded, JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
 import { readRecordedJobs, recordMatches } from './list-history.ts'
 

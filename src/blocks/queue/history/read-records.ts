@@ -11,7 +11,8 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { readPage, readPages } from '../../core/rows/read-pages.ts'
 import { originOf } from '../job-id.ts'
-import { partRange, type QueueRef, type RowKind, rowKey } from '../job-rows.ts'
+import { partRange, type QueueRef, rowKey } from '../job-rows.ts'
+import type { RowKind } from '../row-kind.ts'
 import {
   decodeRecord,
   END_STATES,

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
-import type { Comparison, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { Comparison, ReadOptions, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { isTransient } from '../../core/classify-error.ts'
@@ -52,23 +52,27 @@ export function checkKeyOptions<Data>({ key, perKey }: KeyOptions<Data>): KeyOpt
       `key is ${described(key)}`,
       'pass a function that returns the key, such as (data) => data.tenant',
     )
-  if (perKey === undefined) return { key }
-  checkNames('perKey', perKey, perKeyNames)
+  return perKey === undefined ? { key } : { key, perKey: checkPerKey('perKey', perKey) }
+}
+
+/** Validates limits, and returns a copy. `what` names them in errors. */
+export function checkPerKey(what: string, perKey: PerKey): PerKey {
+  checkNames(what, perKey, perKeyNames)
   const unknown = Object.keys(perKey).find((name) => !Object.hasOwn(perKeyNames, name))
   if (unknown !== undefined)
-    refuseArgument(`perKey has no option ${JSON.stringify(unknown)}`, 'use "concurrency" and "perSecond"')
+    refuseArgument(`${what} has no option ${JSON.stringify(unknown)}`, 'use "concurrency" and "perSecond"')
   const { concurrency, perSecond } = perKey
   if (
     concurrency !== undefined &&
     !(Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX)
   )
     refuseArgument(
-      `perKey.concurrency is ${described(concurrency)}`,
+      `${what}.concurrency is ${described(concurrency)}`,
       `use an integer from 1 to ${CONCURRENCY_MAX}`,
     )
   if (perSecond !== undefined && !(Number.isFinite(perSecond) && perSecond >= 1e-6))
-    refuseArgument(`perKey.perSecond is ${described(perSecond)}`, 'use a number above 0')
-  return { key, perKey: { concurrency, perSecond } }
+    refuseArgument(`${what}.perSecond is ${described(perSecond)}`, 'use a number above 0')
+  return { ...(concurrency !== undefined && { concurrency }), ...(perSecond !== undefined && { perSecond }) }
 }
 
 /** Returns the key of a job: the explicit one, or else the result of the function. Throws `invalid` for a bad key. */
@@ -120,11 +124,13 @@ export async function readLimits(
   queue: string,
   options?: ReadOptions,
 ): Promise<StoredLimits> {
-  const key = rowKey(queue, 'limits')
-  const { value, version } = await store.get(key, options)
+  return decodeLimits(queue, await store.get(rowKey(queue, 'limits'), options))
+}
+
+export function decodeLimits(queue: string, { value, version }: Stored): StoredLimits {
   try {
-    const { perKey } = checkKeyOptions({ perKey: value === undefined ? {} : JSON.parse(text(value)) })
-    return { ...perKey, row: { key, version } }
+    const perKey = checkPerKey('perKey', value === undefined ? {} : JSON.parse(text(value)))
+    return { ...perKey, row: { key: rowKey(queue, 'limits'), version } }
   } catch (cause) {
     const message = `the stored perKey limits of ${queue} are malformed: start a worker with perKey to replace them`
     throw new DureError('corrupt', message, { cause })

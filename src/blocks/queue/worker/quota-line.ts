@@ -61,7 +61,7 @@ export class QuotaLine {
     this.#worker = options.context.runtime.random.id()
   }
 
-  /** Resolves to `start` once the job's cost is taken, and to `requeue` if the signal fires or the queue is paused. */
+  /** Resolves to `start` once the job's cost is taken, and to `requeue` if the signal fires or the queue or key is paused. */
   enter(entry: Entry, signal: AbortSignal): Promise<Verdict> {
     return new Promise((resolve) => {
       if (signal.aborted) return resolve('requeue')
@@ -165,7 +165,7 @@ export class QuotaLine {
     ])
     const nowMs = runtime.clock.wallMs()
     for (const [{ job }, leave] of this.#entries) {
-      if (halt!.exists) leave('requeue')
+      if (halt!.exists || gates.isPaused(job.group)) leave('requeue')
       else if (this.#isWaiting && isExpired(job, nowMs)) leave('expire')
     }
     const turn = new QuotaTurn(quota, this.#worker, usage!.value)

@@ -1,9 +1,11 @@
-import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { Comparison, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { stampOf } from '../../core/elapsed-time.ts'
 import { perSecondLimit } from '../../limiter/sliding-window.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
+import { controlKey, limitsOf, storedControl } from '../keys/control-rows.ts'
 import { hashOf } from '../keys/group-rows.ts'
-import { readLimits } from '../keys/key-limits.ts'
+import { decodeLimits } from '../keys/key-limits.ts'
 import { gateWaitMs, putGate, takeStarts } from '../rate-gate.ts'
 
 type Key = string | undefined
@@ -11,6 +13,7 @@ type Key = string | undefined
 /** `perSecond` and `perKey.perSecond` pace claims. These gates pace the starts too, which a limiter may have delayed. */
 interface StartGates {
   readonly comparisons: readonly Comparison[]
+  isPaused(key: Key): boolean
   queueWaitMs(): number
   keyWaitMs(key: Key): number
   take(key: Key): void
@@ -34,15 +37,18 @@ export async function readStartGates(
     }
   }
   const keys = [...new Set(jobKeys)].filter((key) => key !== undefined)
-  const perKey = keys.length > 0 ? (await readLimits(context, queue)).perSecond : undefined
-  const ofKeys = perKey ? await Promise.all(keys.map((key) => read(hashOf(key), perKey))) : []
+  const rules = keys.length > 0 ? await readKeyRules(store, queue, keys) : []
+  const ofKeys = await Promise.all(
+    rules.map(({ hash, perSecond: rate }) => (rate === undefined ? undefined : read(hash, rate))),
+  )
   const ofQueue = perSecond ? await read('all', perSecond) : undefined
-  const all = ofQueue ? [ofQueue, ...ofKeys] : ofKeys
+  const all = [ofQueue, ...ofKeys].filter((gate) => gate !== undefined)
   const ofKey = (key: Key) => ofKeys[keys.indexOf(key!)]
   const waitMs = (gate: typeof ofQueue): number =>
     gate && gate.taken >= gate.limit.count ? gate.limit.perMs : (gate?.waitMs ?? 0)
   return {
     comparisons: all.map(({ row }) => row),
+    isPaused: (key) => rules[keys.indexOf(key!)]?.isPaused === true,
     queueWaitMs: () => waitMs(ofQueue),
     keyWaitMs: (key) => waitMs(ofKey(key)),
     take(key) {
@@ -60,4 +66,26 @@ export async function readStartGates(
           return gate === ofQueue ? [put] : [put, { ...put, key: rowKey(queue, 'gate', gate.name) }]
         }),
   }
+}
+
+interface KeyRules {
+  readonly hash: string
+  readonly perSecond: number | undefined
+  readonly isPaused: boolean
+}
+
+/** Reads `perKey` and the controls of the keys in one request. */
+async function readKeyRules(
+  store: KeyValueStore,
+  queue: string,
+  keys: readonly string[],
+): Promise<KeyRules[]> {
+  const hashes = keys.map(hashOf)
+  const rows = hashes.map((hash) => controlKey(queue, hash))
+  const [limits, ...controls] = await getMany(store, [rowKey(queue, 'limits'), ...rows])
+  const perKey = decodeLimits(queue, limits!)
+  return hashes.map((hash, at) => {
+    const control = storedControl(rows[at]!, controls[at]!)
+    return { hash, perSecond: limitsOf(control, perKey).perSecond, isPaused: control.isPaused }
+  })
 }

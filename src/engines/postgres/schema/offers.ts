@@ -4,6 +4,7 @@ import { bytesSql } from './change-marks.ts'
 import { ASYNCHRONOUS_COMMIT } from './clients.ts'
 import { fragment } from './fragment.ts'
 import { ENTER_READ_COMMITTED_SQL, isStaleSnapshotPossibleSql } from './lock-function.ts'
+import { controlPrefixSql } from './plan-key.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { HIGH_CHURN_OPTIONS } from './staging.ts'
 import { indexSql } from './tables.ts'
@@ -122,7 +123,7 @@ begin
     ) as chosen, lateral ${latestPermitSql(schema, 'chosen')} as granted,
     lateral (select lease from ${schema}.entry where key = fence_key and version = fence_version and granted.label is not null offset 0) as session,
     lateral (select value from ${schema}.entry where key = new_key and length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as added
-    where not exists (select from ${schema}.entry where key = queue || ${bytesSql('halt\0')});
+    where not exists (select from ${schema}.entry where key = ${controlPrefixSql('queue')} || ${bytesSql('halt\0')});
   if not found then return false; end if;
 
   if substring(new_key from length(queue) + 1 for 3) = 'job' then

@@ -20,6 +20,10 @@ const FIRST_SLOT = bytesSql('b\x000')
 // sequence number. Places sort in queue order.
 export const PLACE_BYTES = 19
 
+/** The prefix of the rows that hold the pause of a queue and the controls of its keys. See `controlQueueOf`. */
+export const controlPrefixSql = (queue: string): string =>
+  `case substring(${queue} from 8 for 1) when '+' then substring(${queue} for position(':' in ${queue})) || ${bytesSql('ended:control\0')} else ${queue} end`
+
 const numberSql = (hex: string): string => `('x' || lpad(encode(${hex}, 'escape'), 16, '0'))::bit(64)::bigint`
 export const rankSql = (place: string): string => `encode(substring(${place} for 2), 'escape')::int`
 export const dueAtSql = (place: string): string => numberSql(`substring(${place} from 4 for 12)`)
@@ -80,6 +84,8 @@ begin
     if row_key <> queue || ${bytesSql('next\0')} || turn || ${ZERO} || hash or not (${isDuePlaceSql('turn')}) then return; end if;
   end if;
   if btrim(hash, '0123456789abcdefghijklmnopqrstuvwxyz') <> '' then return; end if;
+  -- The key is paused, or has limits of its own.
+  if exists (select from ${schema}.entry where key = ${controlPrefixSql('queue')} || ${bytesSql('control\0')} || hash) then return; end if;
 
   -- A usual key starts with its state, its slot and jobs that wait for their first attempt, each of which may be missing.
   for stored in

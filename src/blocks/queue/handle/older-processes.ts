@@ -1,0 +1,37 @@
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { countOlderSessions } from '../../core/claim/session-rows.ts'
+import { logOf } from '../../core/monitor.ts'
+
+/** A program that changes many keys checks at most this often. */
+const INTERVAL_MS = 1_000
+
+const checkedAtMs = new WeakMap<BlockContext, Map<string, number>>()
+
+/**
+ * Warns if workers may ignore what `call` has stored. An idle worker of an earlier release does not show what it works
+ * on, so each such process counts.
+ */
+export async function warnOfOlderProcesses(
+  context: BlockContext,
+  where: string,
+  call: string,
+  options: CallOptions,
+): Promise<void> {
+  const times = checkedAtMs.get(context) ?? checkedAtMs.set(context, new Map()).get(context)!
+  const nowMs = context.runtime.clock.monotonicMs()
+  if (nowMs - (times.get(where) ?? Number.NEGATIVE_INFINITY) < INTERVAL_MS) return
+  times.set(where, nowMs)
+  const warn = (message: string, err?: unknown): void =>
+    logOf(context).warn({ event: 'older-processes', where, ...(err !== undefined && { err }) }, message)
+  try {
+    const count = await countOlderSessions(context.store, options)
+    if (count > 0) warn(`${where}: ${call} has been stored, but ${describeOlderProcesses(count)}`)
+  } catch (error) {
+    // The change has been stored, so the call must not fail.
+    warn(`${where}: ${call} has been stored, but the check for workers that would ignore it failed`, error)
+  }
+}
+
+const describeOlderProcesses = (count: number): string =>
+  `${count === 1 ? 'a process' : `${count} processes`} of a release before 0.8.0 ${count === 1 ? 'is' : 'are'} connected, whose workers ignore it: upgrade or stop ${count === 1 ? 'that process' : 'them'}`
