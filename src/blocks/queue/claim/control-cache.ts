@@ -3,6 +3,7 @@ import type { Comparison, KeyValueStore } from '../../../ports/key-value/key-val
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { kindOf } from '../job-rows.ts'
 import { controlKey, readControls, type StoredControl, storedControl } from '../keys/control-rows.ts'
+import { hashOf } from '../keys/group-rows.ts'
 
 const REMEMBERED_MAX = 100_000
 
@@ -28,6 +29,10 @@ export class ControlCache {
 
   get(hash: string): StoredControl {
     return this.#known.get(hash) ?? storedControl(controlKey(this.#queue, hash), { version: absent })
+  }
+
+  hasOwnRate(key: string): boolean {
+    return this.#known.size > 0 && this.#known.get(hashOf(key))?.limits.perSecond !== undefined
   }
 
   /** Learns from a refused commit which rows have changed. */

@@ -200,12 +200,14 @@ export class KeyScheduler {
     const withTenure = this.#granterOfTenure(visits, limits)
     const keysWithOneJob = new Set(plans.flatMap((plan) => (plan.hasOneJob ? [plan.started[0]!.group] : [])))
     // One commit writes the job's `run` row and the key's state, so they have the same version.
-    const onClaimed = (job: ClaimedJob): void =>
+    const onClaimed = (job: ClaimedJob): void => {
+      if (this.#controls.hasOwnRate(job.group!)) Object.assign(job, { hasOwnRate: true })
       start(
         keysWithOneJob.has(job.group)
           ? Object.assign(job, { keyStateVersion: job.version })
           : withTenure(job),
       )
+    }
     const commits: Promise<void>[] = []
     const sized = units.map((unit) => ({
       comparisons: unit.comparisons,

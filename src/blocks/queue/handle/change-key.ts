@@ -24,8 +24,8 @@ export interface KeyScope {
   queues(options: ReadOptions): Promise<readonly string[]>
   /** Counts the jobs of a key that have yet to start. */
   countBacklog(hash: string, options: ReadOptions): Promise<number>
-  /** Further writes of each change. */
-  readonly onChange?: readonly Operation[]
+  /** Returns further writes for the commit that changes a key. */
+  readonly onChange?: (hash: string) => readonly Operation[]
 }
 
 type Change = Partial<Omit<KeyControl, 'key'>>
@@ -66,7 +66,11 @@ async function tryChange(scope: KeyScope, key: string, change: Change, call: Cal
     return true
   const first = queues.slice(0, QUEUES_PER_COMMIT)
   const effects = await Promise.all(first.map((queue) => effectsOn(scope, queue, { before, after }, call)))
-  const operations = [writeControl(scope.queue, after), ...effects.flat(), ...(scope.onChange ?? [])]
+  const operations = [
+    writeControl(scope.queue, after),
+    ...effects.flat(),
+    ...(scope.onChange?.(hashOf(key)) ?? []),
+  ]
   if (!(await store.commit({ comparisons: [row], operations }, call)).committed) return false
   // A saga may have got a new version meanwhile, whose workers saw the old row.
   for (const queue of await scope.queues(call)) {

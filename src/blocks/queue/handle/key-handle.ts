@@ -125,7 +125,7 @@ export const keyScopeOf = ({ context, queue }: QueueRef): KeyScope => ({
     ),
 })
 
-function checkCall(context: BlockContext, call: string, options: CallOptions = {}): CallOptions {
+export function checkCall(context: BlockContext, call: string, options: CallOptions = {}): CallOptions {
   checkOptionNames(context, options, { call, names: callNames })
   const { signal, timeoutMs } = options
   validateCallOptions({ signal, timeoutMs })

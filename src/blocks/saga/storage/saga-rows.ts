@@ -19,6 +19,7 @@ type Part =
   | 'fan'
   | 'in'
   | 'incoming'
+  | 'instruction'
   | 'interrupt'
   | 'list'
   | 'log'

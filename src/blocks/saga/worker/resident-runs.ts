@@ -99,6 +99,7 @@ export class ResidentRun implements Residency, Disposable {
     const { runtime } = this.#residents.context
     const journal = this.#journal
     const { claimed, inbox, steps } = journal
+    if (claimed.mustRequeue) return false
     const { hasRetry = false } = waits
     const nowMs = runtime.clock.wallMs()
     const isShort = waits.untilMs - nowMs <= WAIT_MS_MAX

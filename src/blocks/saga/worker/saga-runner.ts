@@ -145,6 +145,11 @@ export class SagaRunner {
     }
   }
 
+  /** Whether the run must begin no further step. */
+  #stops({ claimed }: Journal): boolean {
+    return this.#isStopped || claimed.mustStop === true
+  }
+
   #unwind(journal: Journal): void {
     for (const execution of this.#executions.get(journal)?.splice(0) ?? []) execution.unwind()
   }
@@ -178,7 +183,8 @@ export class SagaRunner {
       case 'lost':
         throw outcome.error
       case 'waits': {
-        if (replaysEachStep && !this.#isStopped && outcome.untilMs <= this.#context.runtime.clock.wallMs())
+        const mayContinue = !this.#stops(journal)
+        if (replaysEachStep && mayContinue && outcome.untilMs <= this.#context.runtime.clock.wallMs())
           return false
         // A run that a shutdown finds waiting in memory has nothing to do before its time.
         const untilMs = (outcome.isStopped ? resident?.undisturbedUntilMs : undefined) ?? outcome.untilMs
@@ -274,7 +280,7 @@ export class SagaRunner {
       })
     }
     // A replay that a shutdown has cut short also lacks steps.
-    return error === undefined || this.#isStopped ? outcome : { kind: 'threw', error: new Error(error) }
+    return error === undefined || this.#stops(journal) ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
   /** Runs the function as the current execution of its saga, which receives its messages and is stopped with the worker. */
@@ -282,7 +288,7 @@ export class SagaRunner {
     const { id } = journal.claimed
     this.running.set(id, execution)
     this.#executions.set(journal, [...(this.#executions.get(journal) ?? []), execution])
-    if (this.#isStopped) execution.stop()
+    if (this.#stops(journal)) execution.stop()
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () => resident?.isWaiting === true)
     try {
       return await this.#code.execute(execution, journal)
@@ -315,8 +321,8 @@ export class SagaRunner {
     const needed = stepsToCompensate(journal)
     const replayer: Replayer = { ...this.#code, execute: (each) => this.#execute(each, journal) }
     const replayed = await findCompensations(replayer, journal, execution)
-    // A shutdown cuts a replay short, so what it has not reached says nothing about the code.
-    if (this.#isStopped && replayed !== execution && needed.length > 0)
+    // A stop cuts a replay short, so what it has not reached says nothing about the code.
+    if (this.#stops(journal) && replayed !== execution && needed.length > 0)
       return this.#suspend(journal, { untilMs: 0, for: [] })
     const { compensations, failed } = replayed
     const undone = await compensateSteps(this.#context, journal, compensations)
