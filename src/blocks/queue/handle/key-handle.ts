@@ -71,6 +71,7 @@ export class KeyHandle {
     await this.#change('key.resume', { isPaused: false }, false, options)
   }
 
+  /** Reads the key's limits and its pause, and counts its backlog. */
   async state(options?: CallOptions): Promise<KeyState> {
     const { context, queue } = this.#scope
     const call = checkCall(context, 'key.state', options)
