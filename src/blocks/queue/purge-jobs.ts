@@ -78,7 +78,8 @@ export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Prom
   for (const id of busy) kept.set(id, 'running')
   if (key !== undefined && olderThanMs === undefined) {
     await forgetKey(ref.context, ref.queue, key, call)
-    await changeKey(keyScopeOf(ref), key, NO_CONTROL, call)
+    // Ending a pause would start the jobs that the caller is about to cancel.
+    if (kept.size === 0) await changeKey(keyScopeOf(ref), key, NO_CONTROL, call)
   }
   return { jobs, kept: [...kept].map(([id, state]) => ({ id, state })) }
 }

@@ -85,7 +85,8 @@ export async function purgeSaga(
   }
   await deleteStaleEntries(context.store, saga, key)
   for (const queue of queues) await forgetKey(context, queue, key, call)
-  await changeKey(keyScopeOfSaga(context, saga), key, NO_CONTROL, call)
+  // Ending a pause would resume the runs that the caller is about to stop.
+  if (kept.length === 0) await changeKey(keyScopeOfSaga(context, saga), key, NO_CONTROL, call)
   return { ...purge.counts, kept }
 }
 

@@ -103,6 +103,19 @@ const storedSchedule: DataKind = {
   has: async ({ dure }, name, id) => (await dure.queue<number>(name).schedules.get(`${id}`))?.data === id,
 }
 
+const keyControl: DataKind = {
+  name: 'tenants',
+  title: 'limits and pause of a key',
+  async write({ dure }, name, id) {
+    await dure.queue(name).key(`${id}`).setLimits({ perSecond: id + 1 })
+    await sagaOf(dure, name).key(`${id}`).pause()
+  },
+  async has({ dure }, name, id) {
+    const { limits } = await dure.queue(name).key(`${id}`).state()
+    return limits.perSecond === id + 1 && (await sagaOf(dure, name).key(`${id}`).state()).isPaused
+  },
+}
+
 const limiterOf = (dure: Dure, name: string) => dure.limiter(name, { count: 1, perMs: LONG_TTL_MS })
 
 const limiter: DataKind = {
@@ -289,6 +302,7 @@ export const blockKinds = (): readonly DataKind[] => [
   saga,
   schedule,
   storedSchedule,
+  keyControl,
   limiter,
   cache,
   eventStore,

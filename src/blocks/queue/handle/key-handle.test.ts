@@ -205,17 +205,19 @@ test('limits and the pause are independent, and keys lists the keys that have ei
     expect(await collect(queue.keys())).toEqual([])
   }))
 
-test('a purge of a key removes its limits and its pause, unless it selects by age', () =>
+test('a purge of a key removes its limits and its pause, once the key has no unfinished job', () =>
   inVirtualTime(async (processes) => {
     const { queue, work } = setUp(processes)
     await work(1)
     await queue.key('acme').pause()
     const job = await queue.add(['acme', 0])
+    await queue.purge({ key: 'acme' })
+    await processes.sleep(5_000)
+    expect(await queue.get(job.id).cancel()).toBe(true)
     await queue.purge({ key: 'acme', olderThanMs: 0 })
     expect(await collect(queue.keys())).toHaveLength(1)
     await queue.purge({ key: 'acme' })
     expect(await collect(queue.keys())).toEqual([])
-    await job.result({ waitMs: 1_000 })
   }))
 
 test.each([
