@@ -14,6 +14,7 @@ import { digestRoutes } from './features/digests.ts'
 import { documentRoutes } from './features/documents.ts'
 import { exportRoutes } from './features/exports.ts'
 import { paymentRoutes } from './features/payments.ts'
+import { planRoutes } from './features/plans.ts'
 import { signupRoutes } from './features/signup.ts'
 import { type Authenticated, tenants } from './schema.ts'
 
@@ -47,12 +48,10 @@ const app = new Hono<Authenticated>()
 
 // The console shows the jobs and sagas of all tenants, so it is for your own staff. Its changes are logged with the user's name.
 if (env.ADMIN_PASSWORD !== undefined) {
-  app.use(
-    '/admin/*',
-    basicAuth({ username: 'admin', password: env.ADMIN_PASSWORD }),
-    // `basicAuth` has already refused everyone else.
-    adminApp(dure, { authorize: () => ({ user: 'admin' }) }),
-  )
+  const staffOnly = basicAuth({ username: 'admin', password: env.ADMIN_PASSWORD })
+  // `basicAuth` has already refused everyone else.
+  app.use('/admin/*', staffOnly, adminApp(dure, { authorize: () => ({ user: 'admin' }) }))
+  app.use('/tenants/*', staffOnly).route('/tenants', planRoutes)
 }
 
 const server = serve({ fetch: app.fetch, hostname: '127.0.0.1', port: env.PORT }, ({ port }) =>

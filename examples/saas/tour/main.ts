@@ -1,4 +1,5 @@
 /** `npm run example:saas`: starts PostgreSQL, the API and two workers, runs the tour, and stops them. */
+import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { testPostgres } from 'dure/testing'
 import pg from 'pg'
@@ -20,13 +21,20 @@ await sql.query(await readFile(new URL('../schema.sql', import.meta.url), 'utf8'
 const world = cleanup.use(new OutsideWorld())
 const worldUrl = await world.listen()
 
-const env = { DATABASE_URL: databaseUrl, PROVIDERS_URL: worldUrl, PORT: '0', SHUTDOWN_TIMEOUT_MS: '1000' }
+const adminPassword = randomUUID()
+const env = {
+  DATABASE_URL: databaseUrl,
+  PROVIDERS_URL: worldUrl,
+  ADMIN_PASSWORD: adminPassword,
+  PORT: '0',
+  SHUTDOWN_TIMEOUT_MS: '1000',
+}
 const api = cleanup.use(new AppProcess('api', 'server.ts', env))
 const workers = ['worker-1', 'worker-2'].map((name) => cleanup.use(new AppProcess(name, 'worker.ts', env)))
 const { port } = await api.ready()
 for (const worker of workers) await worker.ready()
 
-await runTour({ apiUrl: `http://127.0.0.1:${port}`, worldUrl, world, workers, sql })
+await runTour({ apiUrl: `http://127.0.0.1:${port}`, worldUrl, adminPassword, world, workers, sql })
 
 const codes = await Promise.all([api, ...workers].map((running) => running.stop()))
 console.log(`\nThe API and the workers have shut down, with exit codes ${codes.join(', ')}.`)

@@ -7,6 +7,7 @@ import type { OutsideWorld } from './outside-world.ts'
 export interface Stage {
   readonly apiUrl: string
   readonly worldUrl: string
+  readonly adminPassword: string
   readonly world: OutsideWorld
   readonly workers: readonly AppProcess[]
   readonly sql: pg.Client
@@ -28,6 +29,8 @@ export async function runTour(stage: Stage): Promise<void> {
     'A retried payment is charged once': pay,
     'Each tenant may send 60 requests a minute': exceedRateLimit,
     'An export reports progress, and can be cancelled': cancelExport,
+    'A paid plan runs more exports at a time': upgradePlan,
+    'One tenant is suspended, and loses nothing': suspendTenant,
     'A worker shuts down in the middle of an export': shutDownWorker,
   }
   for (const [index, [title, scene]] of Object.entries(scenes).entries()) {
@@ -156,6 +159,51 @@ async function cancelExport(cast: Cast): Promise<void> {
   await ended
   await until('the worker to abort its upload', () => world.stalledUploads === 0)
   say(`acme cancels it: the export is ${events.at(-1)!.state}, and the worker has aborted its upload`)
+}
+
+/** Calls a route of the staff for one tenant, and returns the JSON of the response. */
+async function asStaff<Result>(
+  { apiUrl, adminPassword }: Cast,
+  route: string,
+  body?: object,
+): Promise<Result> {
+  const [method, path] = route.split(' ')
+  const headers = { authorization: `Basic ${btoa(`admin:${adminPassword}`)}` }
+  const response = await fetch(`${apiUrl}/tenants/${path}`, { method, headers, body: JSON.stringify(body) })
+  if (!response.ok) throw new Error(`${route} responded with ${response.status}: ${await response.text()}`)
+  return (await response.json()) as Result
+}
+
+async function upgradePlan(cast: Cast): Promise<void> {
+  const { world, globex } = cast
+  world.stallAtOffset = 0
+  const ids: string[] = []
+  while (ids.length < 8) ids.push((await globex.call<{ id: string }>('POST /api/exports')).id)
+  await until('the exports of the free plan', () => world.stalledUploads >= 2)
+  say(`globex starts ${ids.length} exports on the free plan. Running: ${world.stalledUploads}`)
+  await asStaff(cast, `PUT ${globex.id}/plan`, { plan: 'paid' })
+  await until('the exports of the paid plan', () => world.stalledUploads >= 5)
+  say(`globex gets the paid plan. Running: ${world.stalledUploads}`)
+  for (const id of ids.toReversed()) await globex.call(`DELETE /api/exports/${id}`)
+  await until('the workers to abort the uploads', () => world.stalledUploads === 0)
+}
+
+async function suspendTenant(cast: Cast): Promise<void> {
+  const { world, acme, globex } = cast
+  const earlier = world.webhooks.length
+  const versions = ({ name }: Customer) =>
+    world.webhooks.slice(earlier).flatMap(({ tenant, version }) => (tenant === name ? [version] : []))
+  await asStaff(cast, `PUT ${globex.id}/suspension`)
+  for (const customer of [globex, acme])
+    for (let edit = 1; edit <= 3; edit++)
+      await customer.call('PUT /api/documents/plan', { body: `draft ${edit}` })
+  say('globex is suspended, and both save a document 3 times')
+  await until("acme's webhooks", () => versions(acme).length >= 3)
+  const { backlog } = await asStaff<{ backlog: number }>(cast, `GET ${globex.id}/webhooks`)
+  say(`acme has received versions ${versions(acme).join(' ')}. Waiting for globex: ${backlog}`)
+  await asStaff(cast, `DELETE ${globex.id}/suspension`)
+  await until("globex's webhooks", () => versions(globex).length >= 3)
+  say(`the suspension ends, and globex receives versions ${versions(globex).join(' ')}`)
 }
 
 async function shutDownWorker(cast: Cast): Promise<void> {

@@ -107,7 +107,10 @@ const keyControl: DataKind = {
   name: 'tenants',
   title: 'limits and pause of a key',
   async write({ dure }, name, id) {
-    await dure.queue(name).key(`${id}`).setLimits({ perSecond: id + 1 })
+    await dure
+      .queue(name)
+      .key(`${id}`)
+      .setLimits({ perSecond: id + 1 })
     await sagaOf(dure, name).key(`${id}`).pause()
   },
   async has({ dure }, name, id) {
