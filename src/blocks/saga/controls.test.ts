@@ -104,6 +104,50 @@ test.each(TARGETS)('a stream of messages does not keep a run going while %s is p
   }),
 )
 
+const CHANGES = [
+  ['a pause', (saga) => saga.pause().then(() => saga.resume())],
+  ['new limits', (saga) => saga.key('acme').setLimits({ concurrency: 1, perSecond: 100 })],
+] as const satisfies [string, (saga: ReturnType<typeof setUp>['saga']) => unknown][]
+
+test.each(CHANGES)('a message after %s lets no run overtake one that is executing', (_, change) =>
+  inVirtualTime(async (processes) => {
+    const { saga, define, ran } = setUp(processes, async (steps, note) => {
+      for (const name of ['1', '2', '3']) await note(name)
+      await steps.receive('go')
+    })
+    await define({ perKey: { concurrency: 1 } }).saga.work()
+    const first = await saga.start('acme', { id: 'a' })
+    await saga.start('acme', { id: 'b' })
+    await processes.sleep(50)
+    await change(saga)
+    await first.send('go')
+    await first.result()
+    await processes.sleep(1_000)
+    expect(ran.join()).toBe('acme 1,acme 2,acme 3,acme 1,acme 2,acme 3')
+  }),
+)
+
+test.each(CHANGES)('a message after %s does not take a lock from a run', (_, change) =>
+  inVirtualTime(async (processes) => {
+    const { saga, define, ran } = setUp(processes, (steps, note) =>
+      worker.dure.lock('account', async () => {
+        await note('debit')
+        await steps.receive('go', { waitMs: 20_000 })
+        await note('credit')
+      }),
+    )
+    const worker = define()
+    await worker.saga.work()
+    const run = await saga.start('acme', { id: 'a' })
+    await processes.sleep(1_000)
+    const other = define().dure.lock('account', () => void ran.push('other'))
+    await change(saga)
+    await run.send('go')
+    await Promise.all([run.result(), other])
+    expect(ran).toEqual(['acme debit', 'acme credit', 'other'])
+  }),
+)
+
 test.each([
   [10_000, 'paid'],
   [30_000, 'expired'],

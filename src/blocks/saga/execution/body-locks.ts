@@ -61,6 +61,11 @@ export class BodyLocks {
     }
   }
 
+  /** Whether the saga function neither holds a lock nor waits for one. */
+  get isEmpty(): boolean {
+    return this.#locks.size === 0
+  }
+
   /** Whether the saga function is acquiring or releasing a lock, or runs code other than steps while it holds one. */
   get isBusy(): boolean {
     return [...this.#locks].some((lock) => this.#callsInside(lock).length === 0)

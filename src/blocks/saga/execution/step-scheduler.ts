@@ -415,6 +415,12 @@ export class StepScheduler {
       await this.#park(call, { untilMs: this.nowMs(), isRetry: true })
   }
 
+  /** Stops a recalled run at a call that waits for a message, if it could have been suspended there. */
+  stopIfRecalled({ frame }: PendingCall): void {
+    if (this.journal.claimed.mustStop && frame.handler === undefined && this.calls.locks.isEmpty)
+      this.inFlight.stop()
+  }
+
   /** The result of a step that an earlier run recorded. */
   async result<Result>(
     call: PendingCall,

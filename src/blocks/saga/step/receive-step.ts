@@ -84,6 +84,7 @@ export async function awaitMessage(
   // The call keeps its place while its commit conflicts with new messages.
   for (let hasPlace = false; record.end === undefined; ) {
     if (!(hasPlace && (next() || isLate()))) await scheduler.until(call, record, 'message', eventTime)
+    scheduler.stopIfRecalled(call)
     await scheduler.mayBegin(call)
     const delivery = next()
     const before = record

@@ -145,7 +145,7 @@ export class SagaRunner {
     }
   }
 
-  /** Whether the run must begin no further step. */
+  /** Whether a shutdown or a recall may cut the run short. */
   #stops({ claimed }: Journal): boolean {
     return this.#isStopped || claimed.mustStop === true
   }
@@ -288,7 +288,7 @@ export class SagaRunner {
     const { id } = journal.claimed
     this.running.set(id, execution)
     this.#executions.set(journal, [...(this.#executions.get(journal) ?? []), execution])
-    if (this.#stops(journal)) execution.stop()
+    if (this.#isStopped) execution.stop()
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () => resident?.isWaiting === true)
     try {
       return await this.#code.execute(execution, journal)
