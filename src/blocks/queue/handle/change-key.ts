@@ -1,5 +1,10 @@
 import { offerRevocationsOf } from '../../../ports/key-value/job-offers.ts'
-import type { CallOptions, Operation, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  Comparison,
+  Operation,
+  ReadOptions,
+} from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { inCallOrder } from '../../core/call-order.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -35,6 +40,11 @@ interface Transition {
   readonly after: KeyControl
 }
 
+interface Effects {
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+}
+
 /** Changes the limits or the pause of a key. The concurrent calls of one process take effect in their order. */
 export function changeKey(scope: KeyScope, key: string, change: Change, options: CallOptions): Promise<void> {
   const subject = `the key ${JSON.stringify(key)} of the ${scope.where}`
@@ -52,7 +62,7 @@ export function changeKey(scope: KeyScope, key: string, change: Change, options:
   })
 }
 
-/** Returns false if another process has changed the key meanwhile. */
+/** Returns false if another process has changed the key, or begun to serve it, meanwhile. */
 async function tryChange(scope: KeyScope, key: string, change: Change, call: CallOptions): Promise<boolean> {
   const { store } = scope.context
   const [[stored], queues] = await Promise.all([
@@ -68,14 +78,15 @@ async function tryChange(scope: KeyScope, key: string, change: Change, call: Cal
   const effects = await Promise.all(first.map((queue) => effectsOn(scope, queue, { before, after }, call)))
   const operations = [
     writeControl(scope.queue, after),
-    ...effects.flat(),
+    ...effects.flatMap((each) => each.operations),
     ...(scope.onChange?.(hashOf(key)) ?? []),
   ]
-  if (!(await store.commit({ comparisons: [row], operations }, call)).committed) return false
+  const comparisons = [row, ...effects.flatMap((each) => each.comparisons)]
+  if (!(await store.commit({ comparisons, operations }, call)).committed) return false
   // A saga may have got a new version meanwhile, whose workers saw the old row.
   for (const queue of await scope.queues(call)) {
     if (first.includes(queue)) continue
-    await store.commit({ operations: await effectsOn(scope, queue, { before, after }, call) }, call)
+    while (!(await store.commit(await effectsOn(scope, queue, { before, after }, call), call)).committed);
   }
   return true
 }
@@ -86,16 +97,19 @@ async function effectsOn(
   queue: string,
   { before, after }: Transition,
   call: CallOptions,
-): Promise<Operation[]> {
+): Promise<Effects> {
   const { store, runtime } = scope.context
   const hash = hashOf(after.key)
+  const stateKey = groupKey(queue, hash, Section.state)
   const [perKey, state] = await Promise.all([
     readLimits(scope.context, queue, call),
-    store.get(groupKey(queue, hash, Section.state), call),
+    store.get(stateKey, call),
   ])
   const [from, to] = [limitsOf(before, perKey), limitsOf(after, perKey)]
   if (after.limits !== before.limits) warnOfLiftedLimit(scope, after.key, perKey, to)
-  const operations = after.isPaused ? [] : [putNotice(queue, hash)]
+  // A key without a state has no job that its limits hold back. Notices for many such keys would delay the others.
+  const isIdle = !state.exists && !before.isPaused && !after.isPaused
+  const operations = after.isPaused || isIdle ? [] : [putNotice(queue, hash)]
   if (to.concurrency === undefined) operations.push(deleteSlotlessMark(queue, hash))
   else if (from.concurrency === undefined) operations.push(putSlotlessMark(queue, hash))
   // The gates of a rate below one a second would stay closed for too long.
@@ -107,7 +121,7 @@ async function effectsOn(
   const turn = state.exists ? decodeState(state.value).turn : undefined
   if (turn !== undefined && turn.dueAt > runtime.clock.wallMs())
     operations.push({ kind: 'delete', key: turnKey(queue, turn) })
-  return operations
+  return { comparisons: isIdle ? [{ key: stateKey, version: state.version }] : [], operations }
 }
 
 /** A caller who only sets a rate may not expect that the key's jobs then lose their order. */

@@ -180,6 +180,33 @@ test('a worker reads no key row in a queue that has none, and each other row onc
     expect(await collect(queue.keys())).toHaveLength(300)
   }))
 
+test('limits for keys without jobs give the workers nothing to do', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, work } = setUp(processes, { concurrency: 1 })
+    const { store } = await work(1)
+    await processes.sleep(1_000)
+    const range = vi.spyOn(store, 'range')
+    await Promise.all(numbers(300).map((number) => queue.key(`t${number}`).setLimits({ concurrency: 3 })))
+    await processes.sleep(1_000)
+    expect(range.mock.calls.length).toBeLessThan(10)
+  }))
+
+test('a higher limit applies at once to a key whose first job starts during the change', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, store, work, startsOf } = setUp(processes, { concurrency: 1 })
+    await queue.addMany(hooksOf('acme', 3))
+    const commit = store.commit.bind(store)
+    vi.spyOn(store, 'commit').mockImplementationOnce(async (...request) => {
+      await work(60_000)
+      await processes.sleep(500)
+      return commit(...request)
+    })
+    await queue.key('acme').setLimits({ concurrency: 3 })
+    await processes.sleep(1_000)
+    expect(startsOf('acme')).toHaveLength(3)
+    await processes.sleep(60_000)
+  }))
+
 test('closing when idle does not wait for a paused key, even if a rate limit had delayed it', () =>
   inVirtualTime(async (processes) => {
     const { queue, work, startsOf } = setUp(processes, { perSecond: 0.001 })
