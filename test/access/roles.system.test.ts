@@ -16,7 +16,7 @@ import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { GroupRows } from '../../src/blocks/topic/group/storage/group-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { roleDescriptions } from '../../src/cli/user/role-descriptions.ts'
-import type { Dure, JobTicket } from '../../src/entries/index.ts'
+import type { Dure, JobTicket, KeyHandle } from '../../src/entries/index.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { idempotent, participant } from '../../src/integrations/hono.ts'
@@ -415,6 +415,16 @@ test.each<[string, (name: string) => Uint8Array]>([
   expect(await new BusyHolders(contextOf(dure), { where: role, key }).isAwaited('gone')).toBe(false)
   expect(await dure.store.get(key('missed gone'))).toMatchObject({ exists: true })
   expect(refusals()).toEqual([])
+})
+
+test.each<[string, (dure: Dure) => KeyHandle]>([
+  ['worker:hooks', (dure) => dure.queue('hooks').key('acme')],
+  ['writer:+saga/billing', (dure) => dure.saga('billing', ignore, { undoOn: [] }).key('acme')],
+])('%s may pause a key and read its state, without the count of older processes', async (role, keyOf) => {
+  const { dure } = await node.user([role])
+  await keyOf(dure).pause()
+  expect(await keyOf(dure).state()).toMatchObject({ isPaused: true, olderProcesses: null })
+  expect(await keyOf(node.admin).state()).toMatchObject({ olderProcesses: 0 })
 })
 
 test('dure.health() needs no role', async () => {

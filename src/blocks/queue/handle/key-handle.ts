@@ -6,7 +6,6 @@ import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
-import { countOlderSessions } from '../../core/claim/session-rows.ts'
 import { inFlight } from '../../core/monitor.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import type { QueueRef } from '../job-rows.ts'
@@ -20,15 +19,18 @@ import {
 import { groupKey, hashOf, Section } from '../keys/group-rows.ts'
 import { checkPerKey, keyOf, type PerKey } from '../keys/key-limits.ts'
 import { changeKey, type KeyScope } from './change-key.ts'
-import { warnOfOlderProcesses } from './older-processes.ts'
+import { countOlderProcesses, warnOfOlderProcesses } from './older-processes.ts'
 
 const PAGE_ROWS = 256
 
 export interface KeyState extends KeyControl {
   /** The number of the key's waiting and delayed jobs. For a saga, the number of its runs that are due and not running. */
   readonly backlog: number
-  /** The number of connected processes of a release before 0.8.0. Their workers ignore `limits` and `isPaused`. */
-  readonly olderProcesses: number
+  /**
+   * The number of connected processes of a release before 0.8.0. Their workers ignore `limits` and `isPaused`. It is null
+   * if the user's roles do not allow counting them.
+   */
+  readonly olderProcesses: number | null
 }
 
 /**
@@ -79,7 +81,7 @@ export class KeyHandle {
     const [[control], backlog, olderProcesses] = await Promise.all([
       readControls(context.store, queue, [hash], call),
       this.#scope.countBacklog(hash, call),
-      countOlderSessions(context.store, call),
+      countOlderProcesses(context, call),
     ])
     return {
       key: this.key,

@@ -1,12 +1,26 @@
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { countOlderSessions } from '../../core/claim/session-rows.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { logOf } from '../../core/monitor.ts'
 
 /** A program that changes many keys checks at most this often. */
 const INTERVAL_MS = 1_000
 
 const checkedAtMs = new WeakMap<BlockContext, Map<string, number>>()
+
+/** Returns null if the user may not list the sessions of a cluster, which the roles of blocks do not allow. */
+export async function countOlderProcesses(
+  context: BlockContext,
+  options: CallOptions,
+): Promise<number | null> {
+  try {
+    return await countOlderSessions(context.store, options)
+  } catch (error) {
+    if (hasCode(error, 'forbidden')) return null
+    throw error
+  }
+}
 
 /**
  * Warns if workers may ignore what `call` has stored. An idle worker of an earlier release does not show what it works
@@ -25,8 +39,13 @@ export async function warnOfOlderProcesses(
   const warn = (message: string, err?: unknown): void =>
     logOf(context).warn({ event: 'older-processes', where, ...(err !== undefined && { err }) }, message)
   try {
-    const count = await countOlderSessions(context.store, options)
-    if (count > 0) warn(`${where}: ${call} has been stored, but ${describeOlderProcesses(count)}`)
+    const count = await countOlderProcesses(context, options)
+    if (count === null) {
+      times.set(where, Number.POSITIVE_INFINITY)
+      warn(
+        `${where}: ${call} has been stored, but this user may not check for processes of a release before 0.8.0, whose workers ignore it: an administrator can check with key.state()`,
+      )
+    } else if (count > 0) warn(`${where}: ${call} has been stored, but ${describeOlderProcesses(count)}`)
   } catch (error) {
     // The change has been stored, so the call must not fail.
     warn(`${where}: ${call} has been stored, but the check for workers that would ignore it failed`, error)
