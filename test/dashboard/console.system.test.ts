@@ -7,6 +7,7 @@ import { Hono } from 'hono'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { sessionKey } from '../../src/blocks/core/claim/session-rows.ts'
 import { rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
@@ -222,5 +223,51 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await page.goto(`${origin}/support/#/schedules`)
     await page.getByRole('row', { name: /daily.*Paused/ }).waitFor()
     expect(await page.getByRole('main').getByRole('button').count()).toBe(0)
+  })
+
+  test.for(['queues', 'sagas'] as const)(
+    'an operator pauses and limits a key of one of the %s',
+    async (section) => {
+      const block = section === 'queues' ? dure.queue('tiers') : dure.saga('tiers', () => 1)
+      const key = block.key(MARKUP)
+      await page.goto(`${origin}/ops/admin#/${section}/tiers?key=${encodeURIComponent(MARKUP)}`)
+      await click('button', `Pause ${MARKUP}`)
+      await confirm('Pause')
+      await click('button', `Set limits ${MARKUP}`)
+      await page.getByLabel('Starts per second').fill('0.5')
+      await confirm('Save')
+      expect(await key.state()).toMatchObject({ isPaused: true, limits: { perSecond: 0.5 } })
+
+      await page.goto(`${origin}/support#/${section}/tiers?key=${encodeURIComponent(MARKUP)}`)
+      await page.getByRole('row').filter({ hasText: 'Paused' }).getByText('0.5 per second').waitFor()
+      expect(await page.locator('.key-controls button').count()).toBe(0)
+
+      await page.goto(`${origin}/ops/admin#/${section}/tiers`)
+      await click('button', `Resume ${MARKUP}`)
+      await page.getByRole('button', { name: `Pause ${MARKUP}` }).waitFor()
+      expect(await violations()).toEqual([])
+      await click('button', `Set limits ${MARKUP}`)
+      await page.getByLabel('Starts per second').fill('')
+      await confirm('Save')
+      await page.locator('.key-controls').waitFor({ state: 'detached' })
+      expect((await key.state()).limits).toEqual({})
+    },
+  )
+
+  test('an operator pauses a saga, and is warned of older processes', async () => {
+    await dure.saga('held', () => 1).start(undefined, { id: 'a' })
+    await dure.store.put(sessionKey('old'), utf8('"7"'))
+    await page.goto(`${origin}/ops/admin#/sagas/held`)
+    await click('button', 'Pause held')
+    await confirm('Pause')
+    await page.locator('.banner.warn').getByText('a release before 0.8.0').waitFor()
+    await dure.store.delete(sessionKey('old'))
+    await click('link', 'a')
+    await page.getByText('Saga paused').waitFor()
+    await click('link', 'Overview')
+    await page.getByText('Paused, with 1 ready run').waitFor()
+    await page.goto(`${origin}/ops/admin#/sagas`)
+    await click('button', 'Resume held')
+    await page.getByRole('button', { name: 'Pause held' }).waitFor()
   })
 })

@@ -23,6 +23,12 @@ const bodies: Readonly<Record<string, (name: string) => object>> = {
   receiveEvents: () => ({ wait_ms: 1_000 }),
 }
 
+/** The queries of the routes that require one. */
+const queries: Readonly<Record<string, Record<string, string>>> = {
+  getQueueKey: { key: '1' },
+  getSagaKey: { key: '1' },
+}
+
 const pathValues: Readonly<Record<string, string>> = { id: '1', position: '0.1' }
 
 /** A valid request for a route, in which every block is called `name` and every id is 1. */
@@ -32,14 +38,18 @@ export function exampleRequest(route: Route, name: string): ExampleRequest {
   const path = route.path.replace(/\{(\w+)\}/g, (_, key: string) => (params[key] = pathValues[key] ?? name))
   const schema = route.body === noFields ? undefined : route.body
   const body = bodies[operationId]?.(name) ?? (schema && smallestOf(schemaOf(schema, 'input')))
+  const query = queries[operationId]
   const error =
-    route.params?.safeParse(params).error ?? schema?.safeParse(body).error ?? route.query?.safeParse({}).error
+    route.params?.safeParse(params).error ??
+    schema?.safeParse(body).error ??
+    route.query?.safeParse(query ?? {}).error
   if (error !== undefined)
     throw new Error(
       `${operationId} needs an example request in test/http/example-requests.ts: ${error.message}`,
     )
   const headers = { 'content-type': 'application/json' }
-  return { method, path, headers, body: body === undefined ? undefined : JSON.stringify(body) }
+  const search = query === undefined ? '' : `?${new URLSearchParams(query)}`
+  return { method, path: path + search, headers, body: body === undefined ? undefined : JSON.stringify(body) }
 }
 
 function smallestOf(schema: Schema): unknown {

@@ -1,16 +1,22 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { countRows } from '../../ports/key-value/count-rows.ts'
 import { offerRevocationsOf } from '../../ports/key-value/job-offers.ts'
-import type { CallOptions, Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  KeyValueStore,
+  Operation,
+  ReadOptions,
+} from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { inCallOrder } from '../core/call-order.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { readPage } from '../core/rows/read-pages.ts'
 import type { KeyScope } from '../queue/handle/change-key.ts'
 import { checkCall } from '../queue/handle/key-handle.ts'
 import { warnOfOlderProcesses } from '../queue/handle/older-processes.ts'
 import { queuePrefix } from '../queue/job-rows.ts'
-import { haltKey } from '../queue/keys/control-rows.ts'
-import { groupJobKey, groupKey, JOB_SECTIONS } from '../queue/keys/group-rows.ts'
+import { controlRange, haltKey, readControls } from '../queue/keys/control-rows.ts'
+import { groupJobKey, groupKey, hashOf, JOB_SECTIONS } from '../queue/keys/group-rows.ts'
 import { putControlSignal } from './storage/control-signal.ts'
 import { queueOf, queuePrefixOf } from './storage/saga-queues.ts'
 
@@ -46,6 +52,34 @@ export const keyScopeOfSaga = (context: BlockContext, saga: string): KeyScope =>
     return count
   },
 })
+
+export const isSagaPaused = async (
+  store: KeyValueStore,
+  saga: string,
+  options: ReadOptions,
+): Promise<boolean> => (await store.get(haltKey(anyQueueOf(saga)), options)).exists
+
+export type PausedBy = 'saga' | 'key'
+
+/** Returns a function that says which pause holds a run back. It reads nothing more if no key has a control. */
+export async function readPauses(
+  store: KeyValueStore,
+  saga: string,
+  options: ReadOptions,
+): Promise<(run: { readonly key?: string; readonly endedAtMs?: number }) => Promise<PausedBy | undefined>> {
+  const queue = anyQueueOf(saga)
+  const [isPaused, controls] = await Promise.all([
+    isSagaPaused(store, saga, options),
+    readPage(store, controlRange(queue), { ...options, limit: 1, valueBytesMax: 0 }),
+  ])
+  return async ({ key, endedAtMs }) => {
+    if (endedAtMs !== undefined) return undefined
+    if (isPaused) return 'saga'
+    if (key === undefined || controls.length === 0) return undefined
+    const [control] = await readControls(store, queue, [hashOf(key)], options)
+    return control!.isPaused ? 'key' : undefined
+  }
+}
 
 /** Pauses or resumes all versions of a saga. The concurrent calls of one process take effect in their order. */
 export async function setSagaPaused(

@@ -17,9 +17,12 @@ import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { readPage } from '../core/rows/read-pages.ts'
+import { type KeyReader, keyReaderOf, type ListedKey } from '../queue/activity/key-page.ts'
+import { keyScopeOf } from '../queue/handle/key-handle.ts'
 import { countUnfinished } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
+import { isSagaPaused, keyScopeOfSaga, type PausedBy, readPauses } from './controls.ts'
 import { type StepState, stepStateOf } from './step-state.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { countFailures, type FailureQuery, findFailures, forgetsWithin } from './storage/find-failures.ts'
@@ -109,7 +112,12 @@ export interface SagaStateOptions extends CallOptions {
   readonly results?: boolean | undefined
 }
 
-export type { StepState }
+export { isSagaPaused, type ListedKey, type PausedBy, readPauses, type StepState }
+
+/** Reads the limits and pauses of keys. The keys of a saga are those of its queues, so this serves both blocks. */
+export function inspectKeys(context: BlockContext, kind: 'queue' | 'saga', name: string): KeyReader {
+  return keyReaderOf(kind === 'saga' ? keyScopeOfSaga(context, name) : keyScopeOf({ context, queue: name }))
+}
 
 /** Whether this entry is the record of `steps.patched`, and not a step. */
 export const isPatch = ({ name }: StepState): boolean => name.startsWith(PATCH_PREFIX)

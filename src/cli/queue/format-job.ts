@@ -1,4 +1,5 @@
 import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
+import type { PerKey } from '../../blocks/queue/inspect.ts'
 import { stringifyAnyDepth } from '../../foundation/json/json-depth.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable, type Style, type Tone } from '../../terminal/style.ts'
@@ -36,6 +37,9 @@ export function labelCell(label: string | undefined, charactersMax: number): Cel
   const endLength = Math.floor(charactersMax / 2)
   return { text: `${text.slice(0, charactersMax - endLength - 1)}…${text.slice(-endLength)}`.toWellFormed() }
 }
+
+export const formatPerKey = ({ concurrency, perSecond }: PerKey = {}): string =>
+  [concurrency && `concurrency ${concurrency}`, perSecond && `${perSecond}/s`].filter(Boolean).join(', ')
 
 export const NAME_CHARACTERS_MAX = 32
 

@@ -5,6 +5,7 @@ import { formatDuration } from '../../terminal/format.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { formatPerKey } from './format-job.ts'
 
 /** Implements `dure queue list`. */
 export async function listQueues(context: CommandContext, options: GlobalOptions): Promise<void> {
@@ -39,6 +40,3 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
-
-const formatPerKey = ({ concurrency, perSecond }: PerKey = {}): string =>
-  [concurrency && `concurrency ${concurrency}`, perSecond && `${perSecond}/s`].filter(Boolean).join(', ')

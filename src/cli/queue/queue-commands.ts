@@ -1,13 +1,12 @@
 import { type Command, Option } from 'commander'
-import { Dure } from '../../app/dure.ts'
-import { type CommandContext, say, withStore } from '../command-context.ts'
-import type { GlobalOptions } from '../options.ts'
+import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { purge } from '../purge.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
 import { clearQueue, removeQueue } from './clear-queue.ts'
+import { addControlCommands } from './control-commands.ts'
 import { listQueues } from './list-queues.ts'
 import { showActivity } from './show-activity.ts'
 import { showHistory } from './show-history.ts'
@@ -16,12 +15,14 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
   const queue = withExamples(program.command('queue'), [
     ['dure queue list', 'counts the waiting, delayed and running jobs, and the dead letters'],
     ['dure queue pause mails', 'workers claim no jobs until dure queue resume mails'],
+    ['dure queue pause mails --key acme', 'pauses only the jobs of one key'],
+    ['dure queue limit mails --key acme --concurrency 10', 'gives one key its own limits'],
     ['dure queue clear mails --yes', 'cancels all waiting and delayed jobs'],
     [
       'dure queue run mails --processes 1-8 -- node worker.js',
       'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('job queues: list, activity, history, pause, resume, clear, purge, remove, run')
+  ]).description('job queues: list, activity, history, pause, resume, limit, keys, clear, purge, remove, run')
   queue
     .command('list')
     .description('show the job counts of each queue, its longest wait, and its perKey limits')
@@ -34,14 +35,7 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .command('history <queue>')
     .description('count the ended jobs that the history of the queue has, by state')
     .action((name, _own, command) => showHistory(context, name, command.optsWithGlobals()))
-  queue
-    .command('pause <queue>')
-    .description('stop workers from claiming jobs; running jobs continue')
-    .action((name, _own, command) => setPaused(context, name, true, command.optsWithGlobals()))
-  queue
-    .command('resume <queue>')
-    .description('let workers claim jobs again')
-    .action((name, _own, command) => setPaused(context, name, false, command.optsWithGlobals()))
+  addControlCommands(queue, context, 'queue')
   queue
     .command('clear <queue>')
     .description('cancel all waiting and delayed jobs; running jobs and dead letters stay')
@@ -72,21 +66,4 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
         .default({ least: 1, most: 4 }, '1-4'),
     )
     .action((name, words, _own, command) => runQueueWorkers(context, name, words, command.optsWithGlobals()))
-}
-
-async function setPaused(
-  context: CommandContext,
-  name: string,
-  isPaused: boolean,
-  options: GlobalOptions,
-): Promise<void> {
-  const { timeoutMs } = options
-  await withStore(context, options, 'queue', async (store) => {
-    const queue = new Dure(store).queue(name)
-    await (isPaused ? queue.pause({ timeoutMs }) : queue.resume({ timeoutMs }))
-  })
-  say(
-    context,
-    isPaused ? `${name} is paused: resume it with \`dure queue resume ${name}\`` : `${name} is resumed`,
-  )
 }

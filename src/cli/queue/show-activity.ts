@@ -37,10 +37,11 @@ export async function showActivity(
       busiestKeys.map((each) => [labelCell(each.key, KEY_CHARACTERS_MAX), ...countCells(each)]),
     ),
     ...table(
-      ['KEY', 'BACKLOG'],
-      backlogs.keys.map(({ key, jobs, isPartial }) => [
+      ['KEY', 'BACKLOG', ''],
+      backlogs.keys.map(({ key, jobs, isPartial, isPaused }) => [
         labelCell(key, KEY_CHARACTERS_MAX),
         { text: `${formatCount(jobs)}${isPartial ? '+' : ''}` },
+        { text: isPaused ? 'paused' : '', tone: 'warn' },
       ]),
     ),
   ]

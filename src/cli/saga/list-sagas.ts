@@ -1,4 +1,11 @@
-import { listSagas as readSagas, type SagaSummary, sagaNamesInternalLast } from '../../blocks/saga/inspect.ts'
+import {
+  isSagaPaused,
+  type PausedBy,
+  readPauses,
+  listSagas as readSagas,
+  type SagaSummary,
+  sagaNamesInternalLast,
+} from '../../blocks/saga/inspect.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -6,6 +13,7 @@ import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
+import { resumeAdvice } from '../queue/control-target.ts'
 import { describeHold, describeStatus, formatAgo, formatIso, tones } from './format-saga.ts'
 
 export interface ListSagasOptions extends GlobalOptions {
@@ -16,6 +24,8 @@ export interface ListSagasOptions extends GlobalOptions {
   readonly limit: number
 }
 
+type ListedRun = SagaSummary & { readonly pausedBy?: PausedBy | undefined }
+
 /** Implements `dure saga list`. It lists the runs of the saga named `only`, or of all sagas if `only` is undefined. */
 export async function listSagas(
   context: CommandContext,
@@ -24,12 +34,15 @@ export async function listSagas(
 ): Promise<void> {
   if (options.after !== undefined && only === undefined)
     refuseArgument('--after needs the name of a saga', 'for example: dure saga list trip --after o-17')
-  const found: SagaSummary[] = []
+  const found: ListedRun[] = []
+  const paused: string[] = []
   let count = 0
   await withStore(context, options, 'saga list', async (store) => {
     const { timeoutMs, state, key, after, newestFirst, json, limit } = options
     for await (const name of only === undefined ? sagaNamesInternalLast(store, { timeoutMs }) : [only]) {
-      for await (const saga of readSagas({ store, runtime: nodeTime }, name, {
+      if (await isSagaPaused(store, name, { timeoutMs })) paused.push(name)
+      const pauseOf = await readPauses(store, name, { timeoutMs })
+      for await (const run of readSagas({ store, runtime: nodeTime }, name, {
         timeoutMs,
         state,
         key,
@@ -38,6 +51,7 @@ export async function listSagas(
         limit: limit + 1,
       })) {
         if (count++ >= limit) return
+        const saga = { ...run, pausedBy: await pauseOf(run) }
         // JSON lines are streamed, because there may be many.
         if (json) await writeJson(context, sagaToJson(saga))
         else found.push(saga)
@@ -45,11 +59,17 @@ export async function listSagas(
     }
   })
   if (options.json) return
+  for (const name of paused) say(context, `${name} is paused: ${resumeAdvice({ kind: 'saga', name })}`)
   if (count === 0) return say(context, `no saga${options.state === undefined ? '' : ` is ${options.state}`}`)
   const columns = ['SAGA', 'STATE', 'STARTED', ''].map((title) => ({ title, align: 'left' as const }))
   const rows = found.map((saga): Cell[] => [
     { text: printable(`${saga.saga}/${saga.id}`) },
-    { text: saga.state, tone: tones[saga.state] },
+    saga.pausedBy === undefined
+      ? { text: saga.state, tone: tones[saga.state] }
+      : {
+          text: `${saga.state}, ${saga.pausedBy} paused`,
+          tone: saga.state === 'stuck' ? tones.stuck : 'warn',
+        },
     { text: formatAgo(saga.startedAtMs) },
     { text: `${saga.state === 'stuck' ? `${describeHold(saga)}; ` : ''}${describeStatus(saga)}` },
   ])
@@ -60,7 +80,7 @@ export async function listSagas(
   say(context, `there are more: raise --limit${nextPage}`)
 }
 
-export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, retryAtMs, ...rest }: SagaSummary) => ({
+export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, retryAtMs, ...rest }: ListedRun) => ({
   ...rest,
   startedAt: formatIso(startedAtMs),
   ...(endedAtMs !== undefined && { endedAt: formatIso(endedAtMs) }),

@@ -5,6 +5,7 @@ import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { purge } from '../purge.ts'
+import { addControlCommands } from '../queue/control-commands.ts'
 import { restartSaga, retryAll, retrySaga, skipStep, stopSaga, undoSaga } from './change-saga.ts'
 import { withRepeatFlags } from './choose-repeat.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
@@ -32,9 +33,12 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     ['dure saga skip trip/o-17 pay --result 7', 'complete a step that keeps failing'],
     ['dure saga undo trip/o-17', 'cancel it and compensate its steps'],
     ['dure saga stop trip/o-17', 'end it, and compensate nothing'],
+    ['dure saga pause trip --key acme', 'pause one key, or without --key all runs'],
     ['dure saga events orders,rooms,payments', 'list choreographies by event key'],
     ['dure saga events orders,rooms,payments o-17', 'show one, event by event'],
-  ]).description('sagas: list, show, send, ask, retry, restart, skip, undo, stop, purge, events')
+  ]).description(
+    'sagas: list, show, send, ask, retry, restart, skip, undo, stop, pause, resume, limit, keys, purge, events',
+  )
   saga
     .command('list [saga]')
     .description('list sagas and their states, for one name or for all')
@@ -111,6 +115,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .description('permanently end a saga, its children and its jobs, and compensate nothing')
     .option('--reason <text>', 'the reason stored with the saga', 'an administrator stopped it')
     .action((name, _own, command) => stopSaga(context, name, command.optsWithGlobals()))
+  addControlCommands(saga, context, 'saga')
   saga
     .command('purge <saga>')
     .description('permanently delete the ended sagas of one key, with their children and jobs')

@@ -1,4 +1,4 @@
-import { isPatch, readSaga, type StepState } from '../../blocks/saga/inspect.ts'
+import { isPatch, readPauses, readSaga, type StepState } from '../../blocks/saga/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { RESERVATION_SAGA } from '../../foundation/internal-sagas.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
@@ -9,6 +9,7 @@ import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
+import { resumeAdvice } from '../queue/control-target.ts'
 import {
   describeHold,
   describeStatus,
@@ -31,10 +32,15 @@ export async function showSaga(
   options: GlobalOptions & { readonly results?: boolean },
 ): Promise<void> {
   const { timeoutMs, results } = options
-  const [found, reservation] = await withStore(context, options, 'saga show', (store) => {
+  const [found, reservation, pausedBy] = await withStore(context, options, 'saga show', async (store) => {
     const read = (results: boolean | undefined) =>
       readSaga({ store, runtime: nodeTime }, saga, id, { timeoutMs, results })
-    return Promise.all([read(results), saga === RESERVATION_SAGA ? read(true) : undefined])
+    const [run, reserved] = await Promise.all([
+      read(results),
+      saga === RESERVATION_SAGA ? read(true) : undefined,
+    ])
+    const pauseOf = await readPauses(store, saga, { timeoutMs })
+    return [run, reserved, run && (await pauseOf(run))] as const
   })
   if (found === undefined) {
     say(
@@ -45,7 +51,8 @@ export async function showSaga(
     return
   }
   const { steps, ...summary } = found
-  if (options.json) return writeJson(context, { ...sagaToJson(summary), steps: steps.map(stepToJson) })
+  if (options.json)
+    return writeJson(context, { ...sagaToJson(summary), pausedBy, steps: steps.map(stepToJson) })
   const style = context.styles.stdout
   const isStuck = summary.state === 'stuck'
   const retried = summary.isRetrying && retriedStep(steps)
@@ -63,6 +70,9 @@ export async function showSaga(
   const { key, parent, input, result } = summary
   const facts = {
     key,
+    paused:
+      pausedBy &&
+      `with its ${pausedBy}: ${resumeAdvice({ kind: 'saga', name: saga }, pausedBy === 'key' ? key : undefined)}`,
     parent: parent && `${parent.saga}/${parent.id}`,
     input: preview(input),
     progress: preview(summary.progress),

@@ -42,6 +42,7 @@ const AUDITED_FIELDS = [
   'repeat',
   'keep_keys',
   'limit',
+  'limits',
 ]
 
 const bodies = new WeakMap<Context, unknown>()

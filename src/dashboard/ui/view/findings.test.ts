@@ -3,7 +3,7 @@ import { findingsOf, hasUnreadFailures } from './findings.ts'
 
 const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
 const queue = { ...idle, delayed: 0, failed: 0, paused: false }
-const saga = { ...idle, due: 0, stuck: 0, has_more_failed: false, has_more_unexpected: false }
+const saga = { ...idle, paused: false, due: 0, stuck: 0, has_more_failed: false, has_more_unexpected: false }
 const group = { members: 1, processes: [], lag: 5, dead_letters: 0, is_lower_bound: false }
 
 test('failures come before backlogs, and work that is moving is no finding', () => {
@@ -55,4 +55,15 @@ test('failures that were not classified keep the overview from saying that all i
   const order = { ...saga, name: 'order', failed: 70, unexpected: 0 }
   expect(hasUnreadFailures({ sagas: [order] })).toBe(false)
   expect(hasUnreadFailures({ sagas: [{ ...order, has_more_unexpected: true }] })).toBe(true)
+})
+
+test('a paused saga with due runs is reported as paused at once, and not as short of workers', () => {
+  const paused = { ...saga, failed: 0, unexpected: 0, paused: true }
+  const sagas = [
+    { ...paused, name: 'idle' },
+    { ...paused, name: 'trip', due: 2 },
+  ]
+  expect(findingsOf({ queues: [], sagas, topics: [], schedules: [], services: [] }, 0)).toMatchObject([
+    { what: 'pausedRuns', name: 'trip', count: 2 },
+  ])
 })

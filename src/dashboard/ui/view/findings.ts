@@ -18,6 +18,7 @@ export interface Finding {
     | 'failedRuns'
     | 'failedSchedule'
     | 'paused'
+    | 'pausedRuns'
     | 'backlog'
     | 'dueRuns'
     | 'noMembers'
@@ -50,7 +51,10 @@ export function findingsOf({ queues, sagas, topics, schedules, services }: Block
     ...sagas.flatMap(ofSaga),
     ...topics.flatMap((topic) => ofTopic(topic, nowMs)),
     ...schedules.map(ofSchedule),
-  ].filter(({ what, count, waitMs = LATE_MS }) => count > 0 && (waitMs >= LATE_MS || what === 'paused'))
+  ].filter(
+    ({ what, count, waitMs = LATE_MS }) =>
+      count > 0 && (waitMs >= LATE_MS || what === 'paused' || what === 'pausedRuns'),
+  )
   return [
     ...services.filter(({ down }) => down !== undefined).map(ofDownService),
     ...all
@@ -83,7 +87,7 @@ export const hasUnreadFailures = ({ sagas }: Pick<Blocks, 'sagas'>): boolean =>
   sagas.some(({ has_more_unexpected }) => has_more_unexpected)
 
 function ofSaga(saga: SagaCounts): Finding[] {
-  const { name, stuck, unexpected, due, oldest_wait_ms } = saga
+  const { name, stuck, unexpected, due, paused, oldest_wait_ms } = saga
   const inState = (state: string): string => href(['sagas', name], { state })
   const common = { section: 'sagas', name } as const
   return [
@@ -96,7 +100,13 @@ function ofSaga(saga: SagaCounts): Finding[] {
       isLowerBound: saga.has_more_failed || saga.has_more_unexpected,
       href: inState('failed'),
     },
-    { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },
+    {
+      ...common,
+      what: paused ? 'pausedRuns' : 'dueRuns',
+      count: due,
+      href: href(['sagas', name]),
+      waitMs: oldest_wait_ms,
+    },
   ]
 }
 

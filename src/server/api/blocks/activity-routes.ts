@@ -35,9 +35,10 @@ const queueActivity = z.object({
         key: z.string(),
         jobs: count('Waiting and delayed jobs.'),
         is_partial: z.boolean().meta({ description: 'True if `jobs` is a lower bound.' }),
+        paused: z.boolean(),
       }),
     )
-    .meta({ description: 'Up to 10 keys with the largest backlog.' }),
+    .meta({ description: 'Up to 10 keys with the largest backlog, and up to 10 paused keys.' }),
   is_backlog_partial: z
     .boolean()
     .meta({ description: 'True if not all keys were scanned, so that another may have a larger backlog.' }),
@@ -75,7 +76,12 @@ export const activityRoutes: readonly Route[] = [
         minutes: minutes.map((minute) => ({ start_at_ms: minute.startAtMs, ...summaryJson(minute) })),
         total: summaryJson(total),
         busiest_keys: [...busiestKeys],
-        backlog_keys: backlogs.keys.map(({ key, jobs, isPartial }) => ({ key, jobs, is_partial: isPartial })),
+        backlog_keys: backlogs.keys.map(({ key, jobs, isPartial, isPaused = false }) => ({
+          key,
+          jobs,
+          is_partial: isPartial,
+          paused: isPaused,
+        })),
         is_backlog_partial: backlogs.isPartial,
       }
     },

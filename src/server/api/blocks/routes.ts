@@ -2,6 +2,7 @@ import { activityRoutes } from './activity-routes.ts'
 import { blobRoutes } from './blob-routes.ts'
 import { commitRoutes } from './commit-routes.ts'
 import { consumerRoutes } from './consumer-routes.ts'
+import { controlRoutes } from './control-routes.ts'
 import { jobRoutes } from './job-routes.ts'
 import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
@@ -24,6 +25,7 @@ export const apiRoutes: readonly Route[] = [
   ...sagaRoutes,
   sagaAskRoute,
   ...sagaOperatorRoutes,
+  ...controlRoutes,
   ...consumerRoutes,
   ...lockRoutes,
   ...topicRoutes,

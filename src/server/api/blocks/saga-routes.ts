@@ -5,6 +5,8 @@ import {
   countFailures,
   countOpenSagas,
   forgetsWithin,
+  isSagaPaused,
+  readPauses,
   readSaga,
   readSagaPage,
   recentFailures,
@@ -85,6 +87,7 @@ const sagaCounts = z.object({
     description: 'True if `unexpected` may omit some, because only the latest 20 failures are read.',
   }),
   oldest_wait_ms: z.number(),
+  paused: z.boolean(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })
 const sagaPage = pageOf(sagaCounts)
@@ -161,6 +164,10 @@ const step = z.object({
     .optional(),
 })
 const runDetails = runSummary.extend({
+  paused_by: z
+    .enum(['saga', 'key'])
+    .optional()
+    .meta({ description: 'Set if the run has not ended, and its saga or its key is paused.' }),
   input: z.unknown().optional(),
   result: z.unknown().optional(),
   progress: z.unknown().optional().meta({ description: 'The latest value of `steps.report`.' }),
@@ -232,6 +239,7 @@ export const sagaRoutes: readonly Route[] = [
         items.push({
           name,
           ...snakeCased(open.get(name) ?? NO_RUNS),
+          paused: await isSagaPaused(dure.store, name, call),
           failed,
           has_more_failed: await forgetsWithin(context, name, RECENT_MS, call),
           ...(await countUnexpected(dure, name, failed, call)),
@@ -320,8 +328,10 @@ export const sagaRoutes: readonly Route[] = [
         run = await read()
       }
       if (run === undefined) throw unknownRun(saga, id)
+      const pauseOf = await readPauses(dure.store, saga, call)
       return {
         ...snakeCased(run),
+        paused_by: await pauseOf(run),
         error_details: errorBodyOf(run.errorDetails),
         unreceived: run.unreceived?.map((each) => snakeCased(each)),
         steps: run.steps.map((each) => ({

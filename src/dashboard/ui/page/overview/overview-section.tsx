@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks'
+import type { KeyPage } from '../../../../server/api/blocks/control-routes.ts'
 import type { QueuePage } from '../../../../server/api/blocks/queue-routes.ts'
 import type { RunSummary, SagaPage } from '../../../../server/api/blocks/saga-routes.ts'
 import type { DeclaredSchedulePage } from '../../../../server/api/blocks/schedule-routes.ts'
@@ -7,9 +8,11 @@ import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { type Blocks, type Finding, findingsOf, hasUnreadFailures } from '../../view/findings.ts'
 import { overviewMessages } from '../../view/messages/overview-messages.ts'
+import { shortKey } from '../../view/short-key.ts'
 import { hasUnknownLag, type Total, totalsOf } from '../../view/totals.ts'
 import { AccessTable } from '../cluster/access-table.tsx'
 import { Warnings } from '../cluster/warnings.tsx'
+import { type KeyOwner, keysPath } from '../controls/control-buttons.tsx'
 import { localized, messages, shellText, Text } from '../language.tsx'
 import { useContents } from '../polling/use-contents.ts'
 import { runHref, runsRequest, sagaText } from '../sagas/saga-state.tsx'
@@ -187,8 +190,23 @@ const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: 
     </a>
     {what === 'stuckRuns' && <LatestRuns saga={name} state="stuck" count={count} />}
     {what === 'failedRuns' && <LatestRuns saga={name} state="failed" count={count} />}
+    {what === 'backlog' && <PausedKeys section="queues" name={name} />}
+    {what === 'dueRuns' && <PausedKeys section="sagas" name={name} />}
   </li>
 )
+
+/** The first paused keys that explain a backlog. A viewer may not read them, and sees only the backlog. */
+function PausedKeys(owner: KeyOwner) {
+  const { found } = useApi<KeyPage>(keysPath(owner), { limit: '3' }, INTERVAL_MS)
+  const describe = text.value.findings[owner.section === 'queues' ? 'paused' : 'pausedRuns']
+  return found?.items
+    .filter(({ paused, backlog }) => paused && backlog > 0)
+    .map(({ key, backlog }) => (
+      <a key={key} class="run" href={href([owner.section, owner.name], { key })}>
+        <b>{shortKey(key, 32)}</b> <span>{describe(formatCount(backlog))}</span>
+      </a>
+    ))
+}
 
 interface LatestRunsProps {
   readonly saga: string

@@ -5,7 +5,7 @@ import { formatCount } from '../../common/scale.ts'
 import { apiPath, useApi } from '../shell/api.ts'
 import { Empty, Loaded } from '../shell/loaded.tsx'
 import { address, hrefWith } from '../shell/location.ts'
-import { duration } from '../shell/parts.tsx'
+import { Badge, duration } from '../shell/parts.tsx'
 import { queueText } from './job-state.tsx'
 import { MinuteChart } from './minute-chart.tsx'
 
@@ -40,7 +40,12 @@ export function QueueActivity({ queue }: { readonly queue: string }) {
               <KeyLinks
                 title={activity.is_backlog_partial ? text.someBacklogKeys : text.backlogKeys}
                 keys={activity.backlog_keys}
-                countOf={({ jobs, is_partial }) => `${formatCount(jobs)}${is_partial ? '+' : ''}`}
+                countOf={({ jobs, is_partial, paused }) => (
+                  <>
+                    {`${formatCount(jobs)}${is_partial ? '+' : ''}`}
+                    {paused && <Badge tone="warn">{queueText.value.paused}</Badge>}
+                  </>
+                )}
               />
             </div>
           </>

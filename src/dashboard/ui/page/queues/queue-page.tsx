@@ -1,5 +1,6 @@
 import type { QueueDetails, QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
 import { href } from '../../view/address.ts'
+import { KeyControls } from '../controls/key-controls.tsx'
 import { shellText } from '../language.tsx'
 import { apiPath, send, useApi } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
@@ -46,6 +47,7 @@ export function QueuePage({ queue }: { readonly queue: string }) {
         </Loaded>
       </div>
       <QueueActivity queue={queue} />
+      <KeyControls section="queues" name={queue} />
       <JobList queue={queue} counts={found} />
     </>
   )

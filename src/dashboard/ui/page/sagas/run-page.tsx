@@ -1,11 +1,12 @@
 import type { RunDetails } from '../../../../server/api/blocks/saga-routes.ts'
 import { href } from '../../view/address.ts'
+import { controlText } from '../controls/control-buttons.tsx'
 import { shellText } from '../language.tsx'
 import { apiPath, useApi } from '../shell/api.ts'
 import { hasTraces } from '../shell/console-info.ts'
 import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
-import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
+import { Badge, duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { Reply } from './ask.tsx'
 import { RunActions } from './run-actions.tsx'
 import { awaitsCode, isRetried, RunBadge, runHref, sagaText } from './saga-state.tsx'
@@ -25,7 +26,18 @@ export function RunPage({ saga, id }: { readonly saga: string; readonly id: stri
           [shellText.value.sections.sagas, href(['sagas'])],
           [saga, href(['sagas', saga])],
         ]}
-        badge={run && <RunBadge run={run} />}
+        badge={
+          run && (
+            <>
+              <RunBadge run={run} />
+              {run.paused_by && (
+                <Badge tone="warn">
+                  {controlText.value[run.paused_by === 'key' ? 'pausedKey' : 'pausedSaga']}
+                </Badge>
+              )}
+            </>
+          )
+        }
       >
         {run && <RunActions run={run} />}
       </PageHead>

@@ -1,8 +1,12 @@
 import { applicationSagasFirst, isInternalSaga } from '../../../../foundation/internal-sagas.ts'
+import type { SagaDetails } from '../../../../server/api/blocks/control-routes.ts'
 import type { RunSummary, SagaCounts } from '../../../../server/api/blocks/saga-routes.ts'
 import { href } from '../../view/address.ts'
+import { SagaPauseButton } from '../controls/control-buttons.tsx'
+import { KeyControls, OlderProcesses } from '../controls/key-controls.tsx'
 import { shellText } from '../language.tsx'
-import { apiPath } from '../shell/api.ts'
+import { queueText } from '../queues/job-state.tsx'
+import { apiPath, useApi } from '../shell/api.ts'
 import { KeyFilter, Search } from '../shell/list-filters.tsx'
 import { address, hrefWith } from '../shell/location.ts'
 import { Badge, Count, LinkTabs, NotFound, PageHead, type SectionProps, span, Time } from '../shell/parts.tsx'
@@ -44,10 +48,11 @@ function SagaList() {
           {
             title: text.saga,
             kind: 'name',
-            cell: ({ name }) => (
+            cell: ({ name, paused }) => (
               <>
                 <a href={href(['sagas', name])}>{name}</a>{' '}
-                {isInternalSaga(name) && <Badge tone="neutral">{text.internal}</Badge>}
+                {isInternalSaga(name) && <Badge tone="neutral">{text.internal}</Badge>}{' '}
+                {paused && <Badge tone="warn">{queueText.value.paused}</Badge>}
               </>
             ),
           },
@@ -76,6 +81,7 @@ function SagaList() {
             kind: 'number',
             cell: (saga) => saga.due > 0 && span(saga.oldest_wait_ms),
           },
+          { title: shellText.value.actions, kind: 'actions', cell: (saga) => <SagaPauseButton {...saga} /> },
         ]}
       />
       {sagas.length > 0 && <p class="footnote">{text.retainedFailures}</p>}
@@ -89,6 +95,7 @@ function RunList({ saga }: { readonly saga: string }) {
   const text = sagaText.value
   const { state, key } = address.value.query
   const polled = usePage<RunSummary>(...runsRequest(saga, { state, key }))
+  const { found: details } = useApi<SagaDetails>(apiPath`/v1/sagas/${saga}`)
   const runs = polled.found?.items ?? []
   const isFailures = state === 'failed'
   const titles = { ...text.states, failed: text.recentlyFailed }
@@ -123,11 +130,18 @@ function RunList({ saga }: { readonly saga: string }) {
   ]
   return (
     <>
-      <PageHead title={saga} crumbs={[[shellText.value.sections.sagas, href(['sagas'])]]}>
+      <PageHead
+        title={saga}
+        crumbs={[[shellText.value.sections.sagas, href(['sagas'])]]}
+        badge={details?.paused && <Badge tone="warn">{queueText.value.paused}</Badge>}
+      >
         {(state === 'stuck' || state === 'undone') && runs.length > 0 && (
           <RetryAllButton saga={saga} filter={{ state, key }} />
         )}
+        {details && <SagaPauseButton {...details} />}
       </PageHead>
+      {details?.paused && <OlderProcesses count={details.older_processes} />}
+      <KeyControls section="sagas" name={saga} />
       <div class="list-filters">
         <h2>{text.runs}</h2>
         <KeyFilter

@@ -1,0 +1,104 @@
+import { text } from '../../../foundation/bytes.ts'
+import { described } from '../../../foundation/text/described.ts'
+import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { readConcurrently } from '../../core/rows/read-concurrently.ts'
+import { readPages } from '../../core/rows/read-pages.ts'
+import type { KeyScope } from '../handle/change-key.ts'
+import { KeyHandle } from '../handle/key-handle.ts'
+import {
+  controlKey,
+  controlRange,
+  decodeControl,
+  type KeyControl,
+  readControls,
+} from '../keys/control-rows.ts'
+import { hashOf } from '../keys/group-rows.ts'
+
+const SCANNED_ROWS_MAX = 20_000
+const PAGE_ROWS = 1_000
+
+export interface ListedKey extends KeyControl {
+  readonly backlog: number
+}
+
+type PageOptions = ReadOptions & { readonly cursor?: string | undefined; readonly limit: number }
+
+export interface KeyReader {
+  page(options: PageOptions): ReturnType<typeof readKeyPage>
+  one(key: string, options: ReadOptions): Promise<ListedKey>
+}
+
+export const keyReaderOf = (scope: KeyScope): KeyReader => ({
+  page: (options) => readKeyPage(scope, options),
+  one: (key, options) => readKey(scope, key, options),
+})
+
+/** The list makes two passes over the rows, so that many keys with limits do not hide a paused one. */
+type Pass = 'paused' | 'limited'
+
+interface ScanOptions extends ReadOptions {
+  /** The hash of the key after which the scan starts, or an empty string. */
+  readonly after: string
+  readonly limit: number
+}
+
+/** Finds up to `limit` keys of one pass. `last` is the hash after which to continue, unless the pass is complete. */
+export async function scanControls(
+  store: KeyValueStore,
+  queue: string,
+  pass: Pass,
+  { after, limit, ...options }: ScanOptions,
+): Promise<{ readonly controls: KeyControl[]; readonly last?: string }> {
+  const range = { ...controlRange(queue), from: Uint8Array.of(...controlKey(queue, after), 0) }
+  const controls: KeyControl[] = []
+  let last = after
+  let rows = 0
+  for await (const page of readPages(store, range, { ...options, limit: PAGE_ROWS })) {
+    for (const row of page) {
+      const control = decodeControl(row)
+      const matches = control.isPaused === (pass === 'paused')
+      if (++rows > SCANNED_ROWS_MAX || (matches && controls.length === limit)) return { controls, last }
+      if (matches) controls.push(control)
+      last = text(row.key).split('\0')[3]!
+    }
+  }
+  return { controls }
+}
+
+/** Reads one page of the keys that are paused or have limits, the paused ones first. A page may be short. */
+async function readKeyPage(
+  { context: { store }, queue, countBacklog }: KeyScope,
+  { cursor = 'paused.', limit, ...options }: PageOptions,
+): Promise<{ readonly keys: readonly ListedKey[]; readonly next: string | undefined }> {
+  const [, first, start] =
+    /^(paused|limited)\.([\w-]*)$/.exec(cursor) ??
+    refuseArgument(`the cursor is ${described(cursor)}`, 'use the one that the previous page returned')
+  const found: KeyControl[] = []
+  let next: string | undefined
+  for (const pass of first === 'paused' ? (['paused', 'limited'] as const) : (['limited'] as const)) {
+    const scan = { ...options, after: pass === first ? start! : '', limit: limit - found.length }
+    const { controls, last } = await scanControls(store, queue, pass, scan)
+    found.push(...controls)
+    if (last === undefined) continue
+    next = `${pass}.${last}`
+    break
+  }
+  const keys: ListedKey[] = []
+  const counted = readConcurrently(found, async (control) => ({
+    ...control,
+    backlog: await countBacklog(hashOf(control.key), options),
+  }))
+  for await (const key of counted) keys.push(key)
+  return { keys, next }
+}
+
+/** Reads one key. Unlike `KeyHandle.state`, it leaves the count of older processes to the caller. */
+async function readKey(scope: KeyScope, given: string, options: ReadOptions): Promise<ListedKey> {
+  const { key } = new KeyHandle(scope, given)
+  const [[control], backlog] = await Promise.all([
+    readControls(scope.context.store, scope.queue, [hashOf(key)], options),
+    scope.countBacklog(hashOf(key), options),
+  ])
+  return { key, limits: control!.limits, isPaused: control!.isPaused, backlog }
+}

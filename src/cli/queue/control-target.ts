@@ -1,0 +1,71 @@
+import { Dure } from '../../app/dure.ts'
+import type { Queue } from '../../blocks/queue/queue.ts'
+import { inspectKeys } from '../../blocks/saga/inspect.ts'
+import { assert } from '../../foundation/assert.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { LogFields } from '../../foundation/logger.ts'
+import { shellQuote } from '../../foundation/text/shell-quote.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { printable } from '../../terminal/style.ts'
+import { type CommandContext, say, withStore } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+
+export type Kind = 'queue' | 'saga'
+
+/** The queue or saga that a command controls. */
+export interface Target {
+  readonly kind: Kind
+  readonly name: string
+}
+
+export const KEY_CHARACTERS_MAX = 64
+
+export const UNCHECKED =
+  'processes of a release before 0.8.0 would ignore this: to check for them, the user needs the role reader:+session/*'
+
+export const sayWarning = (context: CommandContext, message: string): void =>
+  say(context, context.styles.stderr('warn', printable(message)))
+
+/** The library's warnings name its methods, and carry a copy of the error. */
+function inCommandTerms({ event, err }: LogFields, message: string): string {
+  const error = err as Error | undefined
+  if (event === 'older-processes' && message.includes('may not check')) return UNCHECKED
+  return `${message}${error === undefined ? '' : `: ${error.message}`}`
+    .replace(/^.*? has been stored/, 'the change has been stored')
+    .replace('it to setLimits', 'its flag')
+}
+
+/** Opens the target. The library's warnings, such as that of older processes, are printed after `run` has ended. */
+export async function withTarget<Result>(
+  context: CommandContext,
+  { kind, name }: Target,
+  options: GlobalOptions,
+  run: (
+    block: Pick<Queue<unknown>, 'pause' | 'resume' | 'key'>,
+    keys: ReturnType<typeof inspectKeys>,
+    store: KeyValueStore,
+  ) => Promise<Result>,
+): Promise<Result> {
+  const warnings: string[] = []
+  const warn = (fields: LogFields, message: string): void =>
+    void warnings.push(inCommandTerms(fields, message))
+  try {
+    return await withStore(context, options, kind, (store) => {
+      const dure = new Dure(store, nodeTime, { logger: { warn, error: warn } })
+      const keys = inspectKeys(dure[internal].context, kind, name)
+      if (kind === 'queue') return run(dure.queue(name), keys, store)
+      const saga = dure.saga(name, () => assert(false, 'the command runs no saga'))
+      return run(saga, keys, store)
+    })
+  } finally {
+    for (const message of warnings) sayWarning(context, message)
+  }
+}
+
+/** Says how to end a pause. A key that cannot be copied from one line gets a placeholder. */
+export function resumeAdvice({ kind, name }: Target, key?: string): string {
+  const isPlain = key !== undefined && key.length <= KEY_CHARACTERS_MAX && printable(key) === key
+  const flag = key === undefined ? '' : ` --key ${isPlain ? shellQuote(key) : 'KEY'}`
+  return `resume it with \`dure ${kind} resume ${name}${flag}\``
+}

@@ -1,0 +1,110 @@
+import type { ControlChange, KeySummary } from '../../../../server/api/blocks/control-routes.ts'
+import { controlMessages } from '../../view/messages/control-messages.ts'
+import { shortKey } from '../../view/short-key.ts'
+import { localized } from '../language.tsx'
+import { queueText } from '../queues/job-state.tsx'
+import { apiPath, send } from '../shell/api.ts'
+import { ChangeButton } from '../shell/change-button.tsx'
+
+export const controlText = localized(controlMessages)
+
+/** The queue or saga that has the keys. */
+export interface KeyOwner {
+  readonly section: 'queues' | 'sagas'
+  readonly name: string
+}
+
+export const keysPath = ({ section, name }: KeyOwner): string => apiPath`/v1/${section}/${name}/keys`
+
+/** Sends a change that workers of earlier releases ignore, and adds a warning to `done` if there may be some. */
+async function restrict(path: string, body: object, done: string): Promise<string> {
+  const { older, olderUnknown } = controlText.value
+  const { older_processes: count } = await send<ControlChange>('POST', path, body)
+  return count === 0 ? done : `${done} ${count === null ? olderUnknown : older(count)}`
+}
+
+interface PauseToggleProps {
+  readonly path: string
+  readonly body: object
+  readonly subject: string
+  readonly isPaused: boolean
+  readonly detail: string
+  readonly text: Readonly<Record<'title' | 'done' | 'resumed', (subject: string) => string>>
+}
+
+function PauseToggle({ path, body, subject, isPaused, detail, text }: PauseToggleProps) {
+  const { verb } = queueText.value[isPaused ? 'resume' : 'pause']
+  const run = async (): Promise<string> => {
+    if (!isPaused) return restrict(`${path}/pause`, body, text.done(subject))
+    await send('POST', `${path}/resume`, body)
+    return text.resumed(subject)
+  }
+  const confirm = { title: text.title(subject), detail, verb }
+  return (
+    <ChangeButton run={run} label={`${verb} ${subject}`} {...(!isPaused && { confirm })}>
+      {verb}
+    </ChangeButton>
+  )
+}
+
+export const SagaPauseButton = ({ name, paused }: { readonly name: string; readonly paused: boolean }) => (
+  <PauseToggle
+    path={apiPath`/v1/sagas/${name}`}
+    body={{}}
+    subject={name}
+    isPaused={paused}
+    detail={controlText.value.pauseSaga.detail}
+    text={controlText.value.pauseSaga}
+  />
+)
+
+export function KeyButtons({
+  owner,
+  of,
+}: {
+  readonly owner: KeyOwner
+  readonly of: Omit<KeySummary, 'backlog'>
+}) {
+  const { pauseKey, limits: text } = controlText.value
+  const { key, limits, paused } = of
+  const subject = shortKey(key)
+  const setLimits = async (typed: FormData): Promise<string> => {
+    const given = [...typed].filter(([, value]) => value !== '')
+    const body = { key, limits: Object.fromEntries(given.map(([name, value]) => [name, Number(value)])) }
+    const path = `${keysPath(owner)}/limits`
+    if (given.length > 0) return restrict(path, body, text.done(subject))
+    await send('POST', path, body)
+    return text.removed(subject)
+  }
+  const fields = (
+    <>
+      <label>
+        {text.concurrency}
+        <input name="concurrency" type="number" min={1} max={1_000} defaultValue={limits.concurrency} />
+      </label>
+      <label>
+        {text.rate}
+        <input name="per_second" type="number" min={1e-6} step="any" defaultValue={limits.per_second} />
+      </label>
+    </>
+  )
+  return (
+    <>
+      <ChangeButton
+        run={setLimits}
+        label={`${text.verb} ${subject}`}
+        confirm={{ title: text.title(subject), detail: text.detail, verb: text.save, fields }}
+      >
+        {text.verb}
+      </ChangeButton>{' '}
+      <PauseToggle
+        path={keysPath(owner)}
+        body={{ key }}
+        subject={subject}
+        isPaused={paused}
+        detail={pauseKey[owner.section]}
+        text={pauseKey}
+      />
+    </>
+  )
+}
