@@ -13,13 +13,12 @@ import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
 import { olderThan } from './dead-letter/resolve-dead-letters.ts'
 import { debounceKey } from './debounce.ts'
 import { decodeLocator, isOfEarlierJob } from './find-job.ts'
-import { changeKey } from './handle/change-key.ts'
 import { keyScopeOf } from './handle/key-handle.ts'
+import { purgeKey } from './handle/purge-key.ts'
 import { deleteRecords } from './history/delete-records.ts'
 import { decodeRecord, deleteRecord, endedAtOf, idOfRecord, nameOfRecord } from './history/record-rows.ts'
 import { decodeOutcome } from './job-outcome.ts'
 import { decodeJob, partRange, positionOf, type QueueRef, rowKey, withoutLabel } from './job-rows.ts'
-import { NO_CONTROL } from './keys/control-rows.ts'
 import { groupKey, hashOf } from './keys/group-rows.ts'
 import { keyOf } from './keys/key-limits.ts'
 
@@ -79,7 +78,7 @@ export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Prom
   if (key !== undefined && olderThanMs === undefined) {
     await forgetKey(ref.context, ref.queue, key, call)
     // Ending a pause would start the jobs that the caller is about to cancel.
-    if (kept.size === 0) await changeKey(keyScopeOf(ref), key, NO_CONTROL, call)
+    if (kept.size === 0) await purgeKey(keyScopeOf(ref), key, call)
   }
   return { jobs, kept: [...kept].map(([id, state]) => ({ id, state })) }
 }

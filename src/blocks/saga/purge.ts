@@ -4,10 +4,9 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import { forgetKey } from '../queue/activity/record-activity.ts'
-import { changeKey } from '../queue/handle/change-key.ts'
+import { purgeKey } from '../queue/handle/purge-key.ts'
 import { callbackRange } from '../queue/job-callback.ts'
 import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
-import { NO_CONTROL } from '../queue/keys/control-rows.ts'
 import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
 import { keyScopeOfSaga } from './controls.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
@@ -86,7 +85,7 @@ export async function purgeSaga(
   await deleteStaleEntries(context.store, saga, key)
   for (const queue of queues) await forgetKey(context, queue, key, call)
   // Ending a pause would resume the runs that the caller is about to stop.
-  if (kept.length === 0) await changeKey(keyScopeOfSaga(context, saga), key, NO_CONTROL, call)
+  if (kept.length === 0) await purgeKey(keyScopeOfSaga(context, saga), key, call)
   return { ...purge.counts, kept }
 }
 

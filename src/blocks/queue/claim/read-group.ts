@@ -1,4 +1,5 @@
 import { compareBytes, prefixEnd, text } from '../../../foundation/bytes.ts'
+import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { Comparison, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
@@ -116,10 +117,14 @@ export async function readGroup(context: BlockContext, query: GroupQuery): Promi
       Math.floor((OPERATIONS_MAX - group.delayed.length) / (concurrency === undefined ? 2 : 3)),
     )
   const due = await readDueJobs(context, { ...query, count: countMax() }, group)
-  if (due.length > 0) await addSlotlessJobs(query, group)
+  await addSlotlessJobs(query, group)
   let [free, sizeBytes] = [freeSlots(group, query), 0]
+  // A limit that was lowered may leave more slots occupied than it allows. Those of waiting retries run no job.
+  const isOverfull = free < 0 && due.some(({ slot }) => slot !== undefined)
+  let restarts = isOverfull ? free + (await countRetriesWithSlot(context, query)) : Number.POSITIVE_INFINITY
   for (const job of due.sort(compareJobs)) {
-    const needsSlot = job.slot === undefined ? free-- <= 0 : free < 0 && group.abortedSlots > 0
+    const needsSlot =
+      job.slot === undefined ? free-- <= 0 : restarts-- <= 0 || (free < 0 && group.abortedSlots > 0)
     if (needsSlot || group.startable.length >= countMax() || sizeBytes > BYTES_MAX) {
       group.next = { job, needsSlot }
       break
@@ -143,6 +148,12 @@ async function addSlotlessJobs(
   group.abortedSlots += count
   if (count === 0) group.dismissed.push({ row, operations: [{ kind: 'delete', key: row.key }] })
 }
+
+const countRetriesWithSlot = ({ store }: BlockContext, { queue, hash }: GroupQuery): Promise<number> =>
+  countRange(store, {
+    from: groupKey(queue, hash, Section.retriesWithSlot),
+    to: groupKey(queue, hash, Section.retries),
+  })
 
 const freeSlots = (
   { slots, abortedSlots }: Group,

@@ -283,3 +283,46 @@ test('limits that lift one of perKey cause a warning', () =>
     await queue.key('acme').setLimits({ perSecond: 5 })
     expect(logger.entries).toMatchObject([{ message: expect.stringContaining('concurrency of 1 no longer') }])
   }))
+
+const rowsOfKeys = async ({ store }: ReturnType<typeof setUp>): Promise<string[]> =>
+  (await collect(store.range(prefixRange(utf8('+queue\0')))))
+    .map(({ key }) => text(key).split('\0').slice(2).join(' '))
+    .filter((row) => /^(control|group|new)/.test(row))
+
+test('an idle key that returns to perKey keeps no row', () =>
+  inVirtualTime(async (processes) => {
+    const scene = setUp(processes, { concurrency: 1 })
+    await scene.work(1)
+    await scene.queue.key('acme').setLimits({ perSecond: 5 })
+    await scene.queue.key('acme').setLimits({})
+    await processes.sleep(1_000)
+    expect(await rowsOfKeys(scene)).toEqual([])
+  }))
+
+test('a purge leaves no row of a key in a queue without workers', () =>
+  inVirtualTime(async (processes) => {
+    const scene = setUp(processes, { concurrency: 1 })
+    await processes
+      .start()
+      .dure.queue('hooks', { perKey: { concurrency: 1 } })
+      .work(() => {})
+      .then((worker) => worker[Symbol.asyncDispose]())
+    await scene.queue.key('acme').setLimits({ perSecond: 5 })
+    await scene.queue.purge({ key: 'acme' })
+    expect(await rowsOfKeys(scene)).toEqual([])
+  }))
+
+test('the jobs of a crashed worker restart within a limit that was lowered meanwhile', () =>
+  inVirtualTime(async (processes) => {
+    const perKey = { concurrency: 4 }
+    const { queue, work, startsOf } = setUp(processes, perKey)
+    const { dure, kill } = processes.start()
+    await dure.queue('hooks', { perKey }).work(() => new Promise(() => {}), { concurrency: 4 })
+    await queue.addMany(hooksOf('acme', 4))
+    await processes.sleep(1_000)
+    await queue.key('acme').setLimits({ concurrency: 1 })
+    kill()
+    await work(100, { concurrency: 4 })
+    await processes.sleep(60_000)
+    expect(startsOf('acme').map(({ running }) => running)).toEqual([1, 1, 1, 1])
+  }))
