@@ -6,11 +6,18 @@ import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-see
 import { realEnvironment } from '../model/harness/real-environment.ts'
 import { Coverage } from '../model/harness/verify.ts'
 import { offers } from '../model/jobs/offers.ts'
+import { keysWithOffers } from '../model/key-controls/real-scenarios.ts'
 import { runSeed } from '../model/run-seed.ts'
 import { ask } from './ask.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [1, 2, 3, 4])
+const SCENARIOS = { jobs: offers, keys: keysWithOffers }
+/** Every fourth seed also pauses keys and changes their limits. */
+const cases = [
+  ...seeds.map((seed) => ({ name: 'jobs' as const, seed })),
+  ...seeds.filter((seed) => seed % 4 === 1).map((seed) => ({ name: 'keys' as const, seed })),
+]
 
 /** An offer ends when its row is deleted. Unless the worker's acceptance does that, it is revoked. */
 const RECORD_OFFERS = `
@@ -55,8 +62,8 @@ describe.runIf(requirePostgres())(
     }, 60_000)
     afterAll(() => server[Symbol.asyncDispose]())
 
-    test.concurrent.for(seeds)('the guarantees hold with seed %i', async (seed) => {
-      const schema = `seed_${seed}`
+    test.concurrent.for(cases)('the guarantees of $name hold with seed $seed', async ({ name, seed }) => {
+      const schema = `${name}_${seed}`
       {
         await using store = await postgres({ url: server.url, schema }).open()
         await store.cursor()
@@ -67,7 +74,7 @@ describe.runIf(requirePostgres())(
       )
       const pools: pg.Pool[] = []
       const createEnvironment = () => realEnvironment(() => openStallable(server.url, schema, pools))
-      const failure = await runSeed(seed, { createEnvironment, drawn: offers, shrinkRuns: 0 })
+      const failure = await runSeed(seed, { createEnvironment, drawn: SCENARIOS[name], shrinkRuns: 0 })
       await Promise.all(pools.map((pool) => pool.end()))
       if (failure !== undefined) expect.fail(failure.report)
     })

@@ -14,6 +14,7 @@ import { type Failure, Violation } from './harness/verify.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
 import { busyKeysSetup, deadLettersOperation, deadLettersSetup } from './jobs/generator.ts'
+import { keyControlsOfJobs, keyControlsOfSagas } from './key-controls/application.ts'
 import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
@@ -64,6 +65,8 @@ const SOLOS: readonly Record<string, Feature>[] = [
   SAGA_MESSAGES,
   { computing },
   { sagaUndo },
+  { keyControlsOfJobs },
+  { keyControlsOfSagas },
 ]
 const MILLION = 1_000_000
 
