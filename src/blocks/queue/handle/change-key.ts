@@ -10,7 +10,7 @@ import { inCallOrder } from '../../core/call-order.ts'
 import { logOf } from '../../core/monitor.ts'
 import { decodeState } from '../claim/read-group.ts'
 import { queuePrefix, rowKey } from '../job-rows.ts'
-import { type KeyControl, limitsOf, readControls, writeControl } from '../keys/control-rows.ts'
+import { hasLimits, type KeyControl, limitsOf, readControls, writeControl } from '../keys/control-rows.ts'
 import { groupKey, hashOf, putNotice, Section, turnKey } from '../keys/group-rows.ts'
 import { describeLimits, type PerKey, readLimits } from '../keys/key-limits.ts'
 import { deleteSlotlessMark, putSlotlessMark } from '../keys/slotless-jobs.ts'
@@ -108,7 +108,10 @@ async function effectsOn(
   const [from, to] = [limitsOf(before, perKey), limitsOf(after, perKey)]
   if (after.limits !== before.limits) warnOfLiftedLimit(scope, after.key, perKey, to)
   // A key without a state has no job that its limits hold back. Notices for many such keys would delay the others.
-  const isIdle = !state.exists && !before.isPaused && !after.isPaused
+  // Only a visit deletes the mark, which must not outlast the key's own limits.
+  const leavesMark =
+    !hasLimits(after.limits) && from.concurrency === undefined && to.concurrency !== undefined
+  const isIdle = !state.exists && !before.isPaused && !after.isPaused && !leavesMark
   const operations = after.isPaused || isIdle ? [] : [putNotice(queue, hash)]
   if (to.concurrency === undefined) operations.push(deleteSlotlessMark(queue, hash))
   else if (from.concurrency === undefined) operations.push(putSlotlessMark(queue, hash))
