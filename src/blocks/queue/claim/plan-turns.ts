@@ -8,7 +8,7 @@ import { ABORTED_POLL_MS } from '../aborted-handlers.ts'
 import type { Batches } from '../job-handler.ts'
 import type { Moment } from '../job-id.ts'
 import { NEVER, type Position, type StoredJob } from '../job-rows.ts'
-import { putTurn, slotKey, turnFor } from '../keys/group-rows.ts'
+import { putTurn, slotKey, turnFor, turnKey } from '../keys/group-rows.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 import { putGate, takeStarts } from '../rate-gate.ts'
 import type { Group, GroupState } from './read-group.ts'
@@ -255,11 +255,8 @@ function planOf(
   const needed = wasPassedOver
     ? contender.place
     : nextTurn(visit.group, started.length, { nextAt: filledAt ?? nextAt, priority }, now)
-  // Reuse the job key's existing turn in the round-robin order if it comes early enough. It is never deleted, because
-  // another worker may rely on it.
-  const queued = queuedTurn(visit)
-  const turn =
-    queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
+  const { turn, dropped } = chooseTurn(queuedTurn(visit), needed, now)
+  if (dropped !== undefined) operations.push({ kind: 'delete', key: turnKey(queue, dropped) })
   if (turn !== undefined) {
     const closedMs = turn.dueAt - now.atMs
     operations.push(
@@ -285,6 +282,21 @@ function planOf(
   } else if (state === undefined || value !== JSON.stringify(state))
     operations.push({ kind: 'put', key: stateRow.key, value: utf8(value) })
   return { hash, started, comparisons, operations, hasOneJob }
+}
+
+/**
+ * Reuses a key's queued turn if it comes early enough. Otherwise a turn in the future is dropped, because
+ * `close({ whenIdle })` would wait for it. Another worker may rely on it, so a turn always takes its place.
+ */
+function chooseTurn(
+  queued: Position | undefined,
+  needed: Position | undefined,
+  now: Moment,
+): { readonly turn: Position | undefined; readonly dropped?: Position } {
+  if (queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt)
+    return { turn: queued }
+  if (queued === undefined || queued.dueAt <= now.atMs) return { turn: needed }
+  return { turn: needed ?? { ...queued, dueAt: now.atMs, order: now.order }, dropped: queued }
 }
 
 /** Whether a key that was idle starts one job in a slot, and has no other. */

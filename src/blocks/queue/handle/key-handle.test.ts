@@ -220,6 +220,18 @@ test('closing when idle does not wait for a paused key, even if a rate limit had
     expect(startsOf('acme')).toHaveLength(1)
   }))
 
+test('closing when idle does not wait for the turn of a key that a quota no longer holds back', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, work, startsOf } = setUp(processes, { concurrency: 4 })
+    await queue.addMany(hooksOf('acme', 12))
+    await processes.sleep(600_000)
+    const { dure } = await work(300, { unitsPerSecond: 3 })
+    await processes.eventually(async () => startsOf('acme').length, 12)
+    const fromMs = processes.runtime.clock.monotonicMs()
+    await dure.close({ whenIdle: true })
+    expect(processes.runtime.clock.monotonicMs() - fromMs).toBeLessThan(2_000)
+  }))
+
 test('limits and the pause are independent, and keys lists the keys that have either', () =>
   inVirtualTime(async (processes) => {
     const { queue } = setUp(processes)
