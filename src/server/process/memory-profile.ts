@@ -14,7 +14,8 @@ const server: MemoryProfile = { v8Flags: ['--heap-growing-percent=400'], storage
 const demo: MemoryProfile = {
   // At one order a second, the top tier of the compiler is not worth its memory.
   v8Flags: ['--heap-growing-percent=20', '--no-turbofan'],
-  storage: { logKeepBytes: 2 << 20, flushIntervalMs: 20_000 },
+  // A smaller `logKeepBytes` would cost memory, because the change feed would then be copied into the table.
+  storage: { flushIntervalMs: 20_000 },
 }
 
 /** The variable is internal: only `bin/demo.js` sets it. */
