@@ -1,7 +1,7 @@
 # A five-node cluster on one machine, for experiments. It has no encryption or authentication, so its ports are published on loopback only.
 # This file was validated with `docker compose config`, but it has not been run in Docker. See docs/learn/labs/raft.md.
 #
-#   npm pack --pack-destination deploy
+#   rm -f deploy/dure-*.tgz && npm pack --pack-destination deploy
 #   cd deploy
 #   DURE_FIRST_START=1 docker compose up --build --wait
 #   docker compose up --wait     # every later start, so that a node that has lost its volume refuses to start

@@ -78,7 +78,8 @@ spec:
           containers:
             - name: recover
               image: dure
-              command: [node, /opt/dure/node_modules/dure/bin/dure.js, recover]
+              command:
+                [sh, -c, 'umask 027 && exec node /opt/dure/node_modules/dure/bin/dure.js recover "$@"', sh]
               args: [--directory, /data/node, --yes-lose-unconfirmed-writes]
               resources:
                 requests: { cpu: 500m, memory: 2Gi }

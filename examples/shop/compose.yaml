@@ -1,7 +1,7 @@
 # The shop with a PostgreSQL server for each service. The services share only the registry and Kafka.
 # It has no sign-in, so only the page is published, on loopback. This file has not been run in Docker: see the README.
 #
-#   npm pack --pack-destination examples/shop
+#   rm -f examples/shop/dure-*.tgz && npm pack --pack-destination examples/shop
 #   cd examples/shop
 #   docker compose up --build          # then open http://127.0.0.1:8100
 #   docker compose stop payment-db

@@ -10,6 +10,7 @@ export type Server =
   | 'frameworks'
   | 'kafka'
   | 'kafka-oldest'
+  | 'kubernetes'
   | 'librdkafka'
   | 'mariadb'
   | 'mysql'

@@ -106,6 +106,12 @@ const onlyLong: readonly Suite[] = [
     servers: ['namespaces'],
   },
   {
+    name: 'kubernetes',
+    description: 'The Kubernetes manifests and their guide, on a real control plane',
+    paths: ['test/deploy/kubernetes/control-plane'],
+    servers: ['etcd', 'kubernetes'],
+  },
+  {
     name: 'compose',
     description: 'The build steps and services of compose.yaml, in Linux namespaces. Needs root',
     paths: ['test/deploy/compose/up'],

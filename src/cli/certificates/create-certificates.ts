@@ -41,7 +41,9 @@ export interface Created {
 export function createCertificates(plan: CertificatesPlan): Created {
   const { directory, nodes, hosts, sharedHosts = [], users = [], days } = plan
   users.forEach(checkUser)
-  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  const isNewDirectory = mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined
+  // The default directory is often inside a checkout. In an existing directory, its owner decides what Git ignores.
+  if (isNewDirectory) writeFileSync(join(directory, '.gitignore'), '*.key\n')
   const pathOf = (name: string): string => join(directory, `${name}.crt`)
   const isRenewal = existsSync(pathOf(AUTHORITY))
   const authority = isRenewal

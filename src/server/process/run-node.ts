@@ -17,6 +17,7 @@ import type { Caller } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nodeId } from '../../foundation/ids.ts'
 import { raftDefaults } from '../../protocols/raft/config.ts'
+import { isOpenToOthers } from '../../runtime/node/disk/open-to-others.ts'
 import { certificatesIn, hostNamesOf } from '../../runtime/node/network/tls.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -107,6 +108,11 @@ export async function runNode(
     const warnings = () => monitor?.warnings ?? []
     const opened = await open(disturbable, given, observer, { callers: runtime.network, warnings })
     node = opened
+    // The mode is the operator's choice, so it is not changed. Without certificates, the ports are open to all anyway.
+    if (tls !== undefined && isOpenToOthers(directory)) {
+      const message = `every user of this machine can enter the data directory: run chmod o-rwx ${directory}`
+      log.warn('directory-not-private', { directory, message })
+    }
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
     const audit = new AuditLog(runtime, store, given.nodeId, log)

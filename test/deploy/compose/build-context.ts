@@ -9,14 +9,16 @@ const linesOf = (text: string): string[] =>
 
 const WILDCARDS: Readonly<Record<string, string>> = { '**/': '(.*/)?', '*': '[^/]*', '.': '\\.' }
 
-const rules = linesOf(readFileSync(join(ROOT, '.dockerignore'), 'utf8')).map((line) => {
-  const pattern = line.replace(/^!/, '').replaceAll(/\*\*\/|[*.]/g, (wildcard) => WILDCARDS[wildcard]!)
-  return { isException: line.startsWith('!'), pattern: new RegExp(`^${pattern}(/|$)`) }
-})
+/** Reads the `.dockerignore` of a build context. As in Docker, the last rule that matches a path or a parent decides. */
+export function contextOf(directory: string): (path: string) => boolean {
+  const rules = linesOf(readFileSync(join(directory, '.dockerignore'), 'utf8')).map((line) => {
+    const pattern = line.replace(/^!/, '').replaceAll(/\*\*\/|[*.]/g, (wildcard) => WILDCARDS[wildcard]!)
+    return { isException: line.startsWith('!'), pattern: new RegExp(`^${pattern}(/|$)`) }
+  })
+  return (path) => rules.findLast(({ pattern }) => pattern.test(path))?.isException ?? true
+}
 
-/** As in Docker, the last rule of `.dockerignore` that matches the path or one of its parents decides. */
-export const isInContext = (path: string): boolean =>
-  rules.findLast(({ pattern }) => pattern.test(path))?.isException ?? true
+export const isInContext = contextOf(ROOT)
 
 /** The files of a fresh clone. */
 export const trackedFiles = (): string[] =>

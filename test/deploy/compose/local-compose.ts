@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chownSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -184,11 +184,14 @@ export class LocalCompose {
     return { args, env: { PATH, HOME: '/tmp', HOSTNAME: hostname, ...environment } }
   }
 
-  /** A new volume gets the owner of its mount point in the image. */
+  /** A new volume gets the owner and the mode of its mount point in the image. */
   #volume(name: string, mountPoint: string): string {
     const directory = join(this.#directory, 'volumes', name)
-    if (mkdirSync(directory, { recursive: true }) !== undefined)
-      chownSync(directory, statSync(mountPoint).uid, 0)
+    if (mkdirSync(directory, { recursive: true }) !== undefined) {
+      const { uid, mode } = statSync(mountPoint)
+      chownSync(directory, uid, 0)
+      chmodSync(directory, mode)
+    }
     return directory
   }
 }

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { createCertificates } from '../../../src/cli/certificates/create-certificates.ts'
@@ -35,6 +35,14 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     })
   })
   afterAll(() => kubernetes.close())
+
+  /** Only the pod's user and group may use what it has created on these volumes. */
+  function expectPrivate(...claims: readonly string[]): void {
+    for (const volume of claims.map((claim) => kubernetes.volume(claim))) {
+      const modesOfOthers = readdirSync(volume).map((name) => statSync(join(volume, name)).mode & 0o007)
+      expect(new Set(modesOfOthers), volume).toEqual(new Set([0]))
+    }
+  }
 
   /** Runs a command of Dure in another pod, through the client service. */
   async function dure(...args: readonly string[]): Promise<string> {
@@ -161,6 +169,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     await expect.poll(async () => (await kubernetes.runJob('dure-backup')).code).toBe(0)
     expect(readdirSync(backups)).toHaveLength(2)
     expect(existsSync(old)).toBe(false)
+    expectPrivate('dure-backups', 'data-dure-0')
   })
 
   test('two pods without volumes found nothing, and join the survivor after a recovery', async () => {
@@ -174,6 +183,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     await kubernetes.deleteAllPods()
     const edit = (json: string) => json.replace('data-survivor', 'data-dure-2')
     expect(await kubernetes.runJob('dure-recover', { edit })).toMatchObject({ code: 0 })
+    expectPrivate('data-dure-2')
     start(0, 1, 2)
     await untilReady(0, 1, 2)
     expect(await voters()).toEqual([3, 9, 10])
@@ -193,6 +203,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     for (const pod of [0, 1, 2]) kubernetes.deleteVolume(pod)
     kubernetes.deleteConfigMaps()
     expect(await kubernetes.runJob('dure-restore')).toMatchObject({ code: 0 })
+    expectPrivate('data-dure-0')
     start(1, 2)
     await expectWaiting(1, 2)
     start(0)

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -31,6 +31,7 @@ test('the backup job makes room on a full volume, and keeps the newest backup ho
     { env },
   )
   expect([status, readdirSync(volume)]).toEqual([0, ['19700103.dure', expect.stringMatching(/Z\.dure$/)]])
+  expect(statSync(join(volume, readdirSync(volume)[1]!)).mode & 0o777).toBe(0o640)
 })
 
 test.each([

@@ -19,9 +19,12 @@ export function listenError(address: string, cause: NodeJS.ErrnoException): Dure
       )
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
-      return new DureError('invalid', `cannot listen on ${address}: this machine has no such address`, {
-        cause,
-      })
+      // The address may still come, but this code and the exit code 64 that follows from it are released.
+      return new DureError(
+        'invalid',
+        `cannot listen on ${address}: this machine has no such address; correct it, or start again once the network is up`,
+        { cause },
+      )
     default:
       return new DureError('unavailable', `cannot listen on ${address}: ${cause.message}`, { cause })
   }
