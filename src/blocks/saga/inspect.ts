@@ -119,6 +119,22 @@ export function inspectKeys(context: BlockContext, kind: 'queue' | 'saga', name:
   return keyReaderOf(kind === 'saga' ? keyScopeOfSaga(context, name) : keyScopeOf({ context, queue: name }))
 }
 
+/** Whether a queue or saga has other rows than those that a pause or a limit writes under any name. */
+export async function isInUse(
+  context: Parameters<typeof countUnfinished>[0] & { readonly store: KeyValueStore },
+  kind: 'queue' | 'saga',
+  name: string,
+  options: ReadOptions,
+): Promise<boolean> {
+  const ofControls = kind === 'queue' ? ['control', 'group', 'halt', 'new'] : ['instruction']
+  for await (const part of listNames(context.store, `+${kind}\0${name}\0`, options))
+    if (!ofControls.includes(part)) return true
+  if (kind === 'saga') return false
+  // Jobs with keys are in the same parts as the marks of a limit.
+  const { waiting, delayed } = await countUnfinished(context, name, options)
+  return waiting + delayed > 0
+}
+
 /** Whether this entry is the record of `steps.patched`, and not a step. */
 export const isPatch = ({ name }: StepState): boolean => name.startsWith(PATCH_PREFIX)
 

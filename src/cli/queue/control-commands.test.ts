@@ -15,6 +15,9 @@ async function setUp() {
 test.for(['queue', 'saga'] as const)('a key of a %s is paused, limited and listed', async (kind) => {
   const { dure, run } = await setUp()
   const block = kind === 'queue' ? dure.queue('hooks') : dure.saga('hooks', () => 1)
+  await (kind === 'queue'
+    ? dure.queue('hooks').add(1)
+    : dure.saga('hooks', () => 1).start(undefined, { id: 'a' }))
   expect((await run(`${kind} keys hooks`)).stderr).toContain('no key of hooks is paused')
   expect((await run(`${kind} pause hooks --key`, 'big co')).stderr).toBe(
     `the key big co of hooks is paused: resume it with \`dure ${kind} resume hooks --key 'big co'\`\n`,
@@ -42,6 +45,7 @@ test.for(['queue', 'saga'] as const)('a key of a %s is paused, limited and liste
 test.for([
   ['pause hooks --key', ''],
   ['pause hooks --key', 'k'.repeat(4_097)],
+  ['pause hooks --key acme --key', 'globex'],
   ['limit hooks --key', 'acme'],
   ['limit hooks --key acme --concurrency', '0'],
   ['limit hooks --key acme --per-second', 'fast'],
@@ -54,8 +58,39 @@ test.for([
   expect((await run('queue keys hooks')).stdout).toBe('')
 })
 
-test('a long key with control characters is printed on one short line', async () => {
+test.for(['queue', 'saga'] as const)('a mistyped name of a %s or of its key is reported', async (kind) => {
+  const { dure, run } = await setUp()
+  await dure.queue('hooks').add(1, { key: 'acme' })
+  await dure.saga('hooks', () => 1).start(undefined, { id: 'a', key: 'acme' })
+  for (const action of [
+    'pause',
+    'resume',
+    'pause --key a',
+    'resume --key a',
+    'limit --key a --concurrency 1',
+  ]) {
+    const mistyped = await run(`${kind} ${action} hoks`)
+    expect(mistyped).toMatchObject({ code: 0, stderr: expect.stringContaining('check its name') })
+    expect((await run(`${kind} ${action} hooks`)).stderr).not.toMatch(/check its name|was not paused/)
+  }
+  expect((await run(`${kind} resume hooks --key acmee`)).stderr).toContain('was not paused')
+})
+
+test('a queue with only an idle worker is in use', async () => {
+  const { dure, run } = await setUp()
+  await dure.queue('hooks').work(() => {})
+  expect((await run('queue resume hooks')).stderr).toBe('hooks is resumed\n')
+})
+
+test('the advice resumes a key that looks like an option', async () => {
   const { run } = await setUp()
+  const advice = /`dure (.*?)`/.exec((await run('queue pause hooks --key=--json')).stderr)![1]!
+  expect((await run(advice)).stderr).toContain('the key --json of hooks is resumed')
+})
+
+test('a long key with control characters is printed on one short line', async () => {
+  const { dure, run } = await setUp()
+  await dure.queue('hooks').add(1)
   const { stderr } = await run('queue pause hooks --key', `\u001b[2J\n${'가'.repeat(4_000)}`)
   const output = stderr + (await run('queue keys hooks')).stdout
   expect(output).not.toContain('\u001b')

@@ -22,18 +22,24 @@ function rate(text: string): number {
   throw new InvalidArgumentError('Use a number above 0, such as 50 or 0.5.')
 }
 
+/** By default, the last of several values would win, and the other keys would silently stay as they are. */
+function oneKey(key: string, previous: string | undefined): string {
+  if (previous === undefined) return key
+  throw new InvalidArgumentError('Pass --key once, and run the command for each key.')
+}
+
 /** Adds `pause`, `resume`, `limit` and `keys` to `dure queue` or `dure saga`. */
 export function addControlCommands(parent: Command, context: CommandContext, kind: Kind): void {
   for (const action of ['pause', 'resume'] as const)
     parent
       .command(`${action} <${kind}>`)
       .description(descriptions[kind][action])
-      .option('--key <key>', `${action} only this key, such as a tenant`)
+      .option('--key <key>', `${action} only this key, such as a tenant`, oneKey)
       .action((name, _own, command) => setPaused(context, { kind, name }, action, command.optsWithGlobals()))
   parent
     .command(`limit <${kind}>`)
     .description('give one key its own limits, which replace perKey, or remove them')
-    .requiredOption('--key <key>', 'the key, such as a tenant')
+    .requiredOption('--key <key>', 'the key, such as a tenant', oneKey)
     .option('--concurrency <count>', 'maximum number that run at a time', wholeNumber(1, 1_000))
     .option('--per-second <rate>', 'maximum number that start per second', rate)
     .addOption(new Option('--remove', 'let perKey apply again').conflicts(['concurrency', 'perSecond']))
@@ -41,7 +47,11 @@ export function addControlCommands(parent: Command, context: CommandContext, kin
   parent
     .command(`keys <${kind}>`)
     .description('list the keys that are paused or have their own limits, with their backlogs')
-    .addOption(new Option('--key <key>', 'show only this key, even if it has neither').conflicts('after'))
+    .addOption(
+      new Option('--key <key>', 'show only this key, even if it has neither')
+        .argParser(oneKey)
+        .conflicts('after'),
+    )
     .option('--after <cursor>', 'continue a list')
     .option('--limit <keys>', 'maximum number of keys', wholeNumber(1, 100_000), 100)
     .action((name, _own, command) => listKeys(context, { kind, name }, command.optsWithGlobals()))

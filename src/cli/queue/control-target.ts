@@ -66,6 +66,8 @@ export async function withTarget<Result>(
 /** Says how to end a pause. A key that cannot be copied from one line gets a placeholder. */
 export function resumeAdvice({ kind, name }: Target, key?: string): string {
   const isPlain = key !== undefined && key.length <= KEY_CHARACTERS_MAX && printable(key) === key
-  const flag = key === undefined ? '' : ` --key ${isPlain ? shellQuote(key) : 'KEY'}`
+  // A separate word that starts with a dash may be taken for a global option.
+  const separator = key?.startsWith('-') ? '=' : ' '
+  const flag = key === undefined ? '' : ` --key${separator}${isPlain ? shellQuote(key) : 'KEY'}`
   return `resume it with \`dure ${kind} resume ${name}${flag}\``
 }

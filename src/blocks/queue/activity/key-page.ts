@@ -27,11 +27,14 @@ type PageOptions = ReadOptions & { readonly cursor?: string | undefined; readonl
 export interface KeyReader {
   page(options: PageOptions): ReturnType<typeof readKeyPage>
   one(key: string, options: ReadOptions): Promise<ListedKey>
+  isPaused(key: string, options: ReadOptions): Promise<boolean>
 }
 
 export const keyReaderOf = (scope: KeyScope): KeyReader => ({
   page: (options) => readKeyPage(scope, options),
   one: (key, options) => readKey(scope, key, options),
+  isPaused: async (key, options) =>
+    (await readControls(scope.context.store, scope.queue, [hashOf(key)], options))[0]!.isPaused,
 })
 
 /** The list makes two passes over the rows, so that many keys with limits do not hide a paused one. */
