@@ -23,6 +23,13 @@ const filesEndingIn = (suffix: string): string[] =>
   ['src', 'test', 'bench'].map((top) => `${top}/**/*${suffix}`)
 const simFiles = filesEndingIn('.sim.test.ts')
 const systemFiles = filesEndingIn('.system.test.ts')
+const systemSetup = [
+  // The smoke test needs no further packages.
+  ...(isSelection ? ['bin/install-system-tools.js'] : []),
+  // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
+  'test/programs/bundle-programs.ts',
+  'test/suites/run-directory.ts',
+]
 
 /** Each kind has its own worker processes, so that a timer that a system test leaves behind disturbs no other kind. */
 function project(kind: TestKind, include: string[], exclude: string[] = []): TestProjectInlineConfiguration {
@@ -33,9 +40,7 @@ function project(kind: TestKind, include: string[], exclude: string[] = []): Tes
       include,
       exclude: [...configDefaults.exclude, ...exclude, ...(options.exclude ?? [])],
       setupFiles: kind === 'system' ? [] : ['test/suites/real-world-guard.ts'],
-      // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
-      globalSetup:
-        kind === 'system' ? ['test/programs/bundle-programs.ts', 'test/suites/run-directory.ts'] : [],
+      globalSetup: kind === 'system' ? systemSetup : [],
     },
   }
 }

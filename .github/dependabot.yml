@@ -1,8 +1,7 @@
 version: 2
 updates:
-  # Includes the workspace bin/toolchain.
   - package-ecosystem: npm
-    directory: /
+    directories: ["/", "/tools/*"]
     schedule:
       interval: weekly
     cooldown:

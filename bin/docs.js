@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ensureInstalled } from './install.js'
+import { ensurePackages } from './launch.js'
 import { root } from './paths.js'
 
 const docs = join(root, 'docs')
@@ -16,7 +17,7 @@ if (command !== 'dev' && command !== 'build') {
 }
 
 // The figures and the listings use the root's packages.
-ensureInstalled()
+ensurePackages()
 ensureInstalled(docs)
 // VitePress prints nothing until it has read every page.
 if (command === 'dev') process.stderr.write('dure: starting the site, which can take a minute …\n')

@@ -1,10 +1,14 @@
 #!/usr/bin/env node
 // The `dure` command. In a checkout it runs the current build under Node 24; in the published package, `dist/`.
+import { existsSync } from 'node:fs'
 import { isCheckout } from './paths.js'
 
 if (isCheckout) {
   const { launchCommand } = await import('./launch.js')
   await launchCommand(process.argv.slice(2))
+} else if (!existsSync(new URL('../dist/cli/main.cjs', import.meta.url))) {
+  await import('./not-built.cjs').catch((error) => process.stderr.write(`dure: ${error.message}\n`))
+  process.exitCode = 1
 } else {
   const [major, minor] = process.versions.node.split('.').map(Number)
   if (!(major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 15))) {

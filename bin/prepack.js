@@ -1,5 +1,14 @@
 // Writes the published files into dist/. They replace the forwarders of the checkout, until bin/postpack.js restores those.
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, utimesSync } from 'node:fs'
+import {
+  copyFileSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
 import { withBuildLock } from './checkout/build-lock.cjs'
 import { markAsUsed } from './checkout/build-users.cjs'
@@ -26,6 +35,9 @@ try {
 function replaceDist(output) {
   // `needsForwarders` leaves recent entries alone.
   utimesSync(join(output, 'entries/index.cjs'), new Date(), new Date())
+  // These are in git, for a copy that is not built. package.json keeps them out of the package.
+  for (const name of globSync('entries/*.ts', { cwd: dist }))
+    copyFileSync(join(dist, name), join(output, name))
   const replaced = readdirSync(dist).filter((name) => name !== 'builds')
   for (const name of replaced) renameSync(join(dist, name), join(staging, `old-${name}`))
   for (const name of readdirSync(output)) renameSync(join(output, name), join(dist, name))

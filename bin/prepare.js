@@ -4,6 +4,7 @@ import { realpathSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 import { ensureBuilt, launch } from './launch.js'
 import { root } from './paths.js'
+import { restoreLinks } from './tools.js'
 import { useSources } from './use-sources.js'
 
 const { env } = process
@@ -14,8 +15,11 @@ const isForOthers = env.npm_config_global === 'true' || command === 'link'
 const isLinked = env.npm_package_dev !== undefined && !isAbsolute(env.npm_package_resolved ?? '')
 // `npm pack` and `npm publish` build in `prepack`. A build that installs missing packages continues afterwards.
 const isBuiltByCaller = command === 'pack' || command === 'publish' || env.DURE_BUILDING !== undefined
+// For a git URL, npm first installs the packages of its temporary clone, and then runs this script again to pack it.
+const isPackedNext = isOwnInstall && env._PACOTE_NO_PREPARE_ !== undefined
 
-if (isBuiltByCaller) process.exit(0)
+restoreLinks()
+if (isBuiltByCaller || isPackedNext) process.exit(0)
 if (isOwnInstall && !isForOthers) {
   ensureBuilt()
 } else {

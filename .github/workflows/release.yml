@@ -74,6 +74,28 @@ jobs:
           # Only for the first release. With a trusted publisher, npm uses the job's identity.
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
 
+  tarball:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: package
+      - name: Attach the tarball to the release of the tag, which is created if necessary
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          if gh release view "$GITHUB_REF_NAME" > /dev/null; then
+            gh release upload "$GITHUB_REF_NAME" ./dure-*.tgz --clobber
+          else
+            gh release create "$GITHUB_REF_NAME" ./dure-*.tgz --verify-tag \
+              --notes "See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+          fi
+
   image:
     needs: npm
     runs-on: ubuntu-24.04

@@ -60,7 +60,8 @@ function install(directory: string): void {
   const npm = (cwd: string, args: readonly string[]): void => {
     execFileSync('npm', [...args, '--silent'], { cwd, shell: process.platform === 'win32' })
   }
-  const { version, devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'tools/bench/package.json'), 'utf8'))
   mkdirSync(directory, { recursive: true })
   writeFileSync(join(directory, 'package.json'), '{ "private": true }')
   writeFileSync(join(directory, 'empty.mjs'), '')

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
@@ -57,6 +58,17 @@ describe('Dure', { timeout: 600_000 }, () => {
     }, 600_000)
 
     test.each(nodes)('runs the first program on Node $version', (node) => runs(node, project))
+  })
+
+  test('says what to do if a git URL was installed without scripts', async () => {
+    const project = join(directory, 'unbuilt')
+    await mkdir(project)
+    await writeFile(join(project, 'package.json'), JSON.stringify({ name: 'empty', private: true }))
+    await npm(['install', '--ignore-scripts', `git+${pathToFileURL(clone)}`], project)
+    // Older versions of npm build the package despite the flag.
+    const isBuilt = existsSync(join(project, 'node_modules/dure/dist/cli'))
+    const output = await npm(['exec', '--', 'dure', '--version'], project).catch((error) => error.stderr)
+    expect(output).toMatch(isBuilt ? /^\d+\.\d+\.\d+/ : /is not built.*Install a tarball/)
   })
 
   describe('in the tests of its user', () => {

@@ -1,0 +1,133 @@
+import { execFile } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+
+const execute = promisify(execFile)
+const ROOT = join(import.meta.dirname, '../..')
+
+/** Stands in for npm: writes the packages of the lock file, and records its command. */
+const FAKE_NPM = `
+  const fs = require('node:fs')
+  const { packages } = JSON.parse(fs.readFileSync('package-lock.json', 'utf8'))
+  for (const [path, { version }] of Object.entries(packages).slice(1)) {
+    fs.mkdirSync(path, { recursive: true })
+    fs.writeFileSync(path + '/package.json', JSON.stringify({ version }))
+    fs.writeFileSync(path + '/index.js', "exports.pg = () => require('pg/package.json').version")
+  }
+  fs.copyFileSync('package-lock.json', 'node_modules/.package-lock.json')
+  fs.appendFileSync('../../commands', process.argv[2] + ' ')
+`
+
+let checkout: string
+
+beforeEach(() => {
+  checkout = mkdtempSync(join(tmpdir(), 'dure-tools-'))
+  cpSync(join(ROOT, 'bin'), join(checkout, 'bin'), { recursive: true })
+  write('package.json', '{ "type": "module" }')
+})
+afterEach(() => rmSync(checkout, { recursive: true, force: true }))
+
+describe('a package in tools/', () => {
+  beforeEach(() => {
+    write('npm/npm-cli.js', FAKE_NPM)
+    write('npm/package.json', '{}')
+    write('commands', '')
+    write('node_modules/pg/package.json', '{ "version": "the root" }')
+    lockOrm('1.0.0')
+  })
+
+  test('is installed once, can be imported from the root, and uses the pg of the root', async () => {
+    expect(await useOrm()).toBe('1.0.0 the root\n')
+    await useOrm()
+    expect(npmCommands()).toBe('ci ')
+  })
+
+  test('is linked again without npm after its link was removed', async () => {
+    await useOrm()
+    rmSync(join(checkout, 'node_modules/orm'), { recursive: true })
+    expect(await useOrm()).toBe('1.0.0 the root\n')
+    expect(npmCommands()).toBe('ci ')
+  })
+
+  test('follows its lock file', async () => {
+    await useOrm()
+    lockOrm('2.0.0')
+    expect(await useOrm()).toBe('2.0.0 the root\n')
+    expect(npmCommands()).toBe('ci install ')
+  })
+
+  test('replaces a package in the root only if that has another version', async () => {
+    write('node_modules/orm/package.json', '{ "version": "1.0.0" }')
+    write('node_modules/orm/index.js', "exports.pg = () => 'as before'")
+    expect(await useOrm()).toBe('1.0.0 as before\n')
+    lockOrm('2.0.0')
+    expect(await useOrm()).toBe('2.0.0 the root\n')
+  })
+})
+
+test('the command of a package that is not built says what to do', async () => {
+  await expect(
+    execute(process.execPath, ['bin/dure.js', '--version'], { cwd: checkout }),
+  ).rejects.toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^dure: The copy of Dure in .* is not built.*Install a tarball.*\n$/),
+  })
+})
+
+test('every entry has a file that Bun loads if it is not built', () => {
+  const entries = Object.values<{ default?: string }>(readJson('package.json').exports)
+  const files = entries.flatMap((entry) => entry.default?.replace(/js$/, 'ts') ?? [])
+  expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([])
+})
+
+test('the root and the packages in tools/ do not compete for a name in node_modules', () => {
+  const { packages } = readJson('package-lock.json')
+  const linked = globSync('tools/*/package.json', { cwd: ROOT }).flatMap((file) =>
+    Object.keys(readJson(file).devDependencies ?? {}),
+  )
+  const isTaken = (name: string, at: number) =>
+    linked.indexOf(name) < at || `node_modules/${name}` in packages
+  expect(linked.filter(isTaken)).toEqual([])
+})
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(join(checkout, path)), { recursive: true })
+  writeFileSync(join(checkout, path), text)
+}
+
+function lockOrm(version: string): void {
+  const packages = {
+    '': { devDependencies: { orm: version } },
+    'node_modules/orm': { version },
+    'node_modules/pg': { version: 'the tool' },
+  }
+  write('tools/orms/package-lock.json', JSON.stringify({ packages }))
+}
+
+/** Returns the version of the ORM, and that of the pg that it loads. */
+async function useOrm(): Promise<string> {
+  const program = `
+    require('./bin/tools.js').ensureTools(['orms'])
+    console.log(require('orm/package.json').version, require('orm').pg())
+  `
+  const env = { ...process.env, npm_execpath: join(checkout, 'npm/npm-cli.js') }
+  return (await execute(process.execPath, ['--eval', program], { cwd: checkout, env })).stdout
+}
+
+const npmCommands = () => readFileSync(join(checkout, 'commands'), 'utf8')
+
+function readJson(file: string) {
+  return JSON.parse(readFileSync(join(ROOT, file), 'utf8'))
+}
