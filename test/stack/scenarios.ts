@@ -1,5 +1,6 @@
 import { copyFile, cp, mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import pg from 'pg'
 import { expect, vi } from 'vitest'
 import { integrationChecks, sendTo } from './integration-checks.ts'
 import type { Environment, Program, Project } from './project.ts'
@@ -123,13 +124,53 @@ export const nestServer =
       include: ['src'],
       exclude: ['**/*spec.ts'],
     })
-    expect(await project.run(project.documented('npm test'))).toMatch(/Tests: +1 passed/)
+    expect(await project.run(`${project.documented('npm test')} -- mails`)).toMatch(/Tests: +1 passed/)
+    const withFlag = 'node --experimental-vm-modules node_modules/jest/bin/jest.js'
+    project.documented(`npm pkg set scripts.test="${withFlag}"`)
+    expect(await project.run(`${withFlag} users`)).toMatch(/Tests: +1 passed/)
+    await copyFile(
+      join(import.meta.dirname, 'testdata/nest-modules.cjs'),
+      join(project.directory, 'modules.cjs'),
+    )
     await project.run(project.documented('npx nest build'))
-    const server = project.start(project.documented('node dist/main'), { ...(await database()), PORT: '0' })
-    await signUpTwice(server, server)
+    const env = await database()
+    const server = project.start(project.documented('node dist/main'), { ...env, PORT: '0' })
+    await signUpBehindGuard(server, env)
     await server.stop()
     expect(server.output()).toContain('Dure is closed')
+    expect(server.output()).not.toContain('ERROR')
+    expect(await project.run('node modules.cjs', await database())).toContain('3 workers stopped together')
   }
+
+/** A response is replayed only to its own user, and only while the guard admits that user. */
+async function signUpBehindGuard(server: Program, { DATABASE_URL }: Environment): Promise<void> {
+  const url = `${await server.printed(ADDRESS)}/signups`
+  const client = new pg.Client(DATABASE_URL)
+  await client.connect()
+  await using cleanup = new AsyncDisposableStack()
+  cleanup.defer(() => client.end())
+  await client.query(`insert into tokens (value, owner) values ('a', 'alice'), ('b', 'bob')`)
+  const signUp = async (token: string, email: string) => {
+    const headers = {
+      'content-type': 'application/json',
+      'idempotency-key': 'k-1',
+      authorization: `Bearer ${token}`,
+    }
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ email }) })
+    return { status: response.status, body: await response.text() }
+  }
+  const first = await signUp('a', 'alice@example.com')
+  expect(first, server.output()).toEqual({ status: 202, body: '{"id":"welcome-alice@example.com"}' })
+  // If the route ran again, its insert would fail.
+  expect(await signUp('a', 'alice@example.com')).toEqual(first)
+  expect(await signUp('b', 'bob@example.com')).toEqual({
+    status: 202,
+    body: '{"id":"welcome-bob@example.com"}',
+  })
+  await client.query(`delete from tokens where value = 'a'`)
+  expect(await signUp('a', 'alice@example.com')).toMatchObject({ status: 403 })
+  await server.printed(/sent a welcome mail to alice@example\.com/)
+}
 
 /** The settings of `nest new` that affect how a package is resolved and loaded. */
 const NEST_JEST = {

@@ -65,6 +65,9 @@ const nest = (version: string, jest: string, ...more: readonly string[]): Stack 
   guide: { page: 'docs/guides/nestjs.md' },
   packages: [
     ...['common', 'core', 'platform-express', 'testing'].map((name) => `@nestjs/${name}@${version}`),
+    'typeorm@1.1.4',
+    '@electric-sql/pglite@0.6.4',
+    '@types/pg@8.23.1',
     'jest@30.5.2',
     'ts-jest@29.4.15',
     '@types/jest@30.0.0',
@@ -103,11 +106,12 @@ export const stacks: readonly Stack[] = [
   next('16.5.3', 'built by Turbopack', nextServer()),
   next('16.5.3', 'built by webpack', nextServer('--webpack')),
   next('16.5.3', 'across hot reloads', nextHotReload),
-  nest('11.2.14', 'jest', '@nestjs/cli@11.0.24', 'typescript@5.9.3'),
+  nest('11.2.14', 'jest', '@nestjs/cli@11.0.24', '@nestjs/typeorm@11.0.3', 'typescript@5.9.3'),
   nest(
     '12.6.3',
     'node --experimental-vm-modules node_modules/jest/bin/jest.js',
     '@nestjs/cli@12.0.15',
+    '@nestjs/typeorm@12.0.4',
     'typescript@6.0.3',
   ),
   quick(tool('esbuild', '0.28.2', esbuildBundles)),

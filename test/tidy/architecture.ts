@@ -7,6 +7,8 @@ export interface Folder {
   readonly mayTypes?: readonly string[]
 }
 
+/** Keeps instrumented drivers and sockets from tracing background work. */
+const ownIo = 'src/tracing/own-io.ts'
 const base = ['src/foundation', 'src/ports']
 /** Everything that an application or a node loads. None of it imports `proof/` or `cli/`. */
 const product = [
@@ -29,7 +31,7 @@ const belowBlocks = [...base, 'src/runtime/*.ts', 'src/tracing']
 /** The longest path that matches decides. */
 export const folders: readonly Folder[] = [
   { path: 'src/foundation', may: [] },
-  { path: 'src/runtime', may: ['src/foundation'] },
+  { path: 'src/runtime', may: ['src/foundation', ownIo] },
   { path: 'src/protocols', may: ['src/foundation'] },
   { path: 'src/ports', may: ['src/foundation'] },
   { path: 'src/tracing', may: ['src/foundation'] },
@@ -62,9 +64,9 @@ export const folders: readonly Folder[] = [
   { path: 'src/cluster/local', may: ['src/foundation', 'src/runtime', 'src/cluster/storage'] },
   { path: 'src/engines/core', may: base },
   { path: 'src/drivers', may: base },
-  { path: 'src/engines/postgres', may: [...base, 'src/engines/core', 'src/drivers'] },
+  { path: 'src/engines/postgres', may: [...base, 'src/engines/core', 'src/drivers', ownIo] },
   // Engines never import one another.
-  { path: 'src/engines/*', may: [...base, 'src/engines/core'] },
+  { path: 'src/engines/*', may: [...base, 'src/engines/core', ownIo] },
   { path: 'src/blocks/core', may: belowBlocks },
   {
     path: 'src/blocks/transaction',

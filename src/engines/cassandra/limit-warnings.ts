@@ -1,5 +1,6 @@
 import type { Client } from 'cassandra-driver'
 import type { Logger } from '../../foundation/logger.ts'
+import { withoutSpans } from '../../tracing/own-io.ts'
 import { keyspaceOf } from './entities.ts'
 import { TOMBSTONE_ADVICE } from './failures.ts'
 import type { Settings } from './options.ts'
@@ -52,7 +53,7 @@ export class LimitWarnings {
   checkSize(client: Client): void {
     if (performance.now() < this.#sizeDueMs) return
     this.#sizeDueMs = performance.now() + SIZE_INTERVAL_MS
-    client.execute(FIND_SIZE, [this.#settings.keyspace]).then(
+    withoutSpans(() => client.execute(FIND_SIZE, [this.#settings.keyspace])).then(
       ({ rows }) => this.#warnOfSize(rows[0]?.bytes?.toNumber() ?? 0),
       // The estimate is only advice, and some hosted services lack it. The store's calls report an outage.
       () => undefined,

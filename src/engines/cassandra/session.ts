@@ -1,6 +1,7 @@
 import type { Client, types } from 'cassandra-driver'
 import { backoffMs } from '../../foundation/backoff.ts'
 import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
+import { ownIo } from '../../tracing/own-io.ts'
 import type { Call } from '../core/call.ts'
 import { type Connection, connect, type Driver } from './connect.ts'
 import { codeOf, mayLackTable, recordFailure, tooManyTombstones } from './failures.ts'
@@ -101,7 +102,7 @@ export class Session {
   }
 
   async #connect(call: Call): Promise<Connection | undefined> {
-    this.#connecting ??= connect(this.#driver, this.settings)
+    this.#connecting ??= ownIo(() => connect(this.#driver, this.settings))
     const connecting = this.#connecting
     const ended = await call.waitForShared(connecting)
     if (ended === undefined) return undefined
@@ -127,7 +128,7 @@ export class Session {
     }
     const send = async () => {
       if (writes !== undefined) call.isOutcomeUnknown = true
-      return client.execute(text, values, options)
+      return ownIo(() => client.execute(text, values, options))
     }
     if (level !== 'serial' && writes !== 'conditionally') return call.waitForShared(send())
     const identity = writes ? undefined : JSON.stringify([text, values])

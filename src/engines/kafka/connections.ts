@@ -1,5 +1,6 @@
 import type * as Driver from '@platformatic/kafka'
 import { DureError } from '../../foundation/errors.ts'
+import { ownIo } from '../../tracing/own-io.ts'
 import { type FetchResponse, parseFetchResponse } from './fetch-response.ts'
 import type { KafkaOptions } from './options.ts'
 
@@ -79,7 +80,7 @@ export class Connections {
     // A broker does not read from a connection that it throttles (KIP-219), so an earlier request could time out.
     const throttledMs = (this.#throttledUntilMs.get(addressOf(broker)) ?? 0) - performance.now()
     if (throttledMs > 0) await this.#sleep(throttledMs)
-    const connection = await this.#pool.get(broker)
+    const connection = await ownIo(() => this.#pool.get(broker))
     const link = this.#links.get(connection) ?? this.#negotiate(connection, addressOf(broker))
     this.#links.set(connection, link)
     return link

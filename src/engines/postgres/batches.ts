@@ -1,4 +1,5 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { inTrace, openTrace } from '../../tracing/own-io.ts'
 import { Call } from '../core/call.ts'
 
 interface Waiting<Request, Response> {
@@ -7,6 +8,7 @@ interface Waiting<Request, Response> {
   readonly resolve: (response: Response) => void
   readonly reject: (error: unknown) => void
   isAbandoned: boolean
+  readonly trace: ReturnType<typeof openTrace>
 }
 
 /** A batch of requests that has been sent to PostgreSQL as one statement and has no response yet. */
@@ -84,7 +86,7 @@ export class Batches<Request, Response> {
 
   async send(call: Call, request: Request): Promise<Response> {
     const { promise, resolve, reject } = withResolvers<Response>()
-    const waiting = { request, call, resolve, reject, isAbandoned: false }
+    const waiting = { request, call, resolve, reject, isAbandoned: false, trace: openTrace() }
     call.problem = this.#obstacle ?? call.problem
     const answeredBefore = this.#answeredCount
     this.#waiting.push(waiting)
@@ -109,7 +111,9 @@ export class Batches<Request, Response> {
     do {
       await endOfTick()
       const batch = this.#takeBatch()
-      if (batch.length > 0) await this.#send(batch)
+      // The statement belongs to the first traced call that it serves, not to the call that started this loop.
+      const traced = batch.find(({ trace }) => trace !== undefined)
+      if (batch.length > 0) await inTrace(traced?.trace, () => this.#send(batch))
     } while (this.#waiting.length > 0)
     this.#obstacle = undefined
     this.#inFlight--

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { Transaction } from '../../ports/key-value/key-value-store.ts'
+import { outsideTrace } from '../../tracing/own-io.ts'
 import { Call } from '../core/call.ts'
 import { type Connections, OTHER_CONNECTION_MS } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
@@ -168,9 +169,9 @@ export class Expiry {
         this.#timer = undefined
         this.#isPolling = this.#isNeeded()
         this.#hasPolled &&= this.#isPolling
-        if (!this.#isPolling) return this.#resign(CALL_MS)
+        if (!this.#isPolling) return outsideTrace(() => this.#resign(CALL_MS))
         try {
-          const nextDelayMs = await this.#poll(isShared)
+          const nextDelayMs = await outsideTrace(() => this.#poll(isShared))
           this.#hasPollFailed = false
           this.#schedulePoll(nextDelayMs)
           this.#warning.succeeded()

@@ -1,5 +1,6 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
+import { outsideTrace } from '../../tracing/own-io.ts'
 import { aborted, Call, type Calls } from '../core/call.ts'
 import { HeldLease } from '../core/held-lease.ts'
 import type { Connections } from './connections.ts'
@@ -109,7 +110,7 @@ export class Leases {
   #keep(lease: HeldLease): void {
     if (this.#loseIfExpired(lease)) return
     this.#toKeep.add(lease)
-    if (!this.#isKeeping) void this.#keepAll()
+    if (!this.#isKeeping) void outsideTrace(() => this.#keepAll())
   }
 
   /** Renews in one statement all leases that became due while the previous statement was in flight. */

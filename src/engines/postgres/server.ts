@@ -8,6 +8,7 @@ import {
 import { splitHosts } from '../../drivers/postgres/postgres-url.ts'
 import { type Driver, urlPool } from '../../drivers/postgres/url-pool.ts'
 import { driverError } from '../../foundation/driver-error.ts'
+import { ownIo } from '../../tracing/own-io.ts'
 import { columnTypes } from './column-types.ts'
 import type { EngineOptions } from './options.ts'
 
@@ -105,7 +106,7 @@ export async function runStatement(
   timeoutMs: number,
 ): Promise<readonly Row[]> {
   const deadlineMs = performance.now() + timeoutMs
-  const { client, release } = await server.checkOut()
+  const { client, release } = await ownIo(() => server.checkOut())
   const leftMs = deadlineMs - performance.now()
   let timer: NodeJS.Timeout | undefined
   let isBroken = leftMs > 0
@@ -115,7 +116,7 @@ export async function runStatement(
     // query.
     const { rows } = await new Promise<{ readonly rows: readonly Row[] }>((resolve, reject) => {
       timer = setTimeout(() => reject(new Error('timeout while waiting for a response')), Math.ceil(leftMs))
-      client.query({ text, values: [...values], types: columnTypes }).then(resolve, reject)
+      ownIo(() => client.query({ text, values: [...values], types: columnTypes })).then(resolve, reject)
     })
     isBroken = false
     return rows

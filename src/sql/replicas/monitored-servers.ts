@@ -2,6 +2,7 @@ import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../ports/sql/database-server.ts'
+import { outsideTrace } from '../../tracing/own-io.ts'
 import {
   type Done,
   isSameRole,
@@ -112,7 +113,7 @@ export abstract class MonitoredServers<Client extends object, Server extends Poo
   async ready(): Promise<void> {
     if (this.#closing !== undefined) throw new Error('Cannot use a pool after calling end on the pool')
     this.usedAtMs = performance.now()
-    if (!this.#isPolling) void this.#pollWhileInUse()
+    if (!this.#isPolling) void outsideTrace(() => this.#pollWhileInUse())
     if (this.usedAtMs - this.#polledAtMs > 2 * POLL_MS) await this.#poll
   }
 

@@ -1,4 +1,5 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
+import { withoutSpans } from '../../tracing/own-io.ts'
 import type { ServerReport } from './server-table.ts'
 
 const POLL_BACKOFF: Backoff = { firstMs: 1, maxMs: 8 }
@@ -109,7 +110,7 @@ export class Probe {
 
   /** Runs a query after all earlier ones have finished. */
   rows(text: string): Promise<readonly Row[]> {
-    const rows = this.#last.then(() => this.#rows(text))
+    const rows = this.#last.then(() => withoutSpans(() => this.#rows(text)))
     this.#pendingQueries++
     const ended = (failure: unknown): void => {
       this.#pendingQueries--

@@ -1,3 +1,4 @@
+import { withoutSpans } from '../../tracing/own-io.ts'
 import type { ShardRouter, SlotRoute } from './shard-router.ts'
 
 const POLL_MS = 50
@@ -44,7 +45,7 @@ export class MoveWaiters {
   #tick(): void {
     for (const waiter of this.#waiters) if (waiter.givesUp()) this.#wake(waiter, false)
     if (this.#isPolling) return
-    if (this.#waiters.size > 0) return void this.#poll([...this.#waiters])
+    if (this.#waiters.size > 0) return void withoutSpans(() => this.#poll([...this.#waiters]))
     clearInterval(this.#timer)
     this.#timer = undefined
     this.#route = undefined

@@ -1,6 +1,7 @@
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import { type BlockContext, pause } from '../../blocks/core/block-context.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { outsideTrace } from '../../tracing/own-io.ts'
 import { decisionKey } from './decision-rows.ts'
 
 /** How long decision rows are collected before they are deleted in one commit. */
@@ -30,7 +31,7 @@ export class DecisionCleaner {
   remove(id: string, { hasReceipts }: { readonly hasReceipts: boolean }): void {
     if (!hasReceipts) this.#delayMs = UNCONFIRMABLE_DELAY_MS
     this.#ids.push(id)
-    this.#removing ??= this.#removeAll().finally(() => (this.#removing = undefined))
+    this.#removing ??= outsideTrace(() => this.#removeAll()).finally(() => (this.#removing = undefined))
   }
 
   /** Deletes the remaining rows without waiting for the batch delay. */

@@ -14,6 +14,7 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
 import { inSpan } from '../../tracing/in-span.ts'
+import { withoutSpans } from '../../tracing/own-io.ts'
 import { Coordinator, type TransactionHandle } from './coordinator.ts'
 import type { DecisionCleaner } from './decision-cleaner.ts'
 import {
@@ -419,7 +420,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         errors.push(new DureError(code, `database ${database}: ${errorText(cause)}`, { cause }))
       }
       try {
-        await finishPending(store, this.#databases, { signal, isDue, onError, onUnconfirmed, onMalformed })
+        const options = { signal, isDue, onError, onUnconfirmed, onMalformed }
+        await withoutSpans(() => finishPending(store, this.#databases, options))
         before = seen
       } catch (error) {
         if (hasCode(error, 'closed')) return

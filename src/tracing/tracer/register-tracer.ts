@@ -1,6 +1,7 @@
 import {
   type Context,
   context,
+  INVALID_SPAN_CONTEXT,
   isSpanContextValid,
   type Span,
   type SpanOptions,
@@ -9,6 +10,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { DureError } from '../../foundation/errors.ts'
+import { SUPPRESS_TRACING } from '../own-io.ts'
 import { activeContext } from './active-context.ts'
 import { RecordedSpan, type Scope } from './recorded-span.ts'
 import { SpanBatches } from './span-batches.ts'
@@ -56,6 +58,7 @@ export function registerTracer(host: TracingHost, service: string): TraceSender 
 
 function tracerOf(scope: Scope): Tracer {
   function startSpan(name: string, options: SpanOptions = {}, above = context.active()): Span {
+    if (above.getValue(SUPPRESS_TRACING) === true) return trace.wrapSpanContext(INVALID_SPAN_CONTEXT)
     const parent = options.root ? undefined : parentIn(above)
     // If the parent span is not sampled, record nothing and only propagate its context.
     if (parent !== undefined && !(parent.traceFlags & TraceFlags.SAMPLED))

@@ -1,5 +1,6 @@
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
+import { outsideTrace } from '../../../tracing/own-io.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -130,7 +131,7 @@ class ActivityRecorder {
     nextFlushes.set(monitor, next)
     if (next.atMs <= clock.monotonicMs())
       next.atMs = clock.monotonicMs() + random.integer(FLUSH_DELAY_MS.min, FLUSH_DELAY_MS.max)
-    this.#timer = next.timers.at(next.atMs, () => void this.#flush(FLUSH_DELAY_MS.min))
+    this.#timer = next.timers.at(next.atMs, () => void outsideTrace(() => this.#flush(FLUSH_DELAY_MS.min)))
   }
 
   #flush(timeoutMs: number): Promise<void> {

@@ -1,4 +1,5 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
+import { ownIo } from '../../../tracing/own-io.ts'
 import type { Endpoint } from '../options.ts'
 import { PREFIX_BYTES } from '../wire/message-writer.ts'
 import { FrameSplitter } from './frame-splitter.ts'
@@ -69,11 +70,13 @@ export class Connection {
   static open(endpoint: Endpoint, timeoutMs: number, streamsMax = STREAMS_MAX): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const scheme = endpoint.tls === undefined ? 'http' : 'https'
-      const session = connect(`${scheme}://${endpoint.authority}`, {
-        ...endpoint.tls,
-        peerMaxConcurrentStreams: 100_000,
-        settings: { initialWindowSize: STREAM_WINDOW_BYTES, enablePush: false },
-      })
+      const session = ownIo(() =>
+        connect(`${scheme}://${endpoint.authority}`, {
+          ...endpoint.tls,
+          peerMaxConcurrentStreams: 100_000,
+          settings: { initialWindowSize: STREAM_WINDOW_BYTES, enablePush: false },
+        }),
+      )
       const timer = setTimeout(
         () => session.destroy(new Error(`no connection within ${timeoutMs} ms`)),
         timeoutMs,

@@ -2,6 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { outsideTrace } from '../../../tracing/own-io.ts'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { bytesOfHex, hexOf } from '../entry-row.ts'
@@ -176,7 +177,7 @@ export class Permits {
   async sendBatch(): Promise<void> {
     if (this.#isClosed) return
     try {
-      await this.#writes.drain(new Call(CALL_MS))
+      await outsideTrace(() => this.#writes.drain(new Call(CALL_MS)))
     } catch (error) {
       // The worker's own requests report an outage. A withdrawal must get through, to learn whether an offer was lost.
       if (!(error instanceof DureError)) throw error

@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { ownIo } from '../../../tracing/own-io.ts'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 
@@ -57,7 +58,7 @@ export class Snapshots {
     let isReusable = true
     const query: Snapshot['query'] = async (call, text, values) => {
       isReusable = false
-      const ended = await call.waitForShared(client.query<Row>(text, values))
+      const ended = await call.waitForShared(ownIo(() => client.query<Row>(text, values)))
       if (ended === undefined) throw call.timeoutError()
       if ('error' in ended) {
         const message = 'the server no longer has the snapshot of this range: restart the scan'

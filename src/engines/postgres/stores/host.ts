@@ -7,6 +7,7 @@ import {
 } from '../../../drivers/postgres/check-out.ts'
 import { type Driver, type UrlPool, urlPool } from '../../../drivers/postgres/url-pool.ts'
 import { messageOf } from '../../../foundation/error-details.ts'
+import { ownIo } from '../../../tracing/own-io.ts'
 import { Call } from '../../core/call.ts'
 import { columnTypes } from '../column-types.ts'
 import type { RunSql } from '../schema/migration.ts'
@@ -93,7 +94,7 @@ export class Host {
     const [known, nowMs] = [this.#instances.get(client), performance.now()]
     if (known !== undefined && nowMs < known.untilMs) return known.instance
     const text = `select ${instanceSql(this.#options.prefix)} as instance`
-    const ended = await new Call(CATALOG_MS).waitForShared(client.query(text))
+    const ended = await new Call(CATALOG_MS).waitForShared(ownIo(() => client.query(text)))
     if (ended === undefined || 'error' in ended)
       throw new NoServerError(
         `the server ${this.server} does not respond (${messageOf(ended?.error ?? 'timeout')})`,

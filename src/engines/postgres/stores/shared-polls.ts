@@ -1,4 +1,5 @@
 import type { Client } from 'pg'
+import { withoutSpans } from '../../../tracing/own-io.ts'
 import { Call } from '../../core/call.ts'
 import { type ExpiryPoll, runStatement, type Server } from '../server.ts'
 
@@ -49,7 +50,7 @@ export class SharedPolls {
     await new Promise((resolve) => setTimeout(resolve, GATHER_MS))
     if (this.#next?.requests === requests) this.#next = undefined
     if (requests.length === 1) return new Map()
-    const ended = await new Call(PATIENCE_MS).waitForShared(this.#send(requests))
+    const ended = await new Call(PATIENCE_MS).waitForShared(withoutSpans(() => this.#send(requests)))
     if (ended !== undefined && 'value' in ended) return ended.value
     this.#failureCount++
     return new Map()

@@ -4,6 +4,7 @@ import { isConnectionRejected, isUserError } from '../../../drivers/postgres/ser
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { outsideTrace } from '../../../tracing/own-io.ts'
 import { loadDriver } from '../server.ts'
 import type { Warn } from '../warnings.ts'
 import { createCatalogSql, createStoreSql, type Layout, readCatalog, removePlanSql } from './catalog.ts'
@@ -124,7 +125,7 @@ export class StoreDirectory {
     this.#recheck ??= setTimeout(() => {
       this.#recheck = undefined
       // The calls that need a survey report its errors.
-      this.survey().catch(() => this.#recheckLater())
+      outsideTrace(() => this.survey()).catch(() => this.#recheckLater())
     }, RECHECK_MS).unref()
   }
 

@@ -2,6 +2,7 @@ import { createConnection, type OnReadOpts, type Socket } from 'node:net'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
 import { type Backoff, backoffMs } from '../../../foundation/backoff.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { ownIo } from '../../../tracing/own-io.ts'
 import type { SendOutcome } from '../../network.ts'
 import { type Address, parseAddress } from './address.ts'
 import { Connection, problemOf } from './connection.ts'
@@ -174,7 +175,9 @@ export class Link {
     this.#state = 'dialing'
     let socket: Socket
     try {
-      socket = this.#connect(this.#addresses[this.#current]!, (chunk) => connection.receive(chunk))
+      socket = ownIo(() =>
+        this.#connect(this.#addresses[this.#current]!, (chunk) => connection.receive(chunk)),
+      )
     } catch (cause) {
       this.#report(new DureError('invalid', `cannot dial ${this.address}: ${String(cause)}`, { cause }))
       this.#onLost()
