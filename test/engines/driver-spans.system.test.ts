@@ -55,7 +55,8 @@ const inRequest = <Result>(run: () => Promise<Result>): Promise<Result> =>
 /** Forgets the earlier calls, and waits until a statement has matched each pattern. */
 async function awaitStatements(...patterns: readonly RegExp[]): Promise<void> {
   calls.length = 0
-  await vi.waitUntil(() => patterns.every((each) => calls.some(({ text }) => each.test(text))), PATIENT)
+  const missing = () => patterns.filter((each) => !calls.some(({ text }) => each.test(text)))
+  await expect.poll(missing, { timeout: PATIENT.timeout / 2 }).toEqual([])
 }
 
 test('idle workers, registrations, replica checks and recovery start no traces', PATIENT, async () => {
@@ -71,7 +72,8 @@ test('idle workers, registrations, replica checks and recovery start no traces',
   await using pool = Object.assign(new pg.Pool({ connectionString: server.urls[0] }), {
     [Symbol.asyncDispose]: (): Promise<void> => pool.end(),
   })
-  await using _joined = dure.databases({ shop: postgresDatabase(pool) })
+  await using joined = dure.databases({ shop: postgresDatabase(pool) })
+  await joined.transact(({ shop }) => shop.query('select 1'))
   await awaitStatements(/poll_expiry/, /\.lease set due/, /pg_is_in_recovery/, /pg_prepared_xacts/)
   expect(traced()).toEqual([])
 })
