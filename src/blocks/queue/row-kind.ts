@@ -11,6 +11,7 @@ export type RowKind =
   | 'checkpoint'
   | 'consumer'
   | 'control'
+  | 'control-paused'
   | 'cron'
   | 'cron-state'
   | 'cron-timer'

@@ -2,21 +2,15 @@ import { text } from '../../../foundation/bytes.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { readConcurrently } from '../../core/rows/read-concurrently.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import type { KeyScope } from '../handle/change-key.ts'
 import { KeyHandle } from '../handle/key-handle.ts'
-import {
-  controlKey,
-  controlRange,
-  decodeControl,
-  type KeyControl,
-  readControls,
-} from '../keys/control-rows.ts'
+import { controlKey, decodeControl, type KeyControl, pausedKey, readControls } from '../keys/control-rows.ts'
 import { hashOf } from '../keys/group-rows.ts'
 
-const SCANNED_ROWS_MAX = 20_000
-const PAGE_ROWS = 1_000
+const PAGE_ROWS_MIN = 100
 
 export interface ListedKey extends KeyControl {
   readonly backlog: number
@@ -37,7 +31,7 @@ export const keyReaderOf = (scope: KeyScope): KeyReader => ({
     (await readControls(scope.context.store, scope.queue, [hashOf(key)], options))[0]!.isPaused,
 })
 
-/** The list makes two passes over the rows, so that many keys with limits do not hide a paused one. */
+/** The list has two parts, so that many keys with limits do not hide a paused one. */
 type Pass = 'paused' | 'limited'
 
 interface ScanOptions extends ReadOptions {
@@ -53,15 +47,18 @@ export async function scanControls(
   pass: Pass,
   { after, limit, ...options }: ScanOptions,
 ): Promise<{ readonly controls: KeyControl[]; readonly last?: string }> {
-  const range = { ...controlRange(queue), from: Uint8Array.of(...controlKey(queue, after), 0) }
+  const keyOf = pass === 'paused' ? pausedKey : controlKey
+  const range = { ...prefixRange(keyOf(queue, '')), from: Uint8Array.of(...keyOf(queue, after), 0) }
   const controls: KeyControl[] = []
   let last = after
-  let rows = 0
-  for await (const page of readPages(store, range, { ...options, limit: PAGE_ROWS })) {
+  for await (const page of readPages(store, range, {
+    ...options,
+    limit: Math.max(limit + 1, PAGE_ROWS_MIN),
+  })) {
     for (const row of page) {
       const control = decodeControl(row)
       const matches = control.isPaused === (pass === 'paused')
-      if (++rows > SCANNED_ROWS_MAX || (matches && controls.length === limit)) return { controls, last }
+      if (matches && controls.length === limit) return { controls, last }
       if (matches) controls.push(control)
       last = text(row.key).split('\0')[3]!
     }
@@ -69,7 +66,7 @@ export async function scanControls(
   return { controls }
 }
 
-/** Reads one page of the keys that are paused or have limits, the paused ones first. A page may be short. */
+/** Reads one page of the keys that are paused or have limits, the paused ones first. */
 async function readKeyPage(
   { context: { store }, queue, countBacklog }: KeyScope,
   { cursor = 'paused.', limit, ...options }: PageOptions,

@@ -77,7 +77,7 @@ async function tryChange(scope: KeyScope, key: string, change: Change, call: Cal
   const first = queues.slice(0, QUEUES_PER_COMMIT)
   const effects = await Promise.all(first.map((queue) => effectsOn(scope, queue, { before, after }, call)))
   const operations = [
-    writeControl(scope.queue, after),
+    ...writeControl(scope.queue, after),
     ...effects.flatMap((each) => each.operations),
     ...(scope.onChange?.(hashOf(key)) ?? []),
   ]

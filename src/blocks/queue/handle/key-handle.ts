@@ -48,7 +48,9 @@ export class KeyHandle {
   readonly #scope: KeyScope
 
   constructor(scope: KeyScope, key: string) {
-    this.key = keyOf({}, undefined, key) ?? refuseArgument('key is undefined', 'pass the key as a string')
+    if (key === undefined || key === '')
+      refuseArgument(`key is ${described(key)}`, 'name a key, such as a tenant')
+    this.key = keyOf({}, undefined, key)!
     this.#scope = scope
   }
 

@@ -9,6 +9,11 @@ const INTERVAL_MS = 1_000
 
 const checkedAtMs = new WeakMap<BlockContext, Map<string, number>>()
 
+const countedByCaller = new WeakSet<BlockContext>()
+
+/** Turns the warning off for a client whose caller reports the count itself, and may have more roles to read it. */
+export const leaveCountToCaller = (context: BlockContext): void => void countedByCaller.add(context)
+
 /** Returns null if the user may not list the sessions of a cluster, which the roles of blocks do not allow. */
 export async function countOlderProcesses(
   context: BlockContext,
@@ -32,6 +37,7 @@ export async function warnOfOlderProcesses(
   call: string,
   options: CallOptions,
 ): Promise<void> {
+  if (countedByCaller.has(context)) return
   const times = checkedAtMs.get(context) ?? checkedAtMs.set(context, new Map()).get(context)!
   const nowMs = context.runtime.clock.monotonicMs()
   if (nowMs - (times.get(where) ?? Number.NEGATIVE_INFINITY) < INTERVAL_MS) return

@@ -42,6 +42,10 @@ export const controlKey = (queue: string, hash: string): Uint8Array =>
 
 export const controlRange = (queue: string): KeyRange => partRange(controlQueueOf(queue), 'control')
 
+/** A copy of a paused key's control, so that listing those keys does not read the others. */
+export const pausedKey = (queue: string, hash: string): Uint8Array =>
+  rowKey(controlQueueOf(queue), 'control-paused', hash)
+
 export const hasLimits = ({ concurrency, perSecond }: PerKey): boolean =>
   concurrency !== undefined || perSecond !== undefined
 
@@ -50,10 +54,15 @@ export const limitsOf = ({ limits }: Pick<KeyControl, 'limits'>, perKey: PerKey)
   hasLimits(limits) ? limits : perKey
 
 /** Stores a key's control. A key without limits of its own that is not paused has no row. */
-export function writeControl(queue: string, { key, limits, isPaused }: KeyControl): Operation {
-  const row = controlKey(queue, hashOf(key))
-  if (!isPaused && !hasLimits(limits)) return { kind: 'delete', key: row }
-  return { kind: 'put', key: row, value: utf8(JSON.stringify({ key, limits, isPaused })) }
+export function writeControl(queue: string, { key, limits, isPaused }: KeyControl): Operation[] {
+  const value = utf8(JSON.stringify({ key, limits, isPaused }))
+  const write = (row: Uint8Array, exists: boolean): Operation =>
+    exists ? { kind: 'put', key: row, value } : { kind: 'delete', key: row }
+  const hash = hashOf(key)
+  return [
+    write(controlKey(queue, hash), isPaused || hasLimits(limits)),
+    write(pausedKey(queue, hash), isPaused),
+  ]
 }
 
 export function decodeControl(row: { readonly key: Uint8Array; readonly value: Uint8Array }): KeyControl {

@@ -45,10 +45,10 @@ test.for([
 test('among 10,000 keys the paused ones come first, and the pages hold each key once', async () => {
   await using dure = await testDure()
   const call = callApi(dure)
-  for (let from = 0; from < 10_000; from += 100) {
-    const operations = Array.from({ length: 100 }, (_, at) =>
+  for (let from = 0; from < 10_000; from += 50) {
+    const operations = Array.from({ length: 50 }, (_, at) =>
       writeControl('hooks', { key: `k${from + at}`, limits: { concurrency: 2 }, isPaused: at + from < 3 }),
-    )
+    ).flat()
     await dure.store.commit({ operations })
   }
   const found: { key: string; paused: boolean }[] = []

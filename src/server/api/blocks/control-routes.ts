@@ -1,6 +1,7 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { countOlderSessions } from '../../../blocks/core/claim/session-rows.ts'
+import { leaveCountToCaller } from '../../../blocks/queue/admin.ts'
 import { inspectKeys, isSagaPaused, type ListedKey } from '../../../blocks/saga/inspect.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { pageOf, pageQuery, queueParams } from '../schemas.ts'
@@ -53,10 +54,16 @@ const summaryOf = ({ key, limits, isPaused, backlog }: ListedKey): KeySummary =>
 const countOlderProcesses = (overview: Dure, call: CallOptions): Promise<number> =>
   countOlderSessions(overview.store, call)
 
-/** The change is already stored, so a failure of this count must not fail the request. */
-const afterChange = async (overview: Dure, call: CallOptions): Promise<ControlChange> => ({
-  older_processes: await countOlderProcesses(overview, call).catch(() => null),
-})
+/** Makes a change. Once it is stored, a failure of the count must not fail the request. */
+async function applyChange(
+  { dure, overview, call }: { readonly dure: Dure; readonly overview: Dure; readonly call: CallOptions },
+  make: () => Promise<void>,
+): Promise<ControlChange> {
+  // A count under the user's own roles would be denied, and audited.
+  if (overview !== dure) leaveCountToCaller(contextOf(dure))
+  await make()
+  return { older_processes: await countOlderProcesses(overview, call).catch(() => null) }
+}
 
 const ACTIONS = ['pause', 'resume'] as const
 
@@ -109,8 +116,8 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
         body: oneKey,
         response: pauseChange,
         async handle({ dure, overview, params: names, body, call }) {
-          await handleOf(dure, names, body.key)[action](call)
-          return { paused: action === 'pause', ...(await afterChange(overview, call)) }
+          const make = () => handleOf(dure, names, body.key)[action](call)
+          return { paused: action === 'pause', ...(await applyChange({ dure, overview, call }, make)) }
         },
       }),
     ),
@@ -125,8 +132,8 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
       response: z.object({ limits, ...change.shape }),
       async handle({ dure, overview, params: names, body: { key, limits }, call }) {
         const own = { concurrency: limits.concurrency, perSecond: limits.per_second }
-        await handleOf(dure, names, key).setLimits(own, call)
-        return { limits, ...(await afterChange(overview, call)) }
+        const make = () => handleOf(dure, names, key).setLimits(own, call)
+        return { limits, ...(await applyChange({ dure, overview, call }, make)) }
       },
     }),
   ]
@@ -164,8 +171,8 @@ export const controlRoutes: readonly Route[] = [
       params: sagaParams,
       response: pauseChange,
       async handle({ dure, overview, params, call }) {
-        await remoteSaga(dure, params.saga)[action](call)
-        return { paused: action === 'pause', ...(await afterChange(overview, call)) }
+        const make = () => remoteSaga(dure, params.saga)[action](call)
+        return { paused: action === 'pause', ...(await applyChange({ dure, overview, call }, make)) }
       },
     }),
   ),
