@@ -126,7 +126,8 @@ export async function isInUse(
   name: string,
   options: ReadOptions,
 ): Promise<boolean> {
-  const ofControls = kind === 'queue' ? ['control', 'group', 'halt', 'new'] : ['instruction']
+  const ofControls =
+    kind === 'queue' ? ['control', 'control-paused', 'group', 'halt', 'new'] : ['instruction']
   for await (const part of listNames(context.store, `+${kind}\0${name}\0`, options))
     if (!ofControls.includes(part)) return true
   if (kind === 'saga') return false
