@@ -15,6 +15,7 @@ import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
 import { attemptGuarantees, timedAttemptGuarantees } from './attempt-guarantees.ts'
+import { ClaimTimes } from './claim-times.ts'
 import { type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { guarantees, timedGuarantees } from './guarantees.ts'
 import { handleJob } from './handle-job.ts'
@@ -67,6 +68,7 @@ class JobsApplication implements Application<Operation> {
       jobs: [],
       calls: [],
       observations: [],
+      claims: new ClaimTimes(),
       listings: [],
       runCounts: [],
       refusals: [],
@@ -76,6 +78,7 @@ class JobsApplication implements Application<Operation> {
       effects: new Map(),
     }
     this.#queue = this.#queueOf(world.observer)
+    if (setup.quota && !world.comparison) void this.#history.claims.record(world.observer.store, 'jobs')
   }
 
   async start(process: Process): Promise<void> {

@@ -157,7 +157,13 @@ export const timedGuarantees = defineGuarantees<History>('jobs', {
     }
   },
 
-  *'among the due jobs of a key, the highest priority starts first'({ jobs, setup, world, observations }) {
+  *'among the due jobs of a key, the highest priority starts first'({
+    jobs,
+    setup,
+    world,
+    observations,
+    claims,
+  }) {
     // A job that a crashed worker had claimed is not available meanwhile.
     if (world.crashes.length > 0) return
     for (const job of jobs) {
@@ -176,8 +182,7 @@ export const timedGuarantees = defineGuarantees<History>('jobs', {
           )
         // Workers get units in the order in which they began to wait, whatever their jobs are.
         const waitsElsewhere = (startMs: number, process: Attempt['process']): boolean =>
-          process !== first.process &&
-          observations.findLast(({ atMs }) => atMs < startMs)?.claimed.includes(job) === true
+          process !== first.process && claims.wasClaimed(job.id!, startMs)
         // In an ordered key, a retry keeps its place.
         const attempts =
           key !== undefined && setup.perKey.concurrency === 1 ? lower.attempts.slice(0, 1) : lower.attempts

@@ -3,6 +3,7 @@ import type { JobCounts } from '../../../src/blocks/queue/job-counts.ts'
 import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import type { Attempt, Reply, Work } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
+import type { ClaimTimes } from './claim-times.ts'
 import type { JobBehaviour, Setup } from './generator.ts'
 
 /** One add of a job, or one replay of its dead letter. */
@@ -70,6 +71,8 @@ export interface History {
   /** The attempts of each call of the handler: one, or a batch. */
   readonly calls: Attempt[][]
   readonly observations: Observation[]
+  /** Recorded only with a quota. */
+  readonly claims: ClaimTimes
   readonly listings: {
     readonly atMs: number
     readonly counts: JobCounts
