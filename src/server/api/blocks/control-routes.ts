@@ -54,7 +54,7 @@ const summaryOf = ({ key, limits, isPaused, backlog }: ListedKey): KeySummary =>
 const countOlderProcesses = (overview: Dure, call: CallOptions): Promise<number> =>
   countOlderSessions(overview.store, call)
 
-/** Makes a change. Once it is stored, a failure of the count must not fail the request. */
+/** Makes a change. Once it is stored, a failure of the count must not fail the request, so the response has null instead. */
 async function applyChange(
   { dure, overview, call }: { readonly dure: Dure; readonly overview: Dure; readonly call: CallOptions },
   make: () => Promise<void>,
