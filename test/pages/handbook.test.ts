@@ -8,14 +8,9 @@ const STARTS_HANDLER = /\.(work|workMany|subscribe)\((?![){])/
 /** Both must be in one object, because `close` has a `timeoutMs` too. */
 const HAS_LIMITS = /retryForMs: [^}]*timeoutMs: |timeoutMs: [^}]*retryForMs: /
 
-const frameworks = await Promise.all(
-  ['docs/guides/nestjs.md', 'docs/guides/nextjs.md'].map(async (path) => ({
-    path,
-    text: await readPage(path),
-  })),
-)
+const nextjs = { path: 'docs/guides/nextjs.md', text: await readPage('docs/guides/nextjs.md') }
 
-test.for([...chapters, ...frameworks])(
+test.for([...chapters, nextjs])(
   'each worker of $path has the time limits that the handbook advises',
   ({ text }) => {
     const unlimited = codeBlocks(text)

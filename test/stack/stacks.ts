@@ -62,7 +62,7 @@ const next = (version: string, variant: string, scenario: Scenario): Stack => ({
 const nest = (version: string, jest: string, ...more: readonly string[]): Stack => ({
   name: 'NestJS',
   version,
-  guide: { page: 'docs/guides/nestjs.md' },
+  guide: { page: 'docs/guides/web-frameworks.md', section: 'NestJS' },
   packages: [
     ...['common', 'core', 'platform-express', 'testing'].map((name) => `@nestjs/${name}@${version}`),
     'typeorm@1.1.4',
