@@ -2,19 +2,19 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { parseCLI } from 'vitest/node'
-import type { TestKind } from './test/suites/kinds.ts'
-import { SummaryReporter } from './test/suites/summary-reporter.ts'
+import type { TestKind } from './test/tooling/suites/kinds.ts'
+import { SummaryReporter } from './test/tooling/suites/summary-reporter.ts'
 
 const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)], { allowUnknownOptions: true })
 /** Tests that are selected by path, by name or by kind always run. */
 const isSelection =
   filter.length > 0 || options.testNamePattern !== undefined || options.project !== undefined
-const SMOKE_TEST = 'test/smoke.system.test.ts'
+const SMOKE_TEST = 'test/smoke/smoke.system.test.ts'
 const LEFT_OUT =
   'Left out: *.sim.test.ts and *.system.test.ts. Run some with npm test -- PATH, or all with .ci/run.'
 
 const isFuzzing = process.env.DURE_FUZZ !== undefined
-/** Set by `test/suites/run-tier.ts`, which prints the output of a suite when it has ended. */
+/** Set by `test/tooling/suites/run-tier.ts`, which prints the output of a suite when it has ended. */
 const isSuite = process.env.DURE_SUITE !== undefined
 /** Set by `.ci/run` and by the suites. */
 const reportDirectory = process.env.DURE_TEST_REPORTS
@@ -27,8 +27,8 @@ const systemSetup = [
   // The smoke test needs no further packages.
   ...(isSelection ? ['bin/install-system-tools.js'] : []),
   // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
-  'test/programs/bundle-programs.ts',
-  'test/suites/run-directory.ts',
+  'test/tooling/bundler/bundle-programs.ts',
+  'test/tooling/suites/run-directory.ts',
 ]
 
 /** Each kind has its own worker processes, so that a timer that a system test leaves behind disturbs no other kind. */
@@ -39,7 +39,7 @@ function project(kind: TestKind, include: string[], exclude: string[] = []): Tes
       name: kind,
       include,
       exclude: [...configDefaults.exclude, ...exclude, ...(options.exclude ?? [])],
-      setupFiles: kind === 'system' ? [] : ['test/suites/real-world-guard.ts'],
+      setupFiles: kind === 'system' ? [] : ['test/tooling/suites/real-world-guard.ts'],
       globalSetup: kind === 'system' ? systemSetup : [],
     },
   }
@@ -75,10 +75,10 @@ export default defineConfig({
     // With many more files than cores, the calls of system tests time out for lack of processor time.
     maxWorkers: availableParallelism(),
     setupFiles: [
-      ...(reportDirectory === undefined ? [] : ['test/suites/processor-time.ts']),
+      ...(reportDirectory === undefined ? [] : ['test/tooling/suites/processor-time.ts']),
       'bin/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
-      'test/programs/quiet-logger.ts',
+      'test/tooling/bundler/quiet-logger.ts',
     ],
     env: {
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled'),

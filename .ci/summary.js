@@ -1,5 +1,5 @@
 // `summary.js DIRECTORY [FAILED STEP …]`: the end of a CI log. Prints the start of each failure in the reports that
-// test/suites/summary-reporter.ts wrote to the directory, the failed steps, and one line of counts.
+// test/tooling/suites/summary-reporter.ts wrote to the directory, the failed steps, and one line of counts.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'

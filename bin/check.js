@@ -21,7 +21,11 @@ const checks = [
     script: join(modules, '@biomejs/biome/bin/biome'),
     args: ['check', '--error-on-warnings', root],
   },
-  { name: 'tidy', script: join(modules, 'vitest/vitest.mjs'), args: ['run', '--root', root, 'test/tidy'] },
+  {
+    name: 'tidy',
+    script: join(modules, 'vitest/vitest.mjs'),
+    args: ['run', '--root', root, 'test/tooling/tidy'],
+  },
 ]
 
 const startedMs = Date.now()

@@ -27,7 +27,7 @@ jobs:
           node-version: 24
       - id: list
         run: |
-          suites=$(node test/suites/print-jobs.ts long)
+          suites=$(node test/tooling/suites/print-jobs.ts long)
           echo "suites=$suites" >> "$GITHUB_OUTPUT"
 
   # Each suite has a job of its own, because GitHub ends a job after six hours.

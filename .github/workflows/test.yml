@@ -32,7 +32,7 @@ jobs:
           node-version: 24
       - id: list
         run: |
-          parts=$(node test/suites/print-jobs.ts ci)
+          parts=$(node test/tooling/suites/print-jobs.ts ci)
           echo "parts=$parts" >> "$GITHUB_OUTPUT"
 
   ci:
@@ -78,7 +78,7 @@ jobs:
       # An older Node installs the packages, and then hands over to Node 24.
       - run: npm test
       - name: System tests that need only Node
-        run: npm test -- --project system src/ test/blocks test/platforms
+        run: npm test -- --project system src/ test/blocks test/engines/directory test/tracing test/platforms
       - name: Install the package in each way, and run it on Node ${{ matrix.node }}
         if: ${{ !cancelled() }}
         run: npm run test:long -- install-methods

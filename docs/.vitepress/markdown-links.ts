@@ -1,5 +1,5 @@
 // Links and anchors as GitHub reads them, so that the same Markdown works in the repository and on the site.
-// The link check in test/tidy uses this file too, so it imports no package.
+// The link check in test/tooling/tidy uses this file too, so it imports no package.
 import { posix } from 'node:path'
 
 export interface Link {

@@ -1,5 +1,5 @@
 /**
- * Coverage marks. Each rare but important code path has one. The simulator counts them, and `standing-check.system.test.ts`
+ * Coverage marks. Each rare but important code path has one. The simulator counts them, and `standing-check.slow.system.test.ts`
  * fails if no seed reaches one, which reveals a path that is no longer exercised. The idea comes from FoundationDB's
  * coverage probes and TigerBeetle's marks.
  *

@@ -4,8 +4,8 @@ import { commandOn } from '../../src/cli/testing/command-on.ts'
 import { grantsSql } from '../../src/engines/postgres/schema/grants.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
-import { PostgresServer, requirePostgres } from '../engines/postgres-server.ts'
-import { type SecuredNode, startSecuredNode } from './secured-node.ts'
+import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
+import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
 /** Pauses and limits a key, and checks that the workers of `worker` obey, and then continue. */
 async function controlsWork(dure: Dure, worker = dure, queue = 'hooks', saga = 'trip:eu'): Promise<void> {

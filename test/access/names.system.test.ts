@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { type SecuredNode, startSecuredNode } from './secured-node.ts'
+import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
 let node: SecuredNode
 beforeAll(async () => {

@@ -9,8 +9,8 @@ import { numberedKey } from '../../src/ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { absent } from '../../src/ports/key-value/version.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
-import { openRelease } from '../promises/release/release.ts'
-import { type SecuredNode, startSecuredNode } from './secured-node.ts'
+import { openRelease } from '../support/releases/release.ts'
+import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
 let node: SecuredNode
 beforeAll(async () => {

@@ -27,8 +27,8 @@ import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { DatabaseReporter } from '../../src/sql/replicas/database-report.ts'
 import { readDatabases } from '../../src/sql/replicas/inspect.ts'
 import { ShardMaps } from '../../src/sql/shards/shard-map.ts'
-import { expectNoStarvation } from '../blocks/contention-suite.ts'
-import { type SecuredNode, startSecuredNode } from './secured-node.ts'
+import { expectNoStarvation } from '../support/block-suites/contention-suite.ts'
+import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
 let node: SecuredNode
 beforeAll(async () => {

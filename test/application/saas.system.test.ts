@@ -5,8 +5,8 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import { rolldown } from 'rolldown'
 import { afterEach, expect, test, vi } from 'vitest'
 import { crashTest, type TestDure, testDure } from '../../src/entries/testing.ts'
-import { isLong } from '../suites/size.ts'
-import { newPGlite } from './pglite.ts'
+import { newPGlite } from '../support/servers/pglite.ts'
+import { isLong } from '../support/size.ts'
 
 vi.setConfig({ testTimeout: 300_000 })
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { testSeeds } from '../../src/proof/simulation/scenarios/testing/test-seeds.ts'
-import { isLong } from '../suites/size.ts'
+import { isLong } from '../support/size.ts'
 import type { Size } from './limits.ts'
 import { runScenario, scenarioNames } from './scenarios.ts'
 

@@ -13,7 +13,7 @@ import { utf8 } from '../../src/foundation/bytes.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
-import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { launchChromium, requireChromium } from '../support/chromium.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
 

@@ -13,7 +13,7 @@ import type { KeyspaceRequester } from '../../src/server/api/console/cluster-rou
 import { contentsRoute, createListCache } from '../../src/server/api/console/contents-route.ts'
 import { sampleLists } from '../../src/server/api/console/sample-lists.ts'
 import { routerOf } from '../../src/server/api/router.ts'
-import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { launchChromium, requireChromium } from '../support/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 
 const fake = new FakeNodes()

@@ -9,7 +9,7 @@ import { Dure } from '../../src/app/dure.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
-import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { launchChromium, requireChromium } from '../support/chromium.ts'
 
 const MARKUP = 'mail, <img src=x onerror=alert(1)>'
 

@@ -5,7 +5,7 @@ import { startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import type { KeyspaceRequester } from '../../src/server/api/console/cluster-routes.ts'
-import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { launchChromium, requireChromium } from '../support/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 
 /** Opens the pages of the saga `order` in a browser. */

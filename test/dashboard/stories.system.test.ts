@@ -5,7 +5,7 @@ import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import type { RunningDashboard } from '../../src/dashboard/api/serve-on-loopback.ts'
 import { startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import type { Story } from '../../src/protocols/story/story.ts'
-import { launchChromium, requireChromium } from '../report/chromium.ts'
+import { launchChromium, requireChromium } from '../support/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 
 const fake = new FakeNodes()

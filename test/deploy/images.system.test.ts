@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { systemHas } from '../suites/system-features.ts'
+import { systemHas } from '../support/system-features.ts'
 import { contextOf, ROOT, readContainerfile, trackedFiles } from './compose/build-context.ts'
 
 /** Runs the `RUN` step that contains `word` beside the files. `npm` and `chown` only record their arguments. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createCertificates } from '../../src/cli/certificates/create-certificates.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
-import { systemHas } from '../suites/system-features.ts'
+import { systemHas } from '../support/system-features.ts'
 import { ROOT } from './compose/build-context.ts'
 
 const unit = readFileSync(join(ROOT, 'deploy/dure.service'), 'utf8')

@@ -12,7 +12,7 @@ import { Payments } from '../../examples/polyglot/payments.ts'
 import { findPython } from '../../examples/polyglot/python-worker.ts'
 import { accountService } from '../../examples/polyglot/service.ts'
 import { open } from '../../src/entries/index.ts'
-import { hasPrerequisite } from '../suites/prerequisite.ts'
+import { hasPrerequisite } from '../support/prerequisite.ts'
 
 const hasPython = hasPrerequisite({
   name: 'Python',

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { codeBlocks, readPage } from '../pages/page.ts'
+import { codeBlocks, readPage } from '../support/pages/page.ts'
 
 const main = join(import.meta.dirname, '../../examples/saas/tour/main.ts')
 

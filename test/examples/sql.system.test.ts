@@ -10,7 +10,7 @@ import { shop, tables } from '../../examples/sql/shop.ts'
 import { en } from '../../examples/sql/text-en.ts'
 import { ko } from '../../examples/sql/text-ko.ts'
 import { testDure } from '../../src/entries/testing.ts'
-import { newPGlite } from '../application/pglite.ts'
+import { newPGlite } from '../support/servers/pglite.ts'
 
 const main = join(import.meta.dirname, '../../examples/sql/main.ts')
 const teapot = { category: 'ceramics', name: 'teapot', price: 38 }

@@ -29,7 +29,7 @@ import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import { BODY_BYTES_MAX } from '../../src/server/transport/request-body.ts'
 import { slowClientLimits } from '../../src/server/transport/slow-client-limits.ts'
-import { hasPrerequisite } from '../suites/prerequisite.ts'
+import { hasPrerequisite } from '../support/prerequisite.ts'
 
 const content = randomBytes(BODY_BYTES_MAX + 5)
 const etag = `"${createHash('sha256').update(content).digest('hex')}"`

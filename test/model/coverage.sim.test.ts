@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Coverage, Violation, verify } from './harness/verify.ts'
+import { Coverage, Violation, verify } from '../support/guarantee.ts'
 import { guarantees } from './projection-deploys/guarantees.ts'
 import { selectSeeds } from './seeds.ts'
 

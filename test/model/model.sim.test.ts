@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from 'vitest'
-import { Coverage } from './harness/verify.ts'
+import { Coverage } from '../support/guarantee.ts'
 import { runSeed } from './run-seed.ts'
 import { selectSeeds } from './seeds.ts'
 

@@ -1,9 +1,9 @@
 import { stripTypeScriptTypes } from 'node:module'
 import { resolve } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { readMutant, readMutants } from '../support/read-mutants.ts'
 import { applyPatch } from './apply-patch.ts'
 import { hunt, seedsFrom } from './hunt.ts'
-import { readMutant, readMutants } from './mutant.ts'
 import { makeCopy, readSource } from './mutated-copy.ts'
 
 const PITFALLS = 20

@@ -1,4 +1,4 @@
-import type { Mutant } from './mutant.ts'
+import type { Mutant } from '../support/read-mutants.ts'
 
 export interface MutantResult {
   readonly number: string

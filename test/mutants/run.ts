@@ -1,7 +1,7 @@
 // `node bin/run.js test/mutants/run.ts [--only 04] [--seeds-max 2000] [--minutes 5]`
 import { parseArgs } from 'node:util'
+import { type Mutant, readMutants } from '../support/read-mutants.ts'
 import { hunt, median, seedsFrom } from './hunt.ts'
-import { type Mutant, readMutants } from './mutant.ts'
 import { makeCopy } from './mutated-copy.ts'
 import { describeResult, isFound, type MutantResult } from './result.ts'
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { FaultKind } from '../../src/proof/simulation/scenario-options.ts'
-import type { ScenarioName } from './mutant.ts'
+import type { ScenarioName } from '../support/read-mutants.ts'
 
 export interface SeedOrder {
   readonly root: string

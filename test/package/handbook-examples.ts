@@ -1,4 +1,4 @@
-import { codeBlocks, isScript, readPage } from '../pages/page.ts'
+import { codeBlocks, isScript, readPage } from '../support/pages/page.ts'
 
 export interface Chapter {
   readonly examples: readonly string[]

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { codeBlocks, readPage } from '../pages/page.ts'
-import { previousRelease, releases } from '../promises/release/release.ts'
-import { isLong } from '../suites/size.ts'
+import { codeBlocks, readPage } from '../support/pages/page.ts'
+import { previousRelease, releases } from '../support/releases/release.ts'
+import { isLong } from '../support/size.ts'
 import { packedPackage } from './packed.ts'
 
 const execute = promisify(execFile)
@@ -352,11 +352,11 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test.for(releases)('compiles and runs the programs written for release %s', async (commit) => {
-    const programs = join(root, 'test/promises/programs', commit)
+    const programs = join(root, 'test/compatibility/programs', commit)
     const copies = join(project, 'programs', commit)
     await cp(programs, copies, { recursive: true })
     await typeCheck(`programs/${commit}/*.ts`)
-    // In CI, test/promises/programs runs them all, and this test repeats only the latest on the package.
+    // In CI, test/compatibility/programs runs them all, and this test repeats only the latest on the package.
     if (!isLong && commit !== previousRelease) return
     // The other one needs a cluster.
     const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
@@ -368,7 +368,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test('compiles functions that pass on options which may be undefined, in the strictest project', async () => {
-    await cp(join(root, 'test/promises/cache.ts'), join(project, 'cache.ts'))
+    await cp(join(root, 'test/compatibility/cache.ts'), join(project, 'cache.ts'))
     await typeCheck('cache.ts', { exactOptionalPropertyTypes: true, skipLibCheck: true })
   })
 

@@ -4,10 +4,10 @@ import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { freeBasePort, freePorts } from '../../src/proof/clusters/free-ports.ts'
-import { Terminal } from '../launch/terminal.ts'
-import { codeBlocks, listPages, readPage, toldOutput } from '../pages/page.ts'
-import { isLong } from '../suites/size.ts'
-import { systemHas } from '../suites/system-features.ts'
+import { codeBlocks, listPages, readPage, toldOutput } from '../support/pages/page.ts'
+import { isLong } from '../support/size.ts'
+import { systemHas } from '../support/system-features.ts'
+import { Terminal } from '../support/terminal.ts'
 import { packedPackage } from './packed.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -87,7 +87,7 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
 })
 
 test('no start page has other commands', async () => {
-  // test/stack runs the commands of this section.
+  // test/package/stacks runs the commands of this section.
   const withoutStacks = (page: string) => page.replace(/^## Bundlers and runtimes$.*?(?=^## |(?!.))/ms, '')
   const commandsIn = async (paths: readonly string[]) =>
     new Set((await Promise.all(paths.map(readPage))).map(withoutStacks).flatMap(commandsOf))

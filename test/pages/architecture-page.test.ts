@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { readPage } from './page.ts'
+import { readPage } from '../support/pages/page.ts'
 
 const root = join(import.meta.dirname, '../..')
 const page = await readPage('docs/internals/architecture.md')

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { codeBlocks, readPage } from './page.ts'
+import { codeBlocks, readPage } from '../support/pages/page.ts'
 
 const root = join(import.meta.dirname, '../..')
 const { scripts } = JSON.parse(await readPage('package.json')) as { scripts: Record<string, string> }

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { codeBlocks, readPage } from './page.ts'
+import { codeBlocks, readPage } from '../support/pages/page.ts'
 
-const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
+const importSources = new URL('../support/releases/import-sources.ts', import.meta.url).href
 
 test('the programs of the quick start print what the page shows', async () => {
   const page = await readPage('docs/start/getting-started.md')

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { createDatabase } from '../engines/postgres-databases.ts'
-import { PostgresServer, requirePostgres } from '../engines/postgres-server.ts'
+import { codeBlocks, compilePrograms, runProgram, toldOutput } from '../support/pages/page.ts'
+import { createDatabase } from '../support/servers/postgres-databases.ts'
+import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
 import { chapters } from './handbook.ts'
-import { codeBlocks, compilePrograms, runProgram, toldOutput } from './page.ts'
 
 /** These open with files that the reader saves by name. Their own tests run them. */
 const TUTORIALS = [

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { JobState, SagaState } from '../../src/entries/index.ts'
+import { codeBlocks, isScript, listPages, readPage } from '../support/pages/page.ts'
 import { chapters } from './handbook.ts'
-import { codeBlocks, isScript, listPages, readPage } from './page.ts'
 
 /** Starts a worker or a subscription with a handler. The `work` of a saga takes none. */
 const STARTS_HANDLER = /\.(work|workMany|subscribe)\((?![){])/

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { readPage } from './page.ts'
+import { readPage } from '../support/pages/page.ts'
 
 const contents = await readPage('docs/README.md')
 

@@ -7,8 +7,8 @@ import {
   SymbolFlags,
   type Type,
 } from 'typescript/unstable/sync'
-import { entriesOf } from '../promises/surface/read-names.ts'
-import { closeCompiler } from '../tidy/read-project.ts'
+import { entriesOf } from '../support/project/read-names.ts'
+import { closeCompiler } from '../support/project/read-project.ts'
 
 /**
  * Finds types that the package's exports refer to, but that no entry point exports. A program can receive such a value,
@@ -17,7 +17,7 @@ import { closeCompiler } from '../tidy/read-project.ts'
 export function readHiddenTypes(root: string): string[] {
   const api = new API({ cwd: root })
   try {
-    const settings = join(root, 'test/promises/surface/tsconfig.json')
+    const settings = join(root, 'test/compatibility/surface/tsconfig.json')
     const [project] = api.updateSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     const exported = entriesOf(root).flatMap(([, source]) =>

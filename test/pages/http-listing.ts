@@ -1,4 +1,4 @@
-import { readPage } from './page.ts'
+import { readPage } from '../support/pages/page.ts'
 
 /** The parts of docs/openapi.json that the listing shows. */
 interface Schema {

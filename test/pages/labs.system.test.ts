@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import type { CommandContext } from '../../src/cli/command-context.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
-import { codeBlocks, listPages, readPage } from './page.ts'
+import { codeBlocks, listPages, readPage } from '../support/pages/page.ts'
 
 const root = join(import.meta.dirname, '../..')
 const pages = [

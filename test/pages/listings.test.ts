@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { checkLinks } from '../tidy/rules/links.ts'
+import { listPages, readPage } from '../support/pages/page.ts'
+import { checkLinks } from '../support/project/check-links.ts'
 import { listings } from './listings.ts'
-import { listPages, readPage } from './page.ts'
 
 test('the pages use each listing once, and no unknown one', async () => {
   const pages = await Promise.all([...listPages('docs'), 'test/mutants/README.md'].map(readPage))

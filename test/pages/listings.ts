@@ -3,7 +3,7 @@ import { type RoleDescription, roleDescriptions } from '../../src/cli/user/role-
 import { logEvents } from '../../src/foundation/log-events.ts'
 import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { workloads } from '../../src/proof/workloads/catalogue.ts'
-import { readMutants } from '../mutants/mutant.ts'
+import { readMutants } from '../support/read-mutants.ts'
 import { listCommands } from './cli-listing.ts'
 import { listRoutes } from './http-listing.ts'
 import { listOptions } from './options-listing.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { splitDefault } from './defaults.ts'
-import { type Types, withTables } from './member-tables.ts'
+import { splitDefault } from '../support/project/defaults.ts'
+import { type Types, withTables } from '../support/project/member-tables.ts'
 
 const signal = { name: 'signal', type: 'AbortSignal', isRequired: false, meaning: 'Aborts.' }
 const types: Types = new Map([

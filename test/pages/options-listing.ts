@@ -1,6 +1,6 @@
-import { splitDefault } from './defaults.ts'
-import { markdownTable, membersOf } from './members.ts'
-import { readExports } from './public-calls.ts'
+import { splitDefault } from '../support/project/defaults.ts'
+import { markdownTable, membersOf } from '../support/project/members.ts'
+import { readExports } from '../support/project/public-calls.ts'
 
 /** A table for each exported type of options, from its declaration and its doc comments. */
 export function listOptions(root: string): string {

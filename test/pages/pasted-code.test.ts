@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { listPages } from './page.ts'
+import { listPages } from '../support/pages/page.ts'
 
 const root = join(import.meta.dirname, '../..')
 

@@ -2,8 +2,8 @@ import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { describe, expect, test } from 'vitest'
-import { PostgresServer, requirePostgres } from '../engines/postgres-server.ts'
-import { listPages, readPage } from './page.ts'
+import { listPages, readPage } from '../support/pages/page.ts'
+import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
 
 /** The statement that gives each client of a pool an error listener, which it keeps while it is checked out. */
 const LISTENER = "pool.on('connect', (client) => client.on('error', () => {}))"

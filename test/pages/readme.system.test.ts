@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { codeBlocks, listPages, readPage, runProgram, toldOutput } from './page.ts'
+import { codeBlocks, listPages, readPage, runProgram, toldOutput } from '../support/pages/page.ts'
 
 const english = await readPage('README.md')
 const korean = await readPage('README.ko.md')

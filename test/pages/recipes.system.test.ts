@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { codeBlocks, readPage, runProgram } from './page.ts'
+import { codeBlocks, readPage, runProgram } from '../support/pages/page.ts'
 
 const [streaming, thread, worker, deletion] = codeBlocks(await readPage('docs/guides/recipes.md')).map(
   ({ code }) => code,

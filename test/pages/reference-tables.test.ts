@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { exitCodeOf } from '../../src/cli/exit-code.ts'
 import { DureError, type ErrorCode } from '../../src/foundation/errors.ts'
 import { limits } from '../../src/ports/key-value/limits.ts'
+import { readPage } from '../support/pages/page.ts'
 import { listings } from './listings.ts'
-import { readPage } from './page.ts'
 
 test('the page of error codes lists every code with its exit code', async () => {
   const [union = ''] =

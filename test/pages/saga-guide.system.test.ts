@@ -2,8 +2,8 @@ import { expect, test, vi } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { testPostgres } from '../../src/entries/testing.ts'
-import { codeBlocks, programOf, readPage, runProgram, toldOutput } from './page.ts'
-import { onDirectory } from './program-pages.ts'
+import { codeBlocks, programOf, readPage, runProgram, toldOutput } from '../support/pages/page.ts'
+import { onDirectory } from '../support/pages/program-pages.ts'
 
 test('the CI script of the saga reference passes a patched change, and exits with 1 for an unguarded one', async () => {
   const { code } = codeBlocks(await readPage('docs/reference/saga-deploys.md')).find((block) =>

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { runProgram } from '../../src/cli/child-process/run-program.ts'
 import { isRunning } from '../../src/runtime/node/platform/processes.ts'
 import { isWindows } from '../../src/runtime/node/platform/system.ts'
-import { skipWithout } from '../suites/system-features.ts'
+import { skipWithout } from '../support/system-features.ts'
 
 let directory: string
 beforeEach(() => {

@@ -3,7 +3,7 @@ import { utf8 } from '../../src/foundation/bytes.ts'
 import { DureError } from '../../src/foundation/errors.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { RecordedLoad } from './recorded-load.ts'
+import { RecordedLoad } from '../support/clusters/recorded-load.ts'
 
 const errorOf = async (call: Promise<unknown>): Promise<DureError> => {
   const error = await call.then(

@@ -2,8 +2,8 @@ import { connect } from 'node:net'
 import { text as readText } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
 import { CLUSTER_ID, ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { RecordedLoad } from '../support/clusters/recorded-load.ts'
 import { hello, sendRaw } from './raw-connection.ts'
-import { RecordedLoad } from './recorded-load.ts'
 
 const STALL_MS = 500
 const STALLED_MS = 5_000

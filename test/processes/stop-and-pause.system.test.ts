@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { RecordedLoad } from './recorded-load.ts'
+import { RecordedLoad } from '../support/clusters/recorded-load.ts'
 
 test.concurrent('on SIGTERM the leader transfers leadership first, so that no client request fails', async () => {
   await using cluster = await ProcessCluster.start()

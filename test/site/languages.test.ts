@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { linksOf, resolveLink } from '../../docs/.vitepress/markdown-links.ts'
 import { isKorean, otherLanguageOf } from '../../docs/.vitepress/twin-pages.ts'
-import { listPages, readPage } from '../pages/page.ts'
+import { listPages, readPage } from '../support/pages/page.ts'
 
 const root = join(import.meta.dirname, '../..')
 const koreanPages = ['README.ko.md', ...listPages('docs'), ...listPages('examples')].filter(isKorean)

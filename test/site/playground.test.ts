@@ -17,7 +17,7 @@ import { playStory } from '../../src/proof/simulation/agreement/stories/catalogu
 import type { StoryAction } from '../../src/proof/simulation/agreement/stories/story-cluster.ts'
 import { protocolNames } from '../../src/protocols/story/protocol-names.ts'
 import { faultsOf, type Words } from '../../src/protocols/story/story.ts'
-import { isLong } from '../suites/size.ts'
+import { isLong } from '../support/size.ts'
 import { checkNarration } from './playground-oracle.ts'
 import { randomScenarios } from './playground-runs.ts'
 

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { skipWithout } from '../../../test/suites/system-features.ts'
+import { skipWithout } from '../../../test/support/system-features.ts'
 import { runProgram } from './run-program.ts'
 
 test('a paused program still receives the signal to terminate', async () => {

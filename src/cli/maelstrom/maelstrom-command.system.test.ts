@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFile
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { systemHas } from '../../../test/suites/system-features.ts'
+import { systemHas } from '../../../test/support/system-features.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { type Ran, runInProcess } from '../testing/run-in-process.ts'
 

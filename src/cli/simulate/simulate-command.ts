@@ -256,7 +256,7 @@ function faultList(text: string): FaultKind[] {
 /**
  * Returns the rare code paths that no seed reached. The list is empty if the run was too small, or too restricted by
  * options, to expect full coverage. Missed paths are not correctness failures, so they do not affect the exit code;
- * `standing-check.system.test.ts` enforces them.
+ * `standing-check.slow.system.test.ts` enforces them.
  */
 function missedPaths(tally: Tally, options: SimulateOptions): readonly string[] {
   const { nodes, seconds, workload } = options

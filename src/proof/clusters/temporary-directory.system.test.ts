@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { skipWithout } from '../../../test/suites/system-features.ts'
+import { skipWithout } from '../../../test/support/system-features.ts'
 import { childrenOf } from '../../runtime/node/platform/processes.ts'
 import { createTemporaryDirectory, removeTemporaryDirectory } from './temporary-directory.ts'
 

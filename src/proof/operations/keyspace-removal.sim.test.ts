@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLong } from '../../../test/suites/size.ts'
+import { isLong } from '../../../test/support/size.ts'
 import { Dure } from '../../app/dure.ts'
 import { sleep } from '../../blocks/core/block-context.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from 'vitest'
-import { largeRecord } from '../../../test/report/large-record.ts'
+import { largeRecord } from '../../../test/support/large-record.ts'
 import type { HistoryEvent } from '../verify/history/event.ts'
 import type { TestRecord } from '../workloads/run/test-record.ts'
 import { renderReport } from './render-report.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isLong } from '../../../test/suites/size.ts'
+import { isLong } from '../../../test/support/size.ts'
 import { workloads } from '../workloads/catalogue.ts'
 import { runWorkloadSeed } from './run-seed.ts'
 import { scenarioDefaults } from './scenario-options.ts'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { ICronJob } from 'kubernetes-models/batch/v1/CronJob'
 import { expect, onTestFinished, test } from 'vitest'
-import { skipWithout } from '../../suites/system-features.ts'
+import { skipWithout } from '../../support/system-features.ts'
 import { MANIFESTS, manifest } from './manifests.ts'
 
 test('the backup job makes room on a full volume, and keeps the newest backup however old it is', () => {

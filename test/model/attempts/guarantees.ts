@@ -1,5 +1,5 @@
+import { APPLIED, defineGuarantees, type Findings } from '../../support/guarantee.ts'
 import { isUndisputed } from '../harness/finished-work.ts'
-import { APPLIED, defineGuarantees, type Findings } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { KINDS, type Kind, type Plan, type Setup } from './generator.ts'
 

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Operation, Setup } from './generator.ts'
 
 /** The lines of the trace at which a call began and ended. A call whose process crashed never ends. */

@@ -1,6 +1,6 @@
 import type { CacheEntryOptions } from '../../../src/blocks/cache/entry-options.ts'
 import { LIVENESS_TIMEOUT_MS } from '../../../src/blocks/core/block-context.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Process } from '../harness/world.ts'
 
 /** `line` is a line of the trace, which also orders the events of one millisecond. */

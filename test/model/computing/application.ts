@@ -1,7 +1,7 @@
 import type { Lease } from '../../../src/ports/key-value/lease.ts'
+import { verify } from '../../support/guarantee.ts'
 import { pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import { sagas } from '../sagas/application.ts'
 import { topics } from '../topics/application.ts'

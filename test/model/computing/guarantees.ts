@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees, type Findings } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees, type Findings } from '../../support/guarantee.ts'
 import type { Process } from '../harness/world.ts'
 import { BRIEF_MS_MAX, KINDS, type Kind, type Plan } from './generator.ts'
 import type { Outcome } from './targets.ts'

@@ -1,5 +1,5 @@
 import type { PolicyOutcome } from '../../../src/blocks/service/resilience-policy.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Operation, Setup } from './generator.ts'
 
 export interface Call extends Pick<Operation, 'ending' | 'duration' | 'obeysSignal'> {

@@ -1,7 +1,7 @@
 import type { BackoffMs } from '../../../src/blocks/core/failure-policy.ts'
+import { APPLIED, type Findings } from '../../support/guarantee.ts'
 import { deadLetter, retrySoon, skip, snooze } from './draw.ts'
 import type { Attempt, Work } from './handler.ts'
-import { APPLIED, type Findings } from './verify.ts'
 import type { World } from './world.ts'
 
 /** The circuit breaker opens when this many jobs or events fail, among the last `BREAKER_WINDOW` failures. */

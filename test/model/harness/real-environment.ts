@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
 import type { Timer } from '../../../src/runtime/runtime.ts'
-import type { Connection, Environment } from './environment.ts'
+import type { Connection, Environment } from '../../support/virtual-environment.ts'
 import { never } from './handler.ts'
 
 type RealStore = Pick<Connection, 'store' | 'stall'>

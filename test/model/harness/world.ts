@@ -1,7 +1,7 @@
 import { Dure } from '../../../src/app/dure.ts'
 import type { Around } from '../../../src/blocks/core/around.ts'
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
-import type { Connection, Environment } from './environment.ts'
+import type { Connection, Environment } from '../../support/virtual-environment.ts'
 
 const REAL_DURATION_MS_MAX = 1_300
 

@@ -3,9 +3,9 @@ import type { Dure } from '../../../src/app/dure.ts'
 import { hasCode } from '../../../src/blocks/core/classify-error.ts'
 import { storedIndexes } from '../../../src/blocks/keyspace/inspect.ts'
 import type { Keyspace } from '../../../src/blocks/keyspace/keyspace.ts'
+import { verify } from '../../support/guarantee.ts'
 import { ignore, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { verify } from '../harness/verify.ts'
 import type { Process, Release, World } from '../harness/world.ts'
 import {
   type Account,

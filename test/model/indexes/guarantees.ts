@@ -1,5 +1,5 @@
 import type { ListedEntry } from '../../../src/blocks/keyspace/list-options.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Account } from './generator.ts'
 
 export type Row = ListedEntry<Account>

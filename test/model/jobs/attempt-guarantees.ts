@@ -1,3 +1,4 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import {
   earlyRetries,
   failsAtOnce,
@@ -9,7 +10,6 @@ import {
   repeatedLastAttempts,
 } from '../harness/attempt-rules.ts'
 import type { Attempt } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { canNeverFit, type History } from './history.ts'
 
 /** The options that a job brings with it, and its last attempt. */

@@ -1,6 +1,6 @@
+import { APPLIED, defineGuarantees, type Findings } from '../../support/guarantee.ts'
 import { failsAtOnce, isOutOfTime, mayBeUsedUp, policyOf } from '../harness/attempt-rules.ts'
 import { type Attempt, hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees, type Findings } from '../harness/verify.ts'
 import { couldStart } from './could-start.ts'
 import {
   canNeverFit,

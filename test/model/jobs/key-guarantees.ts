@@ -1,5 +1,5 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import { DAY_MS, skip } from '../harness/draw.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { type History, type Job, pairs } from './history.ts'
 
 /** Unique keys, idempotency keys, and the dead letters that free them. */

@@ -1,7 +1,7 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import { policyOf, retriedByTime } from '../harness/attempt-rules.ts'
 import { isUndisputed } from '../harness/finished-work.ts'
 import type { Attempt } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { type History, type Job, resultOf } from './history.ts'
 
 /** The laws for jobs. They need exact times. `attempts/` checks the law of `ifDisconnected`. */

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import type { DureCloseOptions } from '../../../src/app/close-options.ts'
+import { APPLIED, defineGuarantees, verify } from '../../support/guarantee.ts'
 import { options, producer, record, reference, sometimes, variant } from '../harness/draw.ts'
 import type { Scenario } from '../harness/scenario.ts'
-import { APPLIED, defineGuarantees, verify } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import { jobsWith } from './application.ts'
 import type { JobBehaviour, Operation, Setup } from './generator.ts'

@@ -4,9 +4,9 @@ import { hashOf } from '../../../src/blocks/queue/keys/group-rows.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { show } from '../harness/scenario-run.ts'
-import { Guarantee, Violation, verify } from '../harness/verify.ts'
 import type { Process, World } from '../harness/world.ts'
 import {
   type Add,

@@ -1,5 +1,5 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Attempt } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import {
   attemptsOf,
   controlsIn,

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 
 /** The row of the read model: the version that wrote it, and the payments that it has applied. */
 export interface Row {

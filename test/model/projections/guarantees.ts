@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 
 /** Such an event is also appended to more rows than one commit can write. */
 export const isLarge = (id: number): boolean => id % 7 === 0

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { Reserve } from './generator.ts'
 
 /** A call of `dure.reserve`. */

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import { type History, overtaking, positionOf } from './history.ts'
 
 const isWait = (name: string): boolean => /(sleep|receive|child|jobs)( renamed)?$/.test(name)

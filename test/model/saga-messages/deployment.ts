@@ -1,7 +1,7 @@
 import { Dure } from '../../../src/app/dure.ts'
 import type { DureError } from '../../../src/foundation/errors.ts'
 import type { LogFields } from '../../../src/foundation/logger.ts'
-import type { Environment } from '../harness/environment.ts'
+import type { Environment } from '../../support/virtual-environment.ts'
 import { withRarePolls } from '../harness/rare-polls.ts'
 
 export interface Process {

@@ -1,5 +1,5 @@
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import { APPLIED, defineGuarantees, verify } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees, verify } from '../../support/guarantee.ts'
 import type { Answer, Process } from './deployment.ts'
 import { drawDowntime, type Operation } from './downtime.ts'
 import { MINUTE_MS, type Workload } from './workload.ts'

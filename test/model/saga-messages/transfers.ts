@@ -1,5 +1,5 @@
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import { APPLIED, defineGuarantees, verify } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees, verify } from '../../support/guarantee.ts'
 import type { Answer, Exit, Process } from './deployment.ts'
 import { MINUTE_MS, SECOND_MS, times, type Workload } from './workload.ts'
 

@@ -1,5 +1,5 @@
 import { SeededRandom } from '../../../src/runtime/seeded-random.ts'
-import { Guarantee, Violation, verify } from '../harness/verify.ts'
+import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import { runOnDure } from './application.ts'
 import { guarantees } from './guarantees.ts'
 import type { History } from './history.ts'

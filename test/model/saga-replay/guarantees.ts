@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { History } from './history.ts'
 import { isCausedBy } from './interpreter.ts'
 

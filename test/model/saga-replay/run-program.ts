@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { type Failure, Violation } from '../harness/verify.ts'
+import { type Failure, Violation } from '../../support/guarantee.ts'
 import { checkProgram } from './check.ts'
 import { generateProgram } from './generator.ts'
 import { MODES, type Mode } from './modes.ts'

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { World } from '../harness/world.ts'
 import type { Booking, Stage } from './generator.ts'
 

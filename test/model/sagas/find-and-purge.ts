@@ -3,8 +3,8 @@ import type { Dure } from '../../../src/app/dure.ts'
 import { SAGA_STATES } from '../../../src/blocks/saga/inspect.ts'
 import { isComplete, sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { Guarantee, Violation } from '../../support/guarantee.ts'
 import { never } from '../harness/handler.ts'
-import { Guarantee, Violation } from '../harness/verify.ts'
 
 const LISTS_MATCHING_RUNS = new Guarantee('sagas', 'the index lists exactly the matching runs, newest first')
 const PURGES_OWN_RUNS = new Guarantee('sagas', 'a purge deletes or reports each run of its key, and no other')

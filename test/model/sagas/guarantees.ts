@@ -1,3 +1,4 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import {
   earlyRetries,
   hasFailed,
@@ -9,7 +10,6 @@ import {
 } from '../harness/attempt-rules.ts'
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import { failAtOnce, holds } from './generator.ts'
 import type { Action, History, Run } from './history.ts'
 

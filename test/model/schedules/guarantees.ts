@@ -1,6 +1,6 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import { type Setup, WORK_OPTIONS } from './generator.ts'
 

@@ -1,3 +1,4 @@
+import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import {
   failsAtOnce,
   isOutOfTime,
@@ -11,7 +12,6 @@ import {
 import { skip } from '../harness/draw.ts'
 import { isUndisputed } from '../harness/finished-work.ts'
 import { type Attempt, hasSucceeded, runningAt, untilShutdown, type Work } from '../harness/handler.ts'
-import { APPLIED, defineGuarantees } from '../harness/verify.ts'
 import type { World } from '../harness/world.ts'
 import type { Setup } from './generator.ts'
 

@@ -6,8 +6,8 @@ import { applyPatch } from '../apply-patch.ts'
 import { makeCopy, prepareTest, readSource } from '../mutated-copy.ts'
 
 const folder = import.meta.dirname
-const OFFERS = 'test/engines/postgres-offers.system.test.ts'
-const MODEL = 'test/engines/postgres-model-offers.system.test.ts'
+const OFFERS = 'test/engines/postgres/jobs/offers.system.test.ts'
+const MODEL = 'test/model/offers/offers.system.test.ts'
 
 /** A patch begins with its title, a part of the name of the test that detects it, and whether the model does too. */
 const mutants = readdirSync(folder)

@@ -6,7 +6,7 @@ import { applyPatch } from '../apply-patch.ts'
 import { makeCopy, prepareTest, readSource } from '../mutated-copy.ts'
 
 const folder = import.meta.dirname
-const GROWTH = 'test/engines/stores/growth/growth.system.test.ts'
+const GROWTH = 'test/stores/growth/growth.slow.system.test.ts'
 
 /** A patch begins with its title, a seed of the growth test that detects it, and text that the failure must contain. */
 const mutants = readdirSync(folder)

@@ -1,4 +1,4 @@
-// A program for exit.system.test.ts. It opens stores, and ends in the given way when a storage thread reaches the given moment.
+// A program for exit.slow.system.test.ts. It opens stores, and ends in the given way when a storage thread reaches the given moment.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'

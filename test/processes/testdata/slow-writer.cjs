@@ -1,4 +1,4 @@
-// A preload for exit.system.test.ts. It announces what the storage thread is doing, and keeps the thread there for a while.
+// A preload for exit.slow.system.test.ts. It announces what the storage thread is doing, and keeps the thread there for a while.
 const { parentPort, workerData } = require('node:worker_threads')
 
 function linger(moment) {

@@ -13,8 +13,8 @@ import { addressesOf, type NodeAddress } from '../../../src/cluster/local/layout
 import { askSupervisor } from '../../../src/cluster/supervisor/control-client.ts'
 import type { NodeStatus } from '../../../src/cluster/wire/node-status.ts'
 import { open } from '../../../src/entries/index.ts'
+import type { Feature } from '../../support/clusters/features.ts'
 import { SlowPath } from '../slow-path.ts'
-import type { Feature } from './features.ts'
 
 const WRITE_PAUSE_MS = 50
 const WRITE_TIMEOUT_MS = 30_000

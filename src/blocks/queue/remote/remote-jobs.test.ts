@@ -7,7 +7,7 @@ import { sessionKey } from '../../core/claim/session-rows.ts'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 import { LINGER_MS } from './job-dispatcher.ts'
 
-// The main scenarios are in `test/blocks/remote-worker-suite.ts`, which runs on every engine.
+// The main scenarios are in `test/support/block-suites/remote-worker-suite.ts`, which runs on every engine.
 
 const LOST = { ok: false, code: 'lease-lost' }
 const error = new Error('no such box')

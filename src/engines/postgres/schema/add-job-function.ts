@@ -5,7 +5,7 @@ import { PLAN_SETTINGS } from './plan-settings.ts'
 import { STAGED_NOTIFICATION } from './watchers.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
-// test/engines/postgres-add-job.system.test.ts checks that they match those of `queue.add`.
+// test/engines/postgres/jobs/add-job.system.test.ts checks that they match those of `queue.add`.
 const DATA_BYTES_MAX = 1_000_000
 /** A longer key counts toward the limit of the data. */
 const RESERVED_KEY_BYTES = 2_048

@@ -16,7 +16,7 @@ import {
 } from './view-parts.ts'
 
 // Engines must not import the queue's code, so this file repeats its row format and the rules of `job.state()`.
-// test/engines/postgres-views.system.test.ts checks that they match.
+// test/engines/postgres/views.slow.system.test.ts checks that they match.
 
 const NEWLINE = bytesSql('\n')
 const SESSION_PREFIX = '+session\0'

@@ -41,7 +41,7 @@ format('{"id":"%s","priority":%s,"dueAt":%s,"order":%s}', encode(${hash}, 'escap
  * Returns the SQL function that plans the visit of one job key with one slot and no rate limit. It writes nothing.
  *
  * `readGroup` and `planTurns` define the rule. This function covers only their usual cases, and
- * `test/engines/postgres-key-starts` holds it to the rows that they write.
+ * `test/engines/postgres/jobs/key-starts` holds it to the rows that they write.
  */
 export const planKeySql = (schema: string): string => fragment`
 -- queue is the prefix of the queue's rows, row_key the key of a turn or notice, and moment the worker's time and sequence number

@@ -13,7 +13,7 @@ import {
 } from './view-parts.ts'
 
 // Engines must not import the saga's code, so this file repeats its row format and the rules of `run.state()`.
-// test/engines/postgres-views.system.test.ts checks that they match.
+// test/engines/postgres/views.slow.system.test.ts checks that they match.
 
 const IS_VALID = `jsonb_typeof(run->'phase') = 'string'`
 const DUE_MS = msSql(

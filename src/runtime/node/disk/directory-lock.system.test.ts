@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { skipWithout } from '../../../../test/suites/system-features.ts'
+import { skipWithout } from '../../../../test/support/system-features.ts'
 import { DirectoryLock } from './directory-lock.ts'
 
 let parent: string

@@ -2,7 +2,7 @@ import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { skipWithout } from '../../../../test/suites/system-features.ts'
+import { skipWithout } from '../../../../test/support/system-features.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DiskError } from '../../disk.ts'
 import { diskCases } from '../../testing/disk-cases.ts'

@@ -1,5 +1,5 @@
 import type { SagaState } from '../../../../src/blocks/saga/inspect.ts'
-import { APPLIED, defineGuarantees } from '../../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../../support/guarantee.ts'
 import type { Entry } from '../deployment.ts'
 import { wasRefused } from './guarantees.ts'
 import { type History, type Message, standingEffects, type Turn, turnsOf } from './history.ts'

@@ -1,4 +1,4 @@
-import { APPLIED, defineGuarantees } from '../../harness/verify.ts'
+import { APPLIED, defineGuarantees } from '../../../support/guarantee.ts'
 import {
   type History,
   type Message,

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { isLong } from '../../../../../test/suites/size.ts'
+import { isLong } from '../../../../../test/support/size.ts'
 import type { Dure } from '../../../../app/dure.ts'
 import { decodePlacement, placementKey } from '../../../../ports/cluster/primary-settings.ts'
 import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simulated-test-cluster.ts'

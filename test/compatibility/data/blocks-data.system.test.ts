@@ -1,0 +1,83 @@
+import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { TestCluster } from '../../../src/cli/testing/command-line.ts'
+import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
+import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
+import { type Dure, open } from '../../../src/entries/index.ts'
+import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
+import { unpackDirectory } from '../../support/releases/packed-directory.ts'
+import { releasesWithBlocks } from '../../support/releases/release.ts'
+import { isLong } from '../../support/size.ts'
+import { hasStudio } from './applications.ts'
+import { finishLinks } from './finish-links.ts'
+import { finishWork } from './finish-work.ts'
+import { WRITTEN_AT_MS } from './shop.ts'
+
+// Not concurrent: together these tests saturate the event loop, and calls time out on a busy machine.
+describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
+  const cleanup = new AsyncDisposableStack()
+  let directory: string
+  const embedded = once(async () => cleanup.use(await openDirectory(directory)))
+  const restored = once(async () => cleanup.use(await openBackup(directory)))
+  const cluster = once(() => startCluster(directory, cleanup))
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
+    // The killed writer's leases last ten more seconds in an open store. CI opens all stores now, so that these waits overlap.
+    // In the long run, each test's workers start while the leases are still held. A failure is reported by the store's test.
+    if (isLong) return
+    await Promise.allSettled([embedded()])
+    await Promise.allSettled([restored(), cluster()])
+  })
+  afterAll(() => cleanup.disposeAsync())
+
+  test('in the directory of a single process', async () => {
+    await using dure = await embedded()
+    await finishWork(commit, dure.store, { isSplit: true })
+  })
+
+  if (hasStudio(commit))
+    test.for(['directory', 'backup'] as const)('in two linked clusters, one of them from its %s', (source) =>
+      finishLinks(join(directory, 'links'), source),
+    )
+
+  test('in a restored backup', async () => {
+    await using dure = await restored()
+    await finishWork(commit, dure.store, { isSplit: true, isRestored: true })
+  })
+
+  test('on three nodes', async () => {
+    await using dure = await open({ connect: await cluster() })
+    await finishWork(commit, dure.store, { isSplit: true, isCluster: true })
+  })
+})
+
+function once<Result>(start: () => Promise<Result>): () => Promise<Result> {
+  let started: Promise<Result> | undefined
+  return () => (started ??= start())
+}
+
+/** From `d0fd73ef` on, TTLs pass while a directory is closed. It is opened five minutes after it was written. */
+async function openDirectory(written: string): Promise<Dure> {
+  using _clock = vi.spyOn(nodeClock, 'wallMs').mockReturnValue(WRITTEN_AT_MS + 5 * 60_000)
+  return await open({ directory: join(written, 'embedded') })
+}
+
+async function openBackup(written: string): Promise<Dure> {
+  const [backup, into] = [join(written, 'backup'), join(written, 'restored')]
+  const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
+  expect(code, stderr).toBe(0)
+  return open({ directory: into })
+}
+
+/** Returns the addresses of the nodes. */
+async function startCluster(written: string, cleanup: AsyncDisposableStack): Promise<string[]> {
+  const cluster = cleanup.adopt(await TestCluster.create(), (created) => created.dispose())
+  rmSync(cluster.directory, { recursive: true })
+  renameSync(join(written, 'cluster'), cluster.directory)
+  await cluster.up()
+  return addressesOf(layoutOf(3, cluster.basePort)).map(({ peer }) => peer)
+}

@@ -1,0 +1,61 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { afterAll, expect, test } from 'vitest'
+import { open } from '../../src/entries/index.ts'
+import { pairedReleases } from '../support/releases/pairs.ts'
+import { type Commit, previousRelease } from '../support/releases/release.ts'
+
+/** The error of both releases for a directory that another process is using. */
+const inUse = /another process is using this data directory/
+
+const parent = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+const children: ChildProcess[] = []
+afterAll(async () => {
+  await killAll()
+  rmSync(parent, { recursive: true, force: true })
+})
+
+async function killAll(): Promise<void> {
+  for (const child of children.splice(0)) {
+    child.kill('SIGKILL')
+    await once(child, 'exit')
+  }
+}
+
+/**
+ * Starts a process of the earlier release that keeps the directory open. Returns `held`, or the reason why it cannot
+ * open it.
+ */
+async function earlierRelease(commit: Commit, directory: string): Promise<string> {
+  const release = pathToFileURL(join(import.meta.dirname, 'release/release.ts')).href
+  const script = `
+    const { openRelease } = await import(${JSON.stringify(release)})
+    const { open } = await openRelease('${commit}').load()
+    const opening = open({ directory: ${JSON.stringify(directory)} })
+    opening.then(() => console.log('held'), (error) => console.log(error.message))
+    setInterval(() => {}, 60_000)`
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', script], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  children.push(child)
+  const [said] = await once(child.stdout, 'data')
+  return String(said).trim()
+}
+
+test.for(pairedReleases(['8c670ad', previousRelease]))(
+  'release %s and the current one never have the same directory open at once',
+  async (commit) => {
+    const directory = join(parent, commit)
+    expect(await earlierRelease(commit, directory)).toBe('held')
+    await expect(open({ directory })).rejects.toThrow(inUse)
+    await killAll()
+
+    await using _ = await open({ directory })
+    cpSync(directory, join(parent, `${commit}-copy`), { recursive: true })
+    expect(await earlierRelease(commit, directory)).toMatch(inUse)
+  },
+)

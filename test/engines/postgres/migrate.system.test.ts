@@ -1,0 +1,251 @@
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
+import { REVISION } from '../../../src/engines/postgres/schema/schema-sql.ts'
+import { type Dure, open } from '../../../src/entries/index.ts'
+import { postgres } from '../../../src/entries/postgres.ts'
+import { utf8 } from '../../../src/foundation/bytes.ts'
+import { IndexKeys } from '../../../src/ports/key-value/change-marks.ts'
+import { type Commit, openRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { isLong } from '../../support/size.ts'
+
+const PATIENT = { timeoutMs: 30_000 }
+
+describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
+  const server = new PostgresServer()
+  beforeAll(() => server.start())
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  async function connect(application_name?: string): Promise<pg.Client> {
+    const client = new pg.Client({ connectionString: server.url, application_name })
+    await client.connect()
+    onTestFinished(() => client.end())
+    return client
+  }
+
+  /** A process of an earlier release, which creates the schema in its revision. */
+  async function openOld(schema: string, commit: Commit = 'df238f8'): Promise<Dure> {
+    const release = openRelease(commit)
+    const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
+    const dure = await (await release.load()).open({ engine })
+    await dure.cursor(PATIENT)
+    return dure
+  }
+
+  const migrate = (...args: readonly string[]) => runInProcess(['migrate', ...args])
+
+  test('commands use the schema that DURE_POSTGRES_SCHEMA names', async () => {
+    const env = { DURE_POSTGRES_SCHEMA: 'named' }
+    const run = (...args: readonly string[]) => runInProcess(['--postgres', server.url, ...args], { env })
+    expect((await run('migrate')).stderr).toContain('the schema named has revision')
+    await using dure = await open({ engine: postgres({ url: server.url, schema: 'named' }) })
+    await dure.keyspace('default').put('greeting', 'hello', PATIENT)
+    expect((await run('get', 'greeting', '--timeout-ms', '30000')).stdout).toContain('hello')
+  })
+
+  test.each(['missing', 'old'])(
+    'a role without DDL rights is told what to do about a schema that is %s',
+    async (schema) => {
+      const [owner, role] = [await connect(), `user_of_${schema}`]
+      await owner.query(`create role ${role} login`)
+      if (schema === 'old') {
+        await (await openOld(schema)).close()
+        await owner.query(`grant usage on schema old to ${role}`)
+      }
+      await using dure = await open({
+        engine: postgres({ url: server.url.replace('app@', `${role}@`), schema }),
+      })
+      const state = schema === 'old' ? 'has revision 3' : 'is missing'
+      await expect(dure.cursor()).rejects.toMatchObject({
+        code: 'invalid',
+        message: expect.stringMatching(`${state}.*dure migrate --sql --schema ${schema} --role`),
+      })
+
+      const { stdout: script } = await migrate('--sql', '--schema', schema, '--role', role)
+      for (let run = 0; run < 2; run++) await owner.query(script)
+      const jobs = dure.queue<number, number>('jobs')
+      await using _worker = await jobs.work(({ data }) => data + 1)
+      await dure.lock('lock', () => dure.keyspace('keys').put('a', 1, { ttlMs: 100, idempotencyKey: '주문' }))
+      expect(await (await jobs.add(1)).result({ waitMs: 20_000 })).toBe(2)
+      const tx = await connect()
+      await tx.query(`set role ${role}; begin`)
+      await jobs.add(2, { tx })
+      await tx.query('commit')
+      await expect.poll(() => jobs.count(), { timeout: 20_000 }).toMatchObject({ waiting: 0, running: 0 })
+    },
+  )
+
+  test('a role with grants on single tables of 3f3a729 keeps working after the upgrade', async () => {
+    await (await openOld('granted', '3f3a729')).close()
+    await (await connect()).query(`create role granted login; grant usage on schema granted to granted;
+      grant select, insert, update, delete on all tables in schema granted to granted;
+      grant usage, update on all sequences in schema granted to granted`)
+    await migrate('--engine', server.url, '--schema', 'granted')
+    await using dure = await open({
+      engine: postgres({ url: server.url.replace('app@', 'granted@'), schema: 'granted' }),
+    })
+    expect((await dure.keyspace('keys').put('a', 1)).version).toBeLessThan(100)
+  })
+
+  test('the owner and a writer of 72005c79 may call the functions that an administrator adds', async () => {
+    const admin = await connect()
+    await admin.query('create role keeper login; create role writer login')
+    await admin.query('create database hardened owner keeper')
+    const urlOf = (role: string) => server.url.replace('app@', `${role}@`).replace(/postgres$/, 'hardened')
+    const release = openRelease('72005c79')
+    const openOldAs = async (role: string) =>
+      (await release.load()).open({ engine: (await release.loadPostgres()).postgres({ url: urlOf(role) }) })
+    await using old = await openOldAs('keeper')
+    await old.cursor(PATIENT)
+    const tx = new pg.Client(urlOf('app'))
+    await tx.connect()
+    onTestFinished(() => tx.end())
+    await tx.query(`alter default privileges revoke execute on routines from public;
+      grant usage on schema dure to writer; grant execute on function dure.add_job to writer;
+      grant select, insert, update, delete on all tables in schema dure to writer;
+      grant usage, update on all sequences in schema dure to writer`)
+    await using dure = await open({ engine: postgres({ url: urlOf('writer') }) })
+    await expect(dure.cursor(PATIENT)).rejects.toMatchObject({
+      code: 'invalid',
+      message: expect.stringMatching('has revision 10.*dure migrate'),
+    })
+
+    await migrate('--engine', urlOf('app'))
+    for (const [role, client] of Object.entries({ keeper: old, writer: dure })) {
+      await client.lock(role, async (holding) => {
+        await tx.query(`set role ${role}; begin isolation level serializable`)
+        await tx.query(`select dure.add_job($1, unique_key => 'a')`, [role])
+        await client.transact(() => {}, { ...PATIENT, tx, holding })
+        await tx.query('commit')
+      })
+      expect(await client.queue(role).count(PATIENT)).toMatchObject({ waiting: 1 })
+    }
+  })
+
+  test('a write by df238f8 to a keyspace with indexes is marked', async () => {
+    await using old = await openOld('tracked')
+    await using store = await postgres({ url: server.url, schema: 'tracked' }).open()
+    const keys = new IndexKeys('people')
+    await store.put(keys.definitions, utf8('{}'), PATIENT)
+    const { version } = await old.keyspace('people').put('ada', 1, PATIENT)
+    expect(await store.get(keys.mark(utf8('ada')), PATIENT)).toMatchObject({ exists: true, version })
+  })
+
+  test('dure migrate creates and upgrades the schema of an engine address', async () => {
+    await (await openOld('upgraded')).close()
+    const run = async (schema: string) =>
+      JSON.parse(
+        (await migrate('--engine', server.url, '--schema', schema, '--role', 'app', '--json')).stdout,
+      )
+    expect(await run('created')).toEqual({ schema: 'created', before: 0, revision: REVISION })
+    expect(await run('created')).toMatchObject({ before: REVISION })
+    expect(await run('upgraded')).toMatchObject({ before: 3, revision: REVISION })
+    expect(await migrate()).toMatchObject({ code: 64, stderr: expect.stringContaining('--sql') })
+    expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
+  })
+
+  test.for(releasesWithBlocks.slice(isLong ? 0 : -2))(
+    'the schema of %s is upgraded under load, without a failed call or a deadlock',
+    async (commit) => {
+      const schema = `loaded_${commit}`
+      await using old = await openOld(schema, commit)
+      await using otherOld = await openOld(schema, commit)
+      const handled: string[] = []
+      const confirming = await connect()
+      await using _worker = await old.queue<string>('jobs').work(
+        async (job) => {
+          await confirming.query('begin')
+          await old.transact((step) => step.confirm(job), { ...PATIENT, tx: confirming })
+          await confirming.query('commit')
+          handled.push(job.data)
+        },
+        { concurrency: 1 },
+      )
+      const added: string[] = []
+      let isStopped = false
+      async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
+        const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
+        for (let i = 0; !isStopped; i++) {
+          await tx?.query('begin')
+          await dure.transact(
+            async (step) => {
+              expect((await step.get(keys, name)).value ?? 0).toBe(i)
+              step.put(keys, name, i + 1)
+              step.add(jobs, `${name} ${i}`)
+            },
+            { ...PATIENT, ...(tx && { tx }) },
+          )
+          await tx?.query('commit')
+          added.push(`${name} ${i}`)
+          if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
+        }
+      }
+      async function loadWithAdds(dure: Dure, name: string, tx: pg.Client): Promise<void> {
+        for (let i = 0; !isStopped; i++) {
+          await tx.query('begin')
+          await dure.transact((step) => step.add(dure.queue('jobs'), `${name} ${i}`), { ...PATIENT, tx })
+          await tx.query('select pg_sleep(0.01); commit')
+          added.push(`${name} ${i}`)
+        }
+      }
+      const progress = (count: number) => {
+        const target = added.length + count
+        return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
+      }
+      const [first, second] = [await connect(), await connect()]
+      const loads = Promise.all([
+        load(old, 'a'),
+        load(otherOld, 'b'),
+        load(old, 'c', first),
+        load(otherOld, 'd', second),
+        loadWithAdds(old, 'g', await connect()),
+      ])
+      const upgrade = async () => {
+        await progress(40)
+        await using one = await open({ engine: postgres({ url: server.url, schema }) })
+        await using two = await open({ engine: postgres({ url: server.url, schema }) })
+        await Promise.all([
+          load(one, 'e'),
+          load(two, 'f'),
+          loadWithAdds(one, 'h', await connect()),
+          (async () => {
+            await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
+            await progress(80)
+            isStopped = true
+          })(),
+        ])
+      }
+      await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
+      await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
+      const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
+      expect(rows).toEqual([{ deadlocks: 0 }])
+    },
+  )
+
+  test.each([
+    ['the commit lock', 'held_commit'],
+    ['a table lock', 'held_table'],
+  ])('an upgrade behind a transaction with %s names its session, and then completes', async (_, schema) => {
+    await using old = await openOld(schema)
+    const keys = old.keyspace<number>('keys')
+    const tx = await connect('checkout')
+    const { pid } = (await tx.query('select pg_backend_pid() as pid')).rows[0]
+    await tx.query('begin')
+    if (schema === 'held_commit') await old.transact((step) => step.put(keys, 'a', 1), { tx })
+    else await tx.query(`select from ${schema}.state; delete from ${schema}.lease where false`)
+
+    await using dure = await open({ engine: postgres({ url: server.url, schema }) })
+    const read = () => dure.keyspace<number>('keys').get('a', { timeoutMs: 2_500 })
+    await expect
+      .poll(() => read().then(() => 'no error', String), { timeout: 30_000 })
+      .toMatch(
+        `the migration is waiting for the transaction of session ${pid} (checkout, idle in transaction`,
+      )
+    // The waiting migration does not stop the old process.
+    await keys.get('a')
+    if (schema === 'held_table') await keys.put('a', 1)
+    await tx.query('commit')
+    expect((await dure.keyspace('keys').get('a', PATIENT)).value).toBe(1)
+  })
+})

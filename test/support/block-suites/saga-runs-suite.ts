@@ -1,0 +1,156 @@
+import { expect, test } from 'vitest'
+import { recentFailures } from '../../../src/blocks/saga/inspect.ts'
+import { sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
+import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
+import type { Dure, ListSagasOptions, Saga } from '../../../src/entries/index.ts'
+import { utf8 } from '../../../src/foundation/bytes.ts'
+import { internal } from '../../../src/foundation/internal.ts'
+import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { collect } from '../../../src/proof/workloads/testing/collect.ts'
+import { eventually, waitMs } from '../eventually.ts'
+
+/** The keys of all rows of blocks that contain the marker. */
+export async function rowsWith({ store }: Dure, marker: string): Promise<string[]> {
+  const rows = await collect(store.range(prefixRange(utf8('+'))))
+  return rows
+    .filter(({ key, value }) => Buffer.concat([key, value]).includes(marker))
+    .map(({ key }) => Buffer.from(key).toString())
+}
+
+/** Does what a worker does after its waiting period. */
+export const completeIndex = async ({ store }: Dure, saga: string): Promise<unknown> =>
+  verifyIndex(store, saga, (await store.get(sentinelKey(saga))).version)
+
+export const idsOf = async (saga: Pick<Saga, 'list'>, options: ListSagasOptions): Promise<string[]> =>
+  (await collect(saga.list(options))).map(({ id }) => id)
+
+/** A saga with a child, which has one job that succeeds and one that is dead-lettered. `again` adds a generation. */
+export async function documentPipeline(dure: Dure) {
+  const queue = dure.queue<string, string>('doc-chunks')
+  const child = dure.saga(
+    'doc-child',
+    async (steps, text: string) => {
+      await steps.jobs('embed', queue, [text, `bad ${text}`], { allSettled: true })
+      return text
+    },
+    { key: (text) => `child ${text}` },
+  )
+  const parent = dure.saga(
+    'doc-parent',
+    async (steps, { text, end }: { text: string; end?: 'again' | 'wait' }) => {
+      await steps.call('child', child, text)
+      if (end === undefined) return text
+      if (end === 'wait') return steps.receive('go')
+      await steps.jobs('more', queue, [text])
+      return steps.continueAsNew({ text })
+    },
+  )
+  const workers = new AsyncDisposableStack()
+  workers.use(await parent.work())
+  workers.use(await child.work())
+  workers.use(
+    await queue.work(({ data }) => (data.startsWith('bad') ? Promise.reject(new Error(data)) : data), {
+      attempts: 1,
+    }),
+  )
+  return { queue, child, parent, [Symbol.asyncDispose]: () => workers.disposeAsync() }
+}
+
+/** Finding and deleting runs and jobs, on every engine. */
+export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
+  test.each(['scan', 'index'])(
+    'runs are listed by key and state, newest first, from the %s',
+    async (source) => {
+      const [dure] = clients()
+      const saga = dure.saga(`listed-${source}`, async (steps) => {
+        if (await steps.receive('fails')) throw new Error('bug')
+      })
+      if (source === 'index') await completeIndex(dure, saga.name)
+      await using _worker = await saga.work()
+      for (const id of 'abcde') await saga.start(null, { id, key: id === 'c' ? 'other' : 'acme' })
+      for (const id of 'bcda') {
+        await (id === 'd' ? saga.get(id).cancel('no') : saga.get(id).send('fails', id !== 'c'))
+        await Promise.allSettled([saga.get(id).result({ waitMs })])
+      }
+      const newestFirst = true
+      expect(await idsOf(saga, { newestFirst })).toEqual([...'edcba'])
+      expect(await idsOf(saga, { newestFirst, key: 'acme', state: 'undone' })).toEqual([...'dba'])
+      expect(await idsOf(saga, { key: 'acme', after: 'a' })).toEqual([...'bde'])
+      const page = await collect(saga.list({ newestFirst, limit: 2 }))
+      expect(page.map(({ isCancelled }) => isCancelled)).toEqual([undefined, true])
+      expect(await idsOf(saga, { newestFirst, after: page[1]!.cursor })).toEqual([...'cba'])
+      await expect(idsOf(saga, { newestFirst, after: 'd' })).rejects.toThrow('pass the cursor')
+      const failed = await recentFailures(saga[internal].context, saga.name, { sinceMs: 0, limit: 9 })
+      expect(failed.map(({ id }) => id).sort()).toEqual([...'ab'])
+      expect(failed[0]!.endedAtMs).toBeGreaterThanOrEqual(failed[1]!.endedAtMs!)
+    },
+  )
+
+  test('a run shows its results and links, and a purge leaves nothing of its tree once it has ended', async () => {
+    const [dure, other] = clients()
+    await using app = await documentPipeline(dure)
+    const { parent, child } = app
+    const key = 'SECRET'
+    await (await parent.start({ text: 'public' }, { id: 'p', key: 'public' })).result({ waitMs })
+    await (await parent.start({ text: key, end: 'again' }, { id: 'SECRET-1', key })).result({ waitMs })
+    const open = await parent.start({ text: key, end: 'wait' }, { id: 'SECRET-2', key })
+    await child.get('SECRET-2/child').result({ waitMs })
+
+    const codeless = other.saga(parent.name, () => {})
+    expect(await codeless.purge({ key })).toMatchObject({ runs: 3, jobs: 5, kept: [{ id: open.id }] })
+    expect((await child.purge({ key: 'child SECRET' })).kept).toEqual([
+      { id: 'SECRET-2/child', state: 'done', reason: 'the saga doc-parent/SECRET-2 still needs it' },
+    ])
+    await open.send('go', key)
+    await open.result({ waitMs })
+    await eventually(() => codeless.purge({ key })).toMatchObject({ kept: [] })
+    expect(await rowsWith(dure, key)).toEqual([])
+
+    expect(await parent.get('p').state({ results: true })).toMatchObject({
+      input: { text: 'public' },
+      result: 'public',
+      steps: [{ result: 'public', child: { saga: child.name, id: 'p/child' } }],
+    })
+    expect((await parent.get('p').state())!.steps[0]).not.toHaveProperty('result')
+    const state = (await child.get('p/child').state({ results: true }))!
+    const { jobs, result } = state.steps[0]!
+    expect(state.parent).toEqual({ saga: parent.name, id: 'p', step: 'child' })
+    expect(result).toMatchObject([{ value: 'public' }, { status: 'rejected' }])
+    expect(jobs!.failedIds).toEqual([`${jobs!.idPrefix}1`])
+  })
+
+  test('queue.purge deletes the ended jobs of a key, and not a later job with the same id', async () => {
+    const [dure] = clients()
+    const queue = dure.queue<string, string>('purged')
+    const key = 'PRIVATE'
+    const jobs = [
+      await queue.add(key, { key, idempotencyKey: key }),
+      await queue.add(key, { key }),
+      await queue.add(`bad ${key}`, { key, debounce: { key, delayMs: 0 } }),
+      await queue.add('bad public', { key: 'public' }),
+    ]
+    const worker = await queue.work(
+      async (job) => {
+        await job.report(job.data)
+        if (job.data.startsWith('bad')) throw new Error(job.data)
+        return job.data
+      },
+      { attempts: 1 },
+    )
+    await Promise.allSettled(jobs.map(({ id }) => queue.get(id).result({ waitMs })))
+    await worker.close()
+    await queue.add(key, { key, idempotencyKey: 'reused' })
+    await queue.get('reused').cancel()
+    await queue.add('public', { idempotencyKey: 'reused' })
+    const { id } = await queue.add(key, { key })
+    for (const options of [undefined, {}, { key: '' }, { key, state: 'done' }])
+      await expect(queue.purge(options as never)).rejects.toMatchObject({ code: 'invalid' })
+
+    expect(await queue.purge({ key })).toEqual({ jobs: 4, kept: [{ id, state: 'waiting' }] })
+    await queue.get(id).cancel()
+    expect(await queue.purge({ key })).toEqual({ jobs: 1, kept: [] })
+    expect(await rowsWith(dure, key)).toEqual([])
+    expect(await queue.get('reused').state()).toMatchObject({ state: 'waiting' })
+    expect(await queue.count()).toMatchObject({ failed: 1 })
+  })
+}

@@ -1,0 +1,22 @@
+// Runs at the start of every process and thread of the system tests. Plain JavaScript for any Node from 20 on.
+import * as modules from 'node:module'
+import { pathToFileURL } from 'node:url'
+
+/**
+ * Scripts that use only the public entries: the examples, and the programs of pages and of releases. Any other script
+ * may mix the entries with other source files, and would get two copies of each class from a bundle.
+ */
+const APPLICATION = /(?<!\/test)\/examples\/|\/dure-page-\w+\/|\/test\/compatibility\/programs\//
+
+/** Replaces source files with the bundles of `bundle-programs.ts`. Both arguments map source URLs to bundle URLs. */
+export function loadBundles({ programs, entries }) {
+  const isApplication = APPLICATION.test(pathToFileURL(process.argv[1] ?? '/').href)
+  // The launcher may start under Node 20, which lacks registerHooks.
+  modules.registerHooks?.({
+    resolve(specifier, context, next) {
+      const resolved = next(specifier, context)
+      const url = programs[specifier] ?? (isApplication ? entries[resolved.url] : undefined)
+      return url === undefined ? resolved : { url, format: 'module' }
+    },
+  })
+}
