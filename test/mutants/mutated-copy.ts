@@ -28,8 +28,7 @@ export function makeCopy(patch: string | undefined): { readonly root: string; re
 
 /** Returns the command that runs a test on the copy. */
 export function prepareTest(copy: string, file: string): readonly string[] {
-  for (const path of [file, 'test/engines', 'test/tooling/suites', 'bench'])
-    cpSync(join(root, path), join(copy, path), { recursive: true })
+  for (const path of [file, 'test', 'bench']) cpSync(join(root, path), join(copy, path), { recursive: true })
   const test = { testTimeout: 200_000, hookTimeout: 200_000 }
   writeFileSync(join(copy, 'vitest.config.js'), `export default ${JSON.stringify({ test })}`)
   return ['node_modules/vitest/vitest.mjs', 'run']

@@ -22,7 +22,7 @@ const mutants = readdirSync(folder)
 function errorsWith(patch: string, selection: readonly string[], seeds = ''): string {
   const { root, remove } = makeCopy(patch)
   onTestFinished(remove)
-  const args = [...prepareTest(root, 'test/model'), ...selection]
+  const args = [...prepareTest(root, OFFERS), ...selection]
   const env = { ...process.env, NO_COLOR: '1', DURE_REQUIRE_ENGINES: '1', DURE_SEED: seeds }
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: root,

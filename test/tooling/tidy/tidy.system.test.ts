@@ -16,6 +16,7 @@ import { checkImports } from './rules/imports.ts'
 import { checkOldestNode } from './rules/oldest-node.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkTestKinds } from './rules/test-kinds.ts'
+import { checkTestSubjects } from './rules/test-subjects.ts'
 import { checkWords } from './rules/words.ts'
 
 const root = join(import.meta.dirname, '../../..')
@@ -50,6 +51,7 @@ test.for([
   ['nothing is exported as default', checkDefaultExports],
   ['nothing is passed on but by the entries', checkBarrels],
   ['no test runs alone', checkOnly],
+  ['no test imports from another subject', checkTestSubjects],
   ['only a system test uses the real clock, a socket or a process', checkTestKinds],
 ] as const)('%s', ([, check]) => {
   expect(files.length).toBeGreaterThan(0)
