@@ -1,4 +1,4 @@
-# CONTRIBUTING.md lists the settings that this workflow needs. The jobs that may publish run no code of a development dependency.
+# MAINTAINING.md lists the settings that this workflow needs. The jobs that may publish run no code of a development dependency.
 name: Release
 
 on:

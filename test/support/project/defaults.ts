@@ -1,4 +1,4 @@
-// Finds the default of an option in its doc comment, so that a table can show it in a column. CONTRIBUTING.md lists the forms.
+// Finds the default of an option in its doc comment, so that a table can show it in a column. docs/internals/writing-pages.md lists the forms.
 
 export interface Described {
   /** Empty if the comment names no default. */

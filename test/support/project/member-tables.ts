@@ -1,5 +1,5 @@
 // Writes the tables between `<!-- options: … -->` or `<!-- members: … -->` and `<!-- end -->`, and the descriptions after
-// `<!-- method: … -->`. CONTRIBUTING.md has the syntax.
+// `<!-- method: … -->`. docs/internals/writing-pages.md has the syntax.
 import { splitDefault } from './defaults.ts'
 import { type Member, markdownTable, membersOf } from './members.ts'
 import { readExports } from './public-calls.ts'
