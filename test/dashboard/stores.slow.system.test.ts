@@ -199,7 +199,7 @@ describe.runIf(requirePostgres())('the console of several stores', SLOW, () => {
   })
 
   test.runIf(requireChromium())(
-    'the page says what its totals lack, finds the store of a key, and links there and back',
+    'the page names the stores that its totals omit, finds the store of a key, and links to it and back',
     async () => {
       const url = await mount(
         withStatus(async () => ({

@@ -40,7 +40,7 @@ const run = async (bin: string, ...options: readonly string[]) => {
   return [code, stdout.split('\n', 1)[0]]
 }
 
-describe.concurrent('what docs/testing/maelstrom.md says of its programs', () => {
+describe.concurrent('the programs of docs/testing/maelstrom.md', () => {
   test('one node is linearizable', async () => {
     expect(await run(program('one.mjs', kv!), '--node-count', '1', '--concurrency', '4n')).toEqual([
       0,

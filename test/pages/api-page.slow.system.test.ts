@@ -13,7 +13,7 @@ const below = (heading: string, text: string): { readonly title: string; readonl
     .slice(1)
     .map((part) => ({ title: part.slice(0, part.indexOf('\n')), part }))
 
-describe.concurrent('the code of the pages prints what it says', () => {
+describe.concurrent('the code of the pages prints the output that they show', () => {
   test.for(programPages)('$path', async ({ text }) => {
     const program = programOf(text)
     expect(toldOutput(program)).not.toBe('')

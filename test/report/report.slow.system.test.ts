@@ -64,7 +64,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     }
   })
 
-  test('the explanation leads to the operation in the timeline, which says all about it, and on to the table', async () => {
+  test('the explanation leads to the operation in the timeline, whose card has its details, and then to the table', async () => {
     const page = await visit('wrong')
     const call = wrong.record.results.anomalies[0]!.events.at(-1)!
     await page.locator(`.explanation a[href="#op-${call}"]`).first().click()

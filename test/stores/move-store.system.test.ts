@@ -139,7 +139,7 @@ describe.runIf(requirePostgres())('a move', SLOW, () => {
     expect((await mails.count(LONG)).waiting).toBe(1)
   })
 
-  test('is refused beforehand for what it would lose or break', async () => {
+  test('is refused before it starts if it would lose or break a database object', async () => {
     const { servers, stores } = await openOne()
     const steps = new Set<string>()
     const refusal = async (sql: string, undoSql: string, url = servers.a) => {

@@ -99,7 +99,7 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     expect(await stores.metrics({ timeoutMs: 30_000 })).toContain('dure_store_server{store="1",server="b"} 1')
   })
 
-  test('a transaction never reports a success that it did not have', async () => {
+  test('a transaction throws if it was rolled back, or ended by its own statement', async () => {
     const stores = await openTestStores(await createServers(server.url, 'a'), { count: 1, poolSize: 1 })
     const run = (work: Parameters<typeof stores.transaction>[1], timeoutMs?: number) =>
       stores.transaction('acme', work, { timeoutMs })

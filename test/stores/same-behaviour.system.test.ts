@@ -58,7 +58,7 @@ describe.runIf(requirePostgres())('a store after its move', { timeout: 120_000 }
     expect(await query('table opted_out')).toHaveLength(rows)
   })
 
-  test('would break without what its functions use, so the move is refused', async () => {
+  test('needs the extensions and tables that its functions use, so a move without them is refused', async () => {
     const servers = await createServers(server.url, 'a', 'b')
     await ask(servers.a, 'create extension pgcrypto; create table audit (id text)')
     const { stores, migrate, warnings } = await openWatched(servers, { searchPath: ['public'] })

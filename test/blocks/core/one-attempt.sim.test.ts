@@ -79,7 +79,7 @@ async function fateOf(
   return finished > 1 ? 'twice' : calls > 1 ? 'retried' : 'once'
 }
 
-test('what becomes of a handler whose lease ends', async () => {
+test('the outcome of a handler whose lease ends, for each block and kind of handler', async () => {
   const names = Object.keys(blocks) as (keyof typeof blocks)[]
   const lines = [['', ...names]]
   for (const [style, handler] of Object.entries(handlers)) {

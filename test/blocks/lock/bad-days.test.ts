@@ -81,7 +81,7 @@ test('a process that dies at any moment of a lock keeps others out for no longer
   expect(died).toBeGreaterThan(5)
 })
 
-test('a holder that was paused for longer than its lease writes nothing when it goes on', async () => {
+test('a holder that was paused for longer than its lease writes nothing when it resumes', async () => {
   const world = new World()
   const [first, second] = [world.service('first'), world.service('second')]
   const notes = first.dure.keyspace<string>('notes')

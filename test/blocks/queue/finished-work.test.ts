@@ -131,7 +131,7 @@ test('a handler that stops because its claim is lost counts as a crash', () =>
   }))
 
 test.for([1_000, 7_000])(
-  'a job and a step that look at their signal every %i ms, and stop, run again',
+  'a job and a step that check their signal every %i ms, and stop, run again',
   (everyMs) =>
     inVirtualTime(async (processes) => {
       const dure = withOutage(processes, 1, 11_000)[0]!

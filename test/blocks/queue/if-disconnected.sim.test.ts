@@ -172,7 +172,7 @@ test('a second outage does not use up the time that a worker with continue has t
     expect(ends).toEqual(['finished'])
   }))
 
-test.for(kinds)('a kept %s passes on when its process dies', (kind) =>
+test.for(kinds)('a %s that continues without its lease goes to another process when its own dies', (kind) =>
   inVirtualTime(async (processes) => {
     const { ends, handle } = streaming(processes, 10 * MINUTE)
     const first = cutOff(processes, 13_000)

@@ -194,7 +194,7 @@ test('a job that waits for its quota does not start above a lowered concurrency'
   expect(started).toEqual([0, 1, 2])
 })
 
-test.for([0, null])('attempts of %s stand for those of the worker', async (attempts) => {
+test.for([0, null])('a job whose attempts is %s uses the attempts of its worker', async (attempts) => {
   const { dure } = await start()
   const queue = dure.queue<number>('mails')
   let runs = 0

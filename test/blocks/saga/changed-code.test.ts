@@ -85,7 +85,7 @@ test('an added plain step runs once, and checkReplay lists it without running it
   expect([await stateOf(run), effects]).toEqual(['done', ['pay', 'ship', 'audit', 'review']])
 })
 
-test('a removed step and a change in the future of a run are no problems', async () => {
+test('a run accepts a removed step, and a change to steps that it has not reached', async () => {
   const { dure, deploy, run } = await shippedOrder()
   const saga = await deploy(async (steps) => {
     await steps.step('pay', () => fail(), { undo() {} })
@@ -263,7 +263,7 @@ test.for(Object.keys(waits))('a run that has gone on past a removed %s can end',
   expect(await withoutWait(waits[name]!, async () => {})).toEqual(['done', ['welcome', 'tips']])
 })
 
-test('a return in place of the current wait holds the run, because it has not gone on', async () => {
+test('a return in place of the current wait holds the run, because the run has not passed that wait', async () => {
   expect(await withoutWait(waits.sleep!, async () => 'return')).toEqual(['stuck', ['welcome']])
 })
 

@@ -44,7 +44,9 @@ describe('the types of the code blocks', () => {
   })
 })
 
-describe.concurrent('the self-contained programs do what they did', { timeout: TIMEOUT_MS }, () => {
+describe.concurrent('the self-contained programs still have the result of their release', {
+  timeout: TIMEOUT_MS,
+}, () => {
   // A program runs once, under its latest release. The tests of today's pages run those that are still there.
   const programs = new Map(
     released.flatMap(({ commit, programs }) =>

@@ -30,7 +30,9 @@ async function run(program: URL, args: readonly string[] = []): Promise<string> 
 const released = (program: URL): string =>
   readFileSync(new URL(program.href.replace(/\.ts$/, '.txt')), 'utf8')
 
-describe.concurrent('programs written for 8c670ad do what they did', { timeout: TIMEOUT_MS + 10_000 }, () => {
+describe.concurrent('programs written for 8c670ad print the same output', {
+  timeout: TIMEOUT_MS + 10_000,
+}, () => {
   test.for([
     ['dure-engine', new URL('./8c670ad/dure-engine.ts', import.meta.url)],
     ['engines-etcd', new URL('./8c670ad/engines-etcd.ts', import.meta.url)],
@@ -51,7 +53,7 @@ describe.concurrent('programs written for 8c670ad do what they did', { timeout: 
   })
 })
 
-describe.concurrent('programs written for later releases do what they did', {
+describe.concurrent('programs written for later releases print the same output', {
   timeout: TIMEOUT_MS + 10_000,
 }, () => {
   test.for([

@@ -73,7 +73,7 @@ describe.for(releases)('release %s', (commit) => {
     expect(lost).toEqual([])
   })
 
-  test('every route is there, with its parameters and what it answers, and needs nothing new', () => {
+  test('every route still exists, with its parameters and responses, and requires no new input', () => {
     const before = released('routes')
     const isNeed = (line: string) => line.includes(' needs ')
     expect(gone(before, routesToday).filter((line) => !isNeed(line))).toEqual([])

@@ -12,7 +12,8 @@ import { startSecuredNode } from '../../support/servers/secured-node.ts'
 import { isLong } from '../../support/size.ts'
 import { expectOutageRules, livenessTimeoutMs, resultsOf, workOn } from './outage-suite.ts'
 
-const RULES = 'continue rides out a restart, also beside a worker of %s, and a quiet return runs again'
+const RULES =
+  'ifDisconnected: continue survives a restart, also beside a worker of %s, and an aborted handler that returns runs again'
 const commits = pairedReleases(['a41d3011', previousRelease])
 const timeout = 180_000
 const options = { livenessTimeoutMs, logger: recordingLogger() }
@@ -93,7 +94,7 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
 })
 
 describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeout }, () => {
-  test('continue rides out a restart, and a quiet return runs again', async () => {
+  test('ifDisconnected: continue survives a restart, and an aborted handler that returns runs again', async () => {
     await using cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 1 })
     await cluster.start()
     const connect = () => open({ engine: etcd({ endpoints: cluster.endpoints }), ...options })

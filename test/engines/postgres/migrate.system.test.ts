@@ -45,7 +45,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
   })
 
   test.each(['missing', 'old'])(
-    'a role without DDL rights is told what to do about a schema that is %s',
+    'a role without DDL rights gets an error with the remedy if the schema is %s',
     async (schema) => {
       const [owner, role] = [await connect(), `user_of_${schema}`]
       await owner.query(`create role ${role} login`)

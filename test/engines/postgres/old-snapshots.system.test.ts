@@ -105,7 +105,7 @@ describe.runIf(requirePostgres())('expiry and clean-up on PostgreSQL', { timeout
     expect(await usualReadsOf(grantAndRelease)).toBeLessThan(100)
   })
 
-  test('beside an old snapshot, a clean-up does not step over what earlier ones removed', async () => {
+  test('beside an old snapshot, a clean-up does not scan the rows that earlier ones removed', async () => {
     const { run, number, readsOf } = await storeBesideSnapshot()
     const rows = `generate_series(1, ${ROWS}) as i`
     await run(`${put("'page' || i", { count: ROWS })};

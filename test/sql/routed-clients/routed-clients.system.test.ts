@@ -181,7 +181,7 @@ for (const dialect of dialects) {
       },
     )
 
-    test('does not pass on the transaction of a failed query', async () => {
+    test('does not leave the transaction of a failed query open for the next caller', async () => {
       await pools.replicated.query('delete from item')
       await expect(pools.replicated.query(`begin; ${insert(1)}; select missing from item`)).rejects.toThrow()
       await pools.replicated.query(insert(2))

@@ -170,7 +170,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     expect(await ask(b, 'table dure_0_kept.orders')).toEqual([{ id: 1 }])
   })
 
-  test('from a dump says what is missing, and keeps its successor even if that is restored too', async () => {
+  test('from a dump reports the missing writes, and its newer copy is kept even if that is restored too', async () => {
     const { servers, stores, query } = await openOne()
     const a = await restoredFrom(servers.a)
     await stores.move(0, 'b', KEEP)
@@ -282,7 +282,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     expect(await ask(servers.a, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
   })
 
-  test('is looked for five seconds after a server was silent, however often the process has asked since', async () => {
+  test('is searched for again five seconds after a server did not respond, despite lookups in between', async () => {
     const { servers, stores } = await openOne()
     await stores.close()
     const named = { ...servers, b: `${servers.b}_down` }

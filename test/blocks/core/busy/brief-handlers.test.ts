@@ -26,7 +26,7 @@ describe.for(KINDS)('twenty handlers of the kind %s that compute for 0.7 s', (ki
     }),
   )
 
-  test('after I/O run once, and lose a lease only until their worker has seen what they cost', () =>
+  test('run once each if they compute after I/O, and stop losing leases once their worker has measured them', () =>
     withProcesses(async (processes) => {
       const { add, start, calls, logger } = workersOf(processes, kind, async (_id, _claim, { process }) => {
         await process.sleep(50)

@@ -98,7 +98,7 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
     expect(await query('select id from overtaken.sale')).toEqual([{ id: 51 }])
   })
 
-  test("an overtaken rebuild keeps the application's column, even if the live version has a namesake", async () => {
+  test("an overtaken rebuild keeps the application's column, even if the live version has a column of that name", async () => {
     const { dure, from, into, sell, deploy, refusal, query } = setUp('twin')
     await deploy(1)
     for (let i = 0; i < 49; i++) await sell()

@@ -18,7 +18,7 @@ interface Data {
 }
 
 /**
- * Covers what `postgres-model-offers` lacks: a worker of 0.7.0, adds in SQL, and a server that loses its offers. The seed decides
+ * Covers what `test/model/offers` lacks: a worker of 0.7.0, adds in SQL, and a server that loses its offers. The seed decides
  * the operations and the fate of each offer. Timing decides which jobs are offered, and any outcome must be correct.
  */
 describe.runIf(requirePostgres())('random failures of offers on PostgreSQL', { timeout: 240_000 }, () => {
