@@ -25,27 +25,27 @@ test.for([
   ['ifVerison', 'ifVersion'],
   ['if-version', 'ifVersion'],
   ['singal', 'signal'],
-] as const)('%s is taken for a slip, and %s is offered', ([name, meant]) => {
+] as const)('%s is rejected as a misspelling of %s', ([name, meant]) => {
   expect(check({ [name]: 1 })).toThrow(`unknown property "${name}" in the options: did you mean "${meant}"?`)
 })
 
 test.for(['signals', 'version', 'key', 'retries', 'time', 'total', 'toString', '__proto__', 'constructor'])(
-  '%s is something of the caller and passes',
+  '%s is accepted, because it resembles no option',
   (name) => {
     expect(check(JSON.parse(`{ ${JSON.stringify(name)}: 1 }`))).not.toThrow()
   },
 )
 
-test('beside the right name a near one is something of the caller', () => {
+test('a name that resembles an option is accepted if that option is given too', () => {
   expect(check({ ttl: 60, ttlMs: 60_000 })).not.toThrow()
 })
 
-test('undefined is refused where it would change the meaning, and nowhere else', () => {
+test('undefined is rejected only for an option whose absence changes the meaning of the call', () => {
   expect(check({ signal: undefined, ttlMs: undefined, ttl: undefined })).not.toThrow()
   expect(check({ ifVersion: undefined })).toThrow('ifVersion is undefined in the options: leave it out')
 })
 
-test('a name of another place says where it belongs', () => {
+test('a known misplaced option is rejected with advice on what to pass instead', () => {
   expect(check({ range: {} })).toThrow('unknown property "range" in the options: give from and to')
 })
 
@@ -57,12 +57,12 @@ test.for([
   expect(check(given)).toThrow(message)
 })
 
-test('the nearest of lists is offered for one of their items', () => {
+test('a plural name is suggested for its singular, but not for a short prefix', () => {
   expect(similarName('operation', ['comparisons', 'operations'])).toBe('operations')
   expect(similarName('op', ['comparisons', 'operations'])).toBeUndefined()
 })
 
-test('a value is described so that its type shows', () => {
+test('the description of a value shows its type', () => {
   const values = ['5', 5, null, undefined, 5n, [1, 2], {}, new Map(), new AbortController(), () => {}]
   expect(values.map(described)).toEqual([
     '"5"',

@@ -65,25 +65,25 @@ async function run(
 const UNANSWERED = 'The final state is not known: no final read succeeded after the faults were healed.'
 
 describe('a run', () => {
-  it('is what its check says when enough was done', async () => {
+  it('has the verdict of its check when enough calls succeeded', async () => {
     const { verdict, summary, finalFrom, history } = await run(() => true)
     expect([verdict, summary]).toEqual(['valid', 'So it is: valid.'])
     expect(history.events.slice(finalFrom)).toHaveLength(4)
   })
 
-  it('of a store that never answers again is no pass, however well it did before', async () => {
+  it('has the verdict unknown if the store never recovers, even if all earlier calls succeeded', async () => {
     const { verdict, summary, unfinished, tookMs } = await run((nowMs) => nowMs < 9_000)
     expect([verdict, summary, unfinished]).toEqual(['unknown', UNANSWERED, UNANSWERED])
     expect(tookMs).toBeGreaterThan(60_000)
   })
 
-  it('waits for a store that needs a while', async () => {
+  it('retries its final reads until the store recovers', async () => {
     const { verdict, tookMs } = await run((nowMs) => nowMs < 9_000 || nowMs > 15_000)
     expect(verdict).toBe('valid')
     expect(tookMs).toBeLessThan(20_000)
   })
 
-  it('whose final reads are interrupted does not wait for them', async () => {
+  it('stops retrying its final reads when it is interrupted', async () => {
     const interrupted = new AbortController()
     let failures = 0
     const { verdict, tookMs } = await run((nowMs) => nowMs < 9_000, {
@@ -96,14 +96,14 @@ describe('a run', () => {
     expect(tookMs).toBeLessThan(20_000)
   })
 
-  it('that is wrong stays wrong, and says that it has no end', async () => {
+  it('stays invalid if its final reads fail too, and reports both problems', async () => {
     const { verdict, summary } = await run((nowMs) => nowMs < 9_000, {
       plan: { check: () => found('invalid') },
     })
     expect([verdict, summary]).toEqual(['invalid', `So it is: invalid. ${UNANSWERED}`])
   })
 
-  it('shows nothing when too few calls were acknowledged', async () => {
+  it('has the verdict unknown when too few calls were acknowledged', async () => {
     const { verdict, summary } = await run(() => true, { plan: { atLeast: { read: 1_000 } } })
     expect([verdict, summary]).toEqual([
       'unknown',
@@ -111,7 +111,7 @@ describe('a run', () => {
     ])
   })
 
-  it('may know by itself why it has no end', async () => {
+  it('has the verdict unknown if its plan gives a reason why it is unfinished', async () => {
     const { verdict, summary } = await run(() => true, { plan: { unfinished: () => 'Node 3 said nothing.' } })
     expect([verdict, summary]).toEqual(['unknown', 'Node 3 said nothing.'])
   })

@@ -62,24 +62,24 @@ const steps = (decision: Decision) => (decision.kind === 'propose' ? decision.ch
 const isDone = (decision: Decision): boolean =>
   decision.kind === 'respond' && decision.response.status === 'done'
 
-describe('a node is added', () => {
+describe('adding a node', () => {
   const peerAddress = 'host6:7000'
 
-  test('as a learner, with its address', () => {
+  test('makes it a learner, and records its address', () => {
     const decision = decideMembership(ask('add', 6, { peerAddress }), view())
     expect(steps(decision)).toEqual([{ kind: 'add-learner', node: 6 }])
     const change = decision.kind === 'propose' ? decision.change : undefined
     expect(decodeMembershipChange(encodeMembershipChange(change!))).toEqual(change)
   })
 
-  test('again without harm, at the same address and no other', () => {
+  test('is idempotent for the same address, and refused for another', () => {
     expect(isDone(decideMembership(ask('add', 4, { peerAddress: 'host4:7000' }), view()))).toBe(true)
     expect(said(decideMembership(ask('add', 4, { peerAddress }), view()))).toContain(
       'is a member at host4:7000',
     )
   })
 
-  test('never under an id that was removed, at an address of another, or at none', () => {
+  test('is refused for a removed or out-of-range id, and for an address that is taken or missing', () => {
     expect(said(decideMembership(ask('add', 9, { peerAddress }), view()))).toContain('dure member add 10')
     expect(said(decideMembership(ask('add', 6, { peerAddress: 'host3:7000' }), view()))).toContain(
       'of node 3',
@@ -89,13 +89,13 @@ describe('a node is added', () => {
   })
 })
 
-describe('a learner is promoted', () => {
-  test('when it has caught up', () => {
+describe('promoting a learner', () => {
+  test('succeeds once it has caught up, and is idempotent', () => {
     expect(steps(decideMembership(ask('promote', 4), view()))).toEqual([{ kind: 'add-voter', node: 4 }])
     expect(isDone(decideMembership(ask('promote', 3), view()))).toBe(true)
   })
 
-  test('and not before, nor while it or too many others are silent', () => {
+  test('is refused while it lags, or while it or too many voters do not respond', () => {
     const behind = decideMembership(ask('promote', 4), view([], 5_000))
     expect(said(behind)).toContain('5000 entries behind')
     expect(behind).toMatchObject({ response: { code: 'unavailable', retryable: true } })
@@ -104,7 +104,7 @@ describe('a learner is promoted', () => {
     expect(steps(decideMembership(ask('promote', 4, { force: true }), view([2, 3])))).toHaveLength(1)
   })
 
-  test('never when its release does not know what the cluster writes', () => {
+  test('is refused if it does not support the protocol version of the cluster, even if forced', () => {
     const older = { ...view(), versions: { dure: '0.1.0', protocol: 2 } }
     const decision = decideMembership(ask('promote', 4, { force: true }), older)
     expect(decision).toMatchObject({ response: { code: 'invalid', retryable: false } })
@@ -117,24 +117,27 @@ describe('a learner is promoted', () => {
     )
   })
 
-  test('only if it is one', () => {
+  test('is refused for an unknown or removed node', () => {
     expect(said(decideMembership(ask('promote', 5), view()))).toContain('dure member add 5')
     expect(said(decideMembership(ask('promote', 9), view()))).toContain('was removed at entry 77')
   })
 })
 
-test.for(['0.0.0.0:7000', '[::]:7000'])('no node can be reached at %s', (peerAddress) => {
-  expect(said(decideMembership(ask('add', 6, { peerAddress }), view()))).toContain('a wildcard address')
-})
+test.for(['0.0.0.0:7000', '[::]:7000'])(
+  'the wildcard address %s is refused as a peer address',
+  (peerAddress) => {
+    expect(said(decideMembership(ask('add', 6, { peerAddress }), view()))).toContain('a wildcard address')
+  },
+)
 
-describe('a member is removed', () => {
-  test('a voter, a learner, and again without harm', () => {
+describe('removing a member', () => {
+  test('succeeds for a voter and for a learner, and is idempotent', () => {
     expect(steps(decideMembership(ask('remove', 2), view()))).toEqual([{ kind: 'remove', node: 2 }])
     expect(steps(decideMembership(ask('remove', 4), view([2, 3])))).toEqual([{ kind: 'remove', node: 4 }])
     expect(isDone(decideMembership(ask('remove', 9), view()))).toBe(true)
   })
 
-  test('not when those that are left could decide nothing, unless forced', () => {
+  test('is refused if the remaining voters would have no quorum, unless forced', () => {
     const refused = decideMembership(ask('remove', 2), view([3]))
     expect(said(refused)).toContain('would have 2 voters, of which 1 respond and 2 are needed')
     expect(said(refused)).toContain('start node 3 first')
@@ -143,14 +146,14 @@ describe('a member is removed', () => {
     expect(steps(decideMembership(ask('remove', 3), view([3])))).toHaveLength(1)
   })
 
-  test('not while copies move that it may have alone, unless it does not answer or is forced', () => {
+  test('is refused while replicas are moving, unless the member does not respond or the removal is forced', () => {
     const refused = decideMembership(ask('remove', 2), whileCopiesMove())
     expect(refused).toMatchObject({ response: { code: 'unavailable', retryable: true } })
     expect(steps(decideMembership(ask('remove', 2, { force: true }), whileCopiesMove()))).toHaveLength(1)
     expect(steps(decideMembership(ask('remove', 2), whileCopiesMove([2])))).toHaveLength(1)
   })
 
-  test('the leader after it has handed over to the most complete voter that answers', () => {
+  test('that leads first transfers leadership to the most up-to-date voter that responds', () => {
     expect(decideMembership(ask('remove', 1), view())).toMatchObject({ kind: 'hand-over', to: 3 })
     expect(decideMembership(ask('remove', 1, { force: true }), view([3]))).toMatchObject({ to: 2 })
     expect(said(decideMembership(ask('remove', 1, { force: true }), view([2, 3])))).toContain(
@@ -158,21 +161,21 @@ describe('a member is removed', () => {
     )
   })
 
-  test('the leader after it has handed over to one that did not lead lately, unless that one is far behind', () => {
+  test('that leads prefers a successor that has not led recently, unless that voter is far behind', () => {
     const former = { ...view(), lastTermLedBy: (node: NodeId) => (node === 3 ? 7 : 0) }
     expect(decideMembership(ask('remove', 1), former)).toMatchObject({ kind: 'hand-over', to: 2 })
     const behind = { ...former, isFarBehind: (node: NodeId) => node === 2 }
     expect(decideMembership(ask('remove', 1), behind)).toMatchObject({ kind: 'hand-over', to: 3 })
   })
 
-  test('never the last voter, and never a node that is not a member', () => {
+  test('is refused for the last voter, and for a node that is not a member', () => {
     const alone = { ...view(), membership: { ...view().membership, voters: ids(1) } }
     expect(said(decideMembership(ask('remove', 1, { force: true }), alone))).toContain('the only voter')
     expect(said(decideMembership(ask('remove', 8), view()))).toContain('voters 1, 2, 3, learners 4')
   })
 })
 
-test('a member that moved says where it is, and a removed one hears that it is', () => {
+test('a member can announce a new address, and a removed node that tries gets the error removed', () => {
   const moved = decideMembership(ask('announce', 2, { peerAddress: 'elsewhere:7' }), view())
   expect(steps(moved)).toEqual([{ kind: 'add-voter', node: 2 }])
   expect(isDone(decideMembership(ask('announce', 2, { peerAddress: 'host2:7000' }), view()))).toBe(true)
