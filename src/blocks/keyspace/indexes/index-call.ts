@@ -9,6 +9,9 @@ import { type BlockContext, backoffTimers, sleep } from '../../core/block-contex
 export const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
+/** A timeout whose message describes the whole call, not one of its store requests. */
+class IndexTimeoutError extends DureError {}
+
 /**
  * Sends the store requests for one API call on an indexed keyspace. All requests share that call's deadline, abort
  * signal and SQL transaction.
@@ -44,7 +47,7 @@ export class IndexCall {
     const timeoutMs = this.leftMs
     if (timeoutMs === Number.POSITIVE_INFINITY) return this.#options
     if (timeoutMs > 0) return { ...this.#options, timeoutMs }
-    throw new DureError('timeout', `${this.#where}: the call timed out: ${this.obstacle}`, {
+    throw new IndexTimeoutError('timeout', `${this.#where}: the call timed out: ${this.obstacle}`, {
       retryable: true,
     })
   }
@@ -58,9 +61,9 @@ export class IndexCall {
       return await read()
     } catch (cause) {
       if (!(cause instanceof DureError) || cause.code !== 'timeout') throw cause
-      if (this.#timeoutMs === undefined || cause.message.startsWith(this.#where)) throw cause
+      if (this.#timeoutMs === undefined || cause instanceof IndexTimeoutError) throw cause
       const message = `${this.#where}: an index read did not finish within its timeout of ${Math.round(this.#timeoutMs)} ms; its last request failed with: ${cause.message}`
-      throw new DureError('timeout', message, { retryable: true, cause })
+      throw new IndexTimeoutError('timeout', message, { retryable: true, cause })
     }
   }
 

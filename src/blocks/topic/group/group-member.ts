@@ -1,5 +1,5 @@
 import { text } from '../../../foundation/bytes.ts'
-import { DureError } from '../../../foundation/errors.ts'
+import type { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { EventPlace } from '../../../ports/event-log/event-log.ts'
 import { positionToText } from '../../../ports/event-log/position.ts'
@@ -22,6 +22,7 @@ import { EventBuffer } from './event-buffer.ts'
 import { GroupHealth } from './group-health.ts'
 import { GROUP_LIMITS, type GroupLimits } from './group-limits.ts'
 import { GroupReader } from './group-reader.ts'
+import { GroupRemovedError } from './group-removed-error.ts'
 import { KeptOutcomes } from './kept-outcomes.ts'
 import type { Entry } from './lane-entry.ts'
 import { LaneScheduler } from './lane-scheduler.ts'
@@ -253,7 +254,7 @@ export class GroupMember<Data> implements Closable {
     const options = { health: this.#health, doneRowsMax: this.#limits.doneRows, hasRetryRows, hasMarks }
     const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
     if (loaded === undefined) {
-      const error = new DureError('closed', `the ${this.#rows.where} was removed: subscribe again`)
+      const error = new GroupRemovedError('closed', `the ${this.#rows.where} was removed: subscribe again`)
       // Resetting a database between tests removes every group, and must not end the process. `health()` shows the error.
       this.ended.catch(() => undefined)
       this.#fail(error)

@@ -1,11 +1,11 @@
 import { setMaxListeners } from 'node:events'
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
-import { hasCode } from '../../../blocks/core/classify-error.ts'
 import { errorText } from '../../../blocks/core/error-text.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Event } from '../../../blocks/topic/event.ts'
 import { EVENT_OVERHEAD_BYTES, type GroupLimits } from '../../../blocks/topic/group/group-limits.ts'
+import { GroupRemovedError } from '../../../blocks/topic/group/group-removed-error.ts'
 import { GroupRows } from '../../../blocks/topic/group/storage/group-rows.ts'
 import { StoredProgress } from '../../../blocks/topic/group/storage/stored-progress.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
@@ -166,9 +166,7 @@ class Member {
     // A defective store can make the consumer group appear deleted, which stops this member. It then rejoins, and the
     // check reports any missed events. No other error may end a member.
     const onError = (error: unknown): void =>
-      hasCode(error, 'closed') && errorText(error).includes('was removed')
-        ? allowRejoin()
-        : this.#onEnded(error)
+      error instanceof GroupRemovedError ? allowRejoin() : this.#onEnded(error)
     joined.then(({ ended }) => ended.catch(onError), allowRejoin)
   }
 
