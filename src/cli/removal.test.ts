@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
+import { STILL_CATCHING_UP, STILL_HANDING_OVER } from '../cluster/wire/peer-errors.ts'
 import { DureError } from '../foundation/errors.ts'
-import { OPERATOR_NEEDED_MS, STILL_CATCHING_UP, STILL_HANDING_OVER } from '../ports/cluster/node-removal.ts'
+import { OPERATOR_NEEDED_MS } from '../ports/cluster/node-removal.ts'
 import type { CommandContext } from './command-context.ts'
 import { whileCopying } from './removal.ts'
 

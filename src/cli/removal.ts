@@ -1,12 +1,6 @@
-import { CLUSTER_LOST_MAJORITY } from '../cluster/wire/lost-majority.ts'
+import { hasClusterLostMajority, isCatchingUp, isHandingOver } from '../cluster/wire/peer-errors.ts'
 import { DureError } from '../foundation/errors.ts'
-import {
-  describeLoss,
-  OPERATOR_NEEDED_MS,
-  type Removal,
-  STILL_CATCHING_UP,
-  STILL_HANDING_OVER,
-} from '../ports/cluster/node-removal.ts'
+import { describeLoss, OPERATOR_NEEDED_MS, type Removal } from '../ports/cluster/node-removal.ts'
 import { printable } from '../terminal/style.ts'
 import { type CommandContext, say } from './command-context.ts'
 
@@ -17,13 +11,13 @@ const STALLS_MAX = 3
 export const sayWarning = (context: CommandContext, text: string): void =>
   say(context, `${context.styles.stderr('warn', 'warning')}  ${printable(text)}`)
 
-/** What a command can wait for: the part of an error that reports progress, and the notice for the user. */
+/** What a command can wait for: whether an error reports progress, and the notice for the user. */
 const waits = {
   handover: {
-    marker: STILL_HANDING_OVER,
+    isProgress: isHandingOver,
     notice: 'hand over its keyspaces; the handover continues after Ctrl-C',
   },
-  'catch-up': { marker: STILL_CATCHING_UP, notice: 'catch up; after Ctrl-C, repeat the command to continue' },
+  'catch-up': { isProgress: isCatchingUp, notice: 'catch up; after Ctrl-C, repeat the command to continue' },
 } as const
 type Wait = keyof typeof waits
 
@@ -53,11 +47,11 @@ export async function whileCopying<Result>(
       return await change()
     } catch (error) {
       if (!(error instanceof DureError && (error.retryable || error.code === 'timeout'))) throw error
-      stalls = error.message.includes(waits[wait].marker) ? 0 : stalls + 1
+      stalls = waits[wait].isProgress(error.message) ? 0 : stalls + 1
       hasStarted ||= stalls === 0
       if (stalls === STALLS_MAX || error.retryAfterMs === OPERATOR_NEEDED_MS) throw error
       // The cluster has not recorded that the node was up. If it died now, a retry would accept the loss of its data.
-      if (!hasStarted && error.message.includes(CLUSTER_LOST_MAJORITY)) throw error
+      if (!hasStarted && hasClusterLostMajority(error.message)) throw error
     }
     context.shell.interrupted.throwIfAborted()
   }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { MembersClient } from '../../cluster/client/members-client.ts'
+import { STILL_CATCHING_UP } from '../../cluster/wire/peer-errors.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { STILL_CATCHING_UP } from '../../ports/cluster/node-removal.ts'
 import { TestCluster } from '../testing/command-line.ts'
 
 let cluster: TestCluster

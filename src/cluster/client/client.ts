@@ -2,7 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import { type GroupId, sessionId } from '../../foundation/ids.ts'
 import type { Logger } from '../../foundation/logger.ts'
 import { decodeSettings, settingsKey } from '../../ports/cluster/keyspace-settings.ts'
-import { type MemberReplicas, SURVEY_NAME, type SurveyRequest } from '../../ports/cluster/replica-survey.ts'
+import type { MemberReplicas, SurveyRequest } from '../../ports/cluster/replica-survey.ts'
 import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import type {
   CommitResult,
@@ -11,11 +11,7 @@ import type {
   StoredRow,
   Transaction,
 } from '../../ports/key-value/key-value-store.ts'
-import {
-  type KeyspaceRemovalRequest,
-  type KeyspaceRemovalStatus,
-  REMOVAL_NAME,
-} from '../../ports/key-value/keyspace-removal.ts'
+import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from '../../ports/key-value/keyspace-removal.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { keyOfIntent } from '../../protocols/partitions/intent.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -31,6 +27,7 @@ import type {
   WriteRequirements,
 } from '../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
+import { encodeReservedOperation } from '../wire/envelope/reserved-operation.ts'
 import type { NodeStatus } from '../wire/node-status.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, AttemptTimeout } from './attempt-timeout.ts'
@@ -270,24 +267,20 @@ export class Client {
     timeoutMs: number,
     done: Done<KeyspaceRemovalStatus>,
   ): void {
-    const { keyspace: key, action, version = 0 } = request
+    const { keyspace, action, version = 0 } = request
     this.#requestJson(
-      { action: 'repair', name: REMOVAL_NAME, key, changes: `${action} ${version}` },
+      encodeReservedOperation({ type: 'removal', keyspace, action, version }),
       timeoutMs,
       done,
     )
   }
 
   surveyReplicas(
-    { keyspace: key, version }: SurveyRequest,
+    { keyspace, version }: SurveyRequest,
     timeoutMs: number,
     done: Done<readonly MemberReplicas[]>,
   ): void {
-    this.#requestJson(
-      { action: 'distribution', name: SURVEY_NAME, key, changes: `${version}` },
-      timeoutMs,
-      done,
-    )
+    this.#requestJson(encodeReservedOperation({ type: 'survey', keyspace, version }), timeoutMs, done)
   }
 
   /** Sends a request about partitions, encoded as JSON. */
@@ -297,13 +290,14 @@ export class Client {
     timeoutMs: number,
     done: Done<Result>,
   ): void {
-    this.#requestJson({ action, name: '', key: '', changes: JSON.stringify(asked) }, timeoutMs, done)
+    const changes = JSON.stringify(asked)
+    this.#requestJson({ kind: 'keyspace', action, name: '', key: '', changes }, timeoutMs, done)
   }
 
-  #requestJson<Result>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number, done: Done<Result>): void {
+  #requestJson<Result>(request: KeyspaceRequest, timeoutMs: number, done: Done<Result>): void {
     const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
-      () => ({ kind: 'keyspace', ...request }),
+      () => request,
       (response) =>
         response.status === 'json'
           ? call.succeed(JSON.parse(response.json) as Result)

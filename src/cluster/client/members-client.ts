@@ -1,15 +1,11 @@
 import { afterChange, throwAfterChange } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
-import {
-  DEPARTURES_NAME,
-  type Drain,
-  MAINTENANCE_NAME,
-  type Removal,
-  STILL_HANDING_OVER,
-} from '../../ports/cluster/node-removal.ts'
+import type { Drain, Removal } from '../../ports/cluster/node-removal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { KeyspaceRequest, MemberRequest, Request } from '../wire/envelope/envelope.ts'
+import { type DepartureOperation, encodeReservedOperation } from '../wire/envelope/reserved-operation.ts'
+import { isHandingOver, isUnknownOperation } from '../wire/peer-errors.ts'
 import { Call, type CallDependencies, unexpected } from './call.ts'
 import { errorOf } from './error-response.ts'
 import type { Transport } from './transport.ts'
@@ -17,27 +13,6 @@ import type { Transport } from './transport.ts'
 const TIMEOUT_MS = 5_000
 /** The default timeout for removing a member. It is long, because the member first hands over its data. */
 const REMOVE_TIMEOUT_MS = 60_000
-
-/**
- * Builds a request about a node that is leaving the cluster. `drain` starts or continues the handover of its data and
- * `undo` cancels it; both respond with a `Drain`. `report` responds with the `Removal` of a node that was removed.
- */
-export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
-  kind: 'keyspace',
-  action: 'repair',
-  name: DEPARTURES_NAME,
-  key: String(node),
-  changes: action,
-})
-
-/** Builds the request that turns maintenance mode on or off. */
-export const maintenanceRequest = (isOn: boolean): KeyspaceRequest => ({
-  kind: 'keyspace',
-  action: 'repair',
-  name: MAINTENANCE_NAME,
-  key: '',
-  changes: isOn ? 'on' : 'off',
-})
 
 export interface MemberCallOptions {
   /**
@@ -107,7 +82,7 @@ export class MembersClient {
       await this.#change({ ...of(nodeId(node), options), change: 'remove' }, { timeoutMs })
     } catch (error) {
       // An error that reports the handover's progress already says that it continues.
-      if (!this.#handingOver.has(node) || String(error).includes(STILL_HANDING_OVER)) throw error
+      if (!this.#handingOver.has(node) || isHandingOver(String(error))) throw error
       throw afterChange(
         error,
         (reason) =>
@@ -140,9 +115,9 @@ export class MembersClient {
   /** Suspends or resumes self-healing in the whole cluster. Throws `unsupported` if the node is too old for it. */
   async setMaintenance(isOn: boolean, { timeoutMs = TIMEOUT_MS }: MemberCallOptions = {}): Promise<void> {
     try {
-      await this.#json(maintenanceRequest(isOn), timeoutMs)
+      await this.#json(encodeReservedOperation({ type: 'maintenance', isOn }), timeoutMs)
     } catch (cause) {
-      if (!(cause instanceof DureError && cause.message.startsWith(`${MAINTENANCE_NAME} is `))) throw cause
+      if (!isUnknownOperation(cause, 'maintenance')) throw cause
       const message =
         'asked to change maintenance mode, but the node runs an older version of Dure, which has no self-healing: upgrade all nodes first'
       throw new DureError('unsupported', message, { cause })
@@ -176,7 +151,7 @@ export class MembersClient {
 
   /** Asks a partition's leader which nodes replicate the partition and which one leads it. */
   partition<Result>(id: number, timeoutMs: number): Promise<Result> {
-    return this.keyspace({ action: 'where', name: '+partitions', key: `${id}`, changes: '' }, timeoutMs)
+    return this.keyspace(encodeReservedOperation({ type: 'partition', partition: id }), timeoutMs)
   }
 
   async close(): Promise<void> {
@@ -192,18 +167,17 @@ export class MembersClient {
 
   /**
    * Sends a request about a node that is leaving the cluster. Returns undefined if the responding node is too old to
-   * support it. The request uses a reserved keyspace name, so an old node responds that the keyspace does not exist.
+   * support it.
    */
   async #departure<Result>(
-    action: Parameters<typeof departureRequest>[0],
+    action: DepartureOperation['action'],
     node: number,
     { timeoutMs = TIMEOUT_MS }: MemberCallOptions = {},
   ): Promise<Result | undefined> {
     try {
-      return await this.#json<Result>(departureRequest(action, node), timeoutMs)
+      return await this.#json<Result>(encodeReservedOperation({ type: 'departure', action, node }), timeoutMs)
     } catch (error) {
-      if (error instanceof DureError && error.message.startsWith(`${DEPARTURES_NAME} is no keyspace`))
-        return undefined
+      if (isUnknownOperation(error, 'departure')) return undefined
       throw error
     }
   }
@@ -229,7 +203,7 @@ export class MembersClient {
         settle(resolve, reject),
       )
       const noteHandover = (): void => {
-        if (call.problem?.includes(STILL_HANDING_OVER)) this.#handingOver.add(request.node)
+        if (isHandingOver(call.problem ?? '')) this.#handingOver.add(request.node)
       }
       call.onEnd(noteHandover)
       call.send(

@@ -51,24 +51,6 @@ export interface Drain {
 }
 
 /**
- * A reserved name that is sent instead of a keyspace name to mark a request as being about node removal. It is not a
- * valid keyspace name.
- */
-export const DEPARTURES_NAME = '+departures'
-
-/** The reserved keyspace name of the request that turns maintenance mode on or off. */
-export const MAINTENANCE_NAME = '+maintenance'
-
-/**
- * Part of an error message that the CLI matches on. Removing a node fails with this retryable error while the node's
- * data is still being moved to other nodes.
- */
-export const STILL_HANDING_OVER = 'is still handing over keyspaces'
-
-/** Like `STILL_HANDING_OVER`, for the promotion of a learner. */
-export const STILL_CATCHING_UP = 'entries behind the leader and would delay commits'
-
-/**
  * The `retryAfterMs` value used when a member cannot be removed until an operator intervenes. It is longer than the
  * client's remaining timeout, so the client reports the error at once instead of retrying.
  */

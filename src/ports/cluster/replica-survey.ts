@@ -1,8 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** The reserved keyspace name of a request that asks what the members hold of a split keyspace. */
-export const SURVEY_NAME = '+survey'
-
 export interface SurveyRequest {
   readonly keyspace: string
   /** The version of the partition map that the caller has read. A member reports only once it has applied it. */

@@ -39,16 +39,10 @@ export interface RemovalRecord {
 }
 
 /**
- * A reserved name that is sent instead of a keyspace name to mark a request as being about keyspace removal. It is not
- * a valid keyspace name.
- */
-export const REMOVAL_NAME = '+removal'
-
-/**
  * The key prefix of the removal records. They are stored among the keyspace settings, which every user may read and
  * only administrators may write.
  */
-const SPACE = `+keyspace\0${REMOVAL_NAME}\0`
+const SPACE = '+keyspace\0+removal\0'
 
 export const removalKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 

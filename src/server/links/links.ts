@@ -9,6 +9,7 @@ import { readLinks } from '../../blocks/link/inspect.ts'
 import type { Backlog, LinkProgress } from '../../blocks/link/link-progress.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
 import { replicateChanges, tagUnstampedRows } from '../../blocks/link/replicate-changes.ts'
+import { concernsCertificates } from '../../cluster/wire/peer-errors.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -47,7 +48,7 @@ function explain(sent: LinkProgress, failure: Backlog, advice: string | undefine
     const waitingSinceMs = Math.min(failure.waitingSinceMs, sent.waitingSinceMs ?? failure.waitingSinceMs)
     return { ...sent, waitingSinceMs, problem: failure.problem }
   }
-  const needsAdvice = advice !== undefined && sent.problem?.includes('certificates')
+  const needsAdvice = advice !== undefined && concernsCertificates(sent.problem ?? '')
   return needsAdvice ? { ...sent, problem: `${sent.problem}; ${advice}` } : sent
 }
 

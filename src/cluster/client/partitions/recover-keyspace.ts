@@ -2,7 +2,6 @@ import { reasonOf } from '../../../foundation/after-change.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { groupId } from '../../../foundation/ids.ts'
-import { SURVEY_NAME } from '../../../ports/cluster/replica-survey.ts'
 import { partitionsKey } from '../../../ports/cluster/split-settings.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -15,6 +14,7 @@ import {
 import { recoverPartition } from '../../../protocols/partitions/recover-partition.ts'
 import { partitionById } from '../../../protocols/partitions/split-partition.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { isUnknownOperation } from '../../wire/peer-errors.ts'
 import { changeLayout, type Layout, readLayout } from './layout.ts'
 import { hasLeader, isLost, type Survey, type Survivor, survivorsOf } from './surviving-replicas.ts'
 
@@ -104,8 +104,7 @@ async function inspect(store: KeyValueStore, name: string, call: CallOptions): P
   const survey = await store
     .surveyReplicas({ keyspace: name, version: versionOf(layout, name) }, call)
     .catch((cause: unknown) => {
-      // An older node takes the reserved name for that of a keyspace.
-      if (!(cause instanceof DureError && cause.message.includes(SURVEY_NAME))) throw cause
+      if (!isUnknownOperation(cause, 'survey')) throw cause
       throw new DureError(
         'unsupported',
         `cannot recover ${name} on nodes of an older version of Dure: upgrade them`,

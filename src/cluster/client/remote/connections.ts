@@ -5,6 +5,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
+import { concernsAddress } from '../../wire/peer-errors.ts'
 import { errorResponse } from '../error-response.ts'
 import { isWriteRequest } from '../is-write-request.ts'
 import { RemoteWatches } from './remote-watches.ts'
@@ -239,7 +240,8 @@ export class Connections {
   #whyLost(from: Endpoint): string {
     const address = this.#addressOf(from)
     const problem = this.#lastProblem()
-    const isIts = problem !== this.#oldProblem && problem?.message.startsWith(address) === true
+    const isIts =
+      problem !== undefined && problem !== this.#oldProblem && concernsAddress(problem.message, address)
     return isIts ? problem.message : `the connection to ${address} was lost`
   }
 

@@ -1,12 +1,12 @@
+import { unreachable } from '../../../foundation/assert.ts'
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
-import { DEPARTURES_NAME, MAINTENANCE_NAME } from '../../../ports/cluster/node-removal.ts'
 import { rangeOfSource } from '../../../ports/key-value/claim-rows.ts'
-import { REMOVAL_NAME } from '../../../ports/key-value/keyspace-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeSnapshotReadRequest } from '../../client/partitions/snapshot-read-request.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type { ClaimCommand, Command, CommitCommand } from '../../wire/command/command.ts'
-import type { Request } from '../../wire/envelope/envelope.ts'
+import type { KeyspaceRequest, Request } from '../../wire/envelope/envelope.ts'
+import { decodeReservedOperation, type RemovalOperation } from '../../wire/envelope/reserved-operation.ts'
 import type { RequiredPermission } from './permission.ts'
 import {
   permissionsToCompare,
@@ -38,24 +38,8 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
     case 'status':
     case 'probe':
       return []
-    case 'keyspace': {
-      if (request.name === DEPARTURES_NAME || request.name === MAINTENANCE_NAME)
-        return [{ kind: 'operate', operation: 'members' }]
-      if (request.name === REMOVAL_NAME) return permissionsForRemoval(request.key, request.changes)
-      if (request.action === 'resolve' || request.action === 'snapshot') {
-        // These actions address a partition, so the request's keyspace name must be empty. A request with a name would
-        // be routed to a leaderless keyspace instead.
-        if (request.name !== '') return MALFORMED
-        return request.action === 'resolve'
-          ? permissionsToResolve(request.changes)
-          : permissionsForSnapshotRead(request.changes)
-      }
-      const key = utf8(`${request.name}\0${request.key}`)
-      if (request.action === 'update') return [{ kind: 'write', key }]
-      if (request.action === 'where') return [{ kind: 'read', key }]
-      if (request.action === 'distribution') return [{ kind: 'operate', operation: 'view' }]
-      return [{ kind: 'operate', operation: 'keyspaces', what: `administer the keyspace ${request.name}` }]
-    }
+    case 'keyspace':
+      return permissionsForOperation(request)
     case 'member':
       return [{ kind: 'operate', operation: 'members' }]
     case 'checksum-report':
@@ -65,14 +49,53 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
   }
 }
 
+function permissionsForOperation(request: KeyspaceRequest): readonly RequiredPermission[] {
+  const operation = decodeReservedOperation(request)
+  if (operation === undefined) return permissionsForAction(request)
+  switch (operation.type) {
+    case 'removal':
+      return permissionsForRemoval(operation.keyspace, 'problem' in operation ? undefined : operation.action)
+    case 'departure':
+    case 'maintenance':
+      return [{ kind: 'operate', operation: 'members' }]
+    case 'survey':
+    case 'latency':
+      return [{ kind: 'operate', operation: 'view' }]
+    case 'partition':
+      // Like `where`, it reads a key, which is among those of the partition maps.
+      return permissionsForAction(request)
+    default:
+      return unreachable(operation)
+  }
+}
+
+function permissionsForAction(request: KeyspaceRequest): readonly RequiredPermission[] {
+  if (request.action === 'resolve' || request.action === 'snapshot') {
+    // These actions address a partition, so the request's keyspace name must be empty. A request with a name would be
+    // routed to a leaderless keyspace instead.
+    if (request.name !== '') return MALFORMED
+    return request.action === 'resolve'
+      ? permissionsToResolve(request.changes)
+      : permissionsForSnapshotRead(request.changes)
+  }
+  const key = utf8(`${request.name}\0${request.key}`)
+  if (request.action === 'update') return [{ kind: 'write', key }]
+  if (request.action === 'where') return [{ kind: 'read', key }]
+  if (request.action === 'distribution') return [{ kind: 'operate', operation: 'view' }]
+  return [{ kind: 'operate', operation: 'keyspaces', what: `administer the keyspace ${request.name}` }]
+}
+
 /**
  * The permissions needed to clear or delete a keyspace. Clearing needs write access to its keys. Deleting also removes
  * its settings, which requires an operator's permission.
  */
-function permissionsForRemoval(keyspace: string, action: string): readonly RequiredPermission[] {
+function permissionsForRemoval(
+  keyspace: string,
+  action: RemovalOperation['action'] | undefined,
+): readonly RequiredPermission[] {
   const key = utf8(`${keyspace}\0`)
   const write = { kind: 'write', key, to: prefixEnd(key) } as const
-  if (/^(check|clear) /.test(action)) return [write]
+  if (action === 'check' || action === 'clear') return [write]
   return [write, { kind: 'operate', operation: 'keyspaces', what: `delete the keyspace ${keyspace}` }]
 }
 

@@ -1,6 +1,7 @@
 import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import type { PrimaryPlacement } from '../../../ports/cluster/primary-settings.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { cannotExportPrimary } from '../../wire/peer-errors.ts'
 import type { OpenCallback } from '../options/node-options.ts'
 import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 import { nodesString } from './missing-data.ts'
@@ -11,8 +12,6 @@ const RETRY_MS = 100
  * be up to date. The rest is left for falling back to a possibly stale snapshot of any replica.
  */
 const CONFIRMED_SHARE = 0.7
-/** The error with which older releases refuse to export a snapshot of a primary-replica keyspace. */
-const OLD_REFUSAL = /^partition \d+ is not here$/
 
 export interface PrimarySnapshotDependencies {
   readonly runtime: Runtime
@@ -91,7 +90,7 @@ function openOnAny(
       if (source !== undefined && (!isConfirmed || source.header.term >= placement.epoch))
         return done(source, undefined)
       source?.close()
-      if (OLD_REFUSAL.test(error?.message ?? '')) outdated.push(node)
+      if (cannotExportPrimary(error?.message ?? '')) outdated.push(node)
       tryFrom(at + 1)
     })
   }

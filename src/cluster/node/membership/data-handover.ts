@@ -1,13 +1,11 @@
 import { text } from '../../../foundation/bytes.ts'
 import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import {
-  DEPARTURES_NAME,
   type Drain,
   describeLoss,
   type KeyspaceLoss,
   OPERATOR_NEEDED_MS,
   type Removal,
-  STILL_HANDING_OVER,
 } from '../../../ports/cluster/node-removal.ts'
 import { votersOf } from '../../../protocols/partitions/partition-map.ts'
 import { nextReplicas } from '../../../protocols/primary/in-sync-replicas.ts'
@@ -15,7 +13,9 @@ import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
-import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
+import type { ErrorResponse, MemberRequest, Response } from '../../wire/envelope/envelope.ts'
+import { type DepartureOperation, encodeReservedOperation } from '../../wire/envelope/reserved-operation.ts'
+import { STILL_HANDING_OVER } from '../../wire/peer-errors.ts'
 import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
 import { isDown } from '../group/members/is-down.ts'
@@ -131,27 +131,16 @@ export class DataHandover {
     })
   }
 
-  /**
-   * Serves a request to drain a node, cancel a drain or report on a removal (see `departureRequest`). Returns false for
-   * any other request.
-   */
-  serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
-    if (request.kind !== 'keyspace' || request.name !== DEPARTURES_NAME) return false
+  /** Drains a node, cancels a drain or reports on a removal. */
+  serve(operation: DepartureOperation, hops: number, timeoutMs: number, open: OpenRequest): void {
     const { system, self, router, wake, addressOf } = this.#dependencies
     const { leader, role, membership } = system.raft
     const reply: Reply = (response) => {
       this.#dependencies.open.finish(open, response)
       wake()
     }
-    const node = /^[1-9]\d{0,4}$/.test(request.key) ? nodeId(Number(request.key)) : undefined
-    if (node === undefined || !['report', 'drain', 'undo'].includes(request.changes)) {
-      reply(
-        errorResponse(
-          'invalid',
-          'a request about a node removal needs a node id and one of the actions report, drain and undo',
-        ),
-      )
-    } else if (request.changes === 'report') {
+    const node = nodeId(operation.node)
+    if (operation.action === 'report') {
       // Report only once this node has applied the removal. The removed node itself is an exception, because it may
       // never apply its own removal.
       const isApplied = node === self || this.replicas.isRemoved(node)
@@ -160,13 +149,12 @@ export class DataHandover {
     } else if (role !== 'leader') {
       if (hops > 0 || leader === undefined) {
         reply(refusal('not-leader', leader, leader === undefined ? '' : addressOf(leader)))
-      } else router.forward(leader, groupId(0), request, timeoutMs, open)
+      } else router.forward(leader, groupId(0), encodeReservedOperation(operation), timeoutMs, open)
       wake()
     } else if (!membersOf(membership).includes(node)) {
       reply(errorResponse('invalid', `node ${node} is not a member: dure member list shows the members`))
-    } else if (request.changes === 'drain') this.#drain(node, reply)
+    } else if (operation.action === 'drain') this.#drain(node, reply)
     else this.#undoDrain(node, reply)
-    return true
   }
 
   get #leavingMembers(): LeavingMembers {

@@ -11,7 +11,7 @@ import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
-import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
+import type { MaintenanceOperation } from '../../wire/envelope/reserved-operation.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { CatchUpWindows } from '../group/catch-up-windows.ts'
 import type { Group } from '../group/group.ts'
@@ -60,17 +60,15 @@ export class HealthMonitor {
     this.#schedulePoll()
   }
 
-  /** Serves a `maintenanceRequest`, on any node. */
-  setMaintenance({ changes }: KeyspaceRequest, request: OpenRequest): void {
+  /** Turns maintenance mode on or off. Any node can do so. */
+  setMaintenance({ isOn }: MaintenanceOperation, request: OpenRequest): void {
     const reply: Reply = (response) => this.#dependencies.open.finish(request, response)
     request.outcomeOnTimeout = 'unknown'
-    if (changes !== 'on' && changes !== 'off')
-      return reply(errorResponse('invalid', 'maintenance mode must be on or off'))
     const { recordedHealth } = this.#dependencies.system.stateMachine.keyspaces
-    this.#write({ ...recordedHealth, isPaused: changes === 'on' }, (response) => {
+    this.#write({ ...recordedHealth, isPaused: isOn }, (response) => {
       if (response.status !== 'command') return reply(response)
       if (response.result.kind === 'committed') return reply({ status: 'json', json: '{}' })
-      const message = `asked to turn maintenance mode ${changes}, but the state of the members changed meanwhile: ask again`
+      const message = `asked to turn maintenance mode ${isOn ? 'on' : 'off'}, but the state of the members changed meanwhile: ask again`
       reply(errorResponse('unavailable', message, { retryable: true, retryAfterMs: 20 }))
     })
   }

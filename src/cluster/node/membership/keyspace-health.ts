@@ -12,7 +12,6 @@ import { majoritySize } from '../../../protocols/raft/quorum/majority.ts'
 import { endpoint, type Network } from '../../../runtime/network.ts'
 import { SYSTEM_KEYSPACE } from '../../wire/catching-up.ts'
 import { shareOf } from '../../wire/keyspace-access.ts'
-import { CLUSTER_LOST_MAJORITY } from '../../wire/lost-majority.ts'
 import type {
   KeyShare,
   KeyspaceStatus,
@@ -20,6 +19,7 @@ import type {
   NodeStatus,
   ServedCalls,
 } from '../../wire/node-status.ts'
+import { CLUSTER_LOST_MAJORITY } from '../../wire/peer-errors.ts'
 import type { Group } from '../group/group.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
 import type { Keyspaces } from '../state-machine/catalog/keyspaces.ts'

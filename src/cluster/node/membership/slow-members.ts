@@ -3,7 +3,7 @@ import { groupId, type NodeId } from '../../../foundation/ids.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
-import type { KeyspaceRequest } from '../../wire/envelope/envelope.ts'
+import { encodeReservedOperation } from '../../wire/envelope/reserved-operation.ts'
 import type { LaggingReplica } from '../../wire/node-status.ts'
 import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
@@ -12,15 +12,7 @@ import type { OpenRequests, Reply } from '../routing/open-requests.ts'
 import type { Router } from '../routing/router.ts'
 import type { CatchUp } from './catch-up/catch-up.ts'
 
-/** The reserved keyspace name of a request for a member's `LatencyReport`. */
-export const LATENCY_NAME = '+latency'
-const probe: KeyspaceRequest = {
-  kind: 'keyspace',
-  action: 'distribution',
-  name: LATENCY_NAME,
-  key: '',
-  changes: '',
-}
+const probe = encodeReservedOperation({ type: 'latency' })
 
 const ROUND_MS = 1_000
 const RESPONSE_MS_MAX = 2_000

@@ -200,15 +200,19 @@ export interface GetEachRequest {
 export type GetResponse = Extract<Response, { status: 'value' | 'rows' }>
 
 /**
- * A request about a leaderless keyspace, mostly for operators. Answered by `json`. Since protocol version 5.
+ * A request about a keyspace that was created with settings, mostly for operators. Answered by `json`. Since
+ * protocol version 5.
  *
  * - `repair`: compares all replicas and reports the differences.
- * - `where`: the nodes that store a key, and the version on each. With the name `+partitions`, the key is a
- *   partition number.
+ * - `where`: the nodes that store a key, and the version on each.
  * - `distribution`: how much data each node stores.
  * - `update`: changes a mergeable value. Answered like a commit.
  * - `resolve`: sent by a client that found a cross-partition transaction or ends its own (`ResolveRequest`).
  *   It names no keyspace.
+ * - `snapshot`: a step of a snapshot read across partitions (`SnapshotReadRequest`). It names no keyspace.
+ *
+ * With a reserved name, such as `+removal`, the request carries a `ReservedOperation` instead, and its fields mean
+ * something else. Build and read those only through `reserved-operation.ts`.
  */
 export interface KeyspaceRequest {
   readonly kind: 'keyspace'

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
-import { maintenanceRequest } from '../../../cluster/client/members-client.ts'
 import {
   movePartition,
   setBalancing,
   setDrained,
 } from '../../../cluster/client/partitions/move-partitions.ts'
 import { splitAndWait } from '../../../cluster/client/partitions/split-keyspace.ts'
+import { encodeReservedOperation } from '../../../cluster/wire/envelope/reserved-operation.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -292,17 +292,21 @@ scenario('a learner that hears no leader forgets it, and finds the next one', { 
 
 scenario('maintenance mode suspends healing, also after a restart', { nodes: 4 }, async (cluster) => {
   await cluster.create({ visits: split(2) })
-  expect(ask(cluster, two, { ...maintenanceRequest(true), changes: 'yes' })).toMatchObject({
+  expect(
+    ask(cluster, two, { ...encodeReservedOperation({ type: 'maintenance', isOn: true }), changes: 'yes' }),
+  ).toMatchObject({
     code: 'invalid',
   })
-  expect(ask(cluster, two, maintenanceRequest(true)).status).toBe('json')
+  expect(ask(cluster, two, encodeReservedOperation({ type: 'maintenance', isOn: true })).status).toBe('json')
   const before = cluster.partitions
   cluster.restartAll()
   cluster.crash(one)
   cluster.run(2 * DEAD_AFTER_MS)
   expect(cluster.catalog.memberHealth).toMatchObject({ down: [one], dead: [], isPaused: true })
   expect(cluster.partitions).toEqual(before)
-  expect(ask(cluster, three, maintenanceRequest(false)).status).toBe('json')
+  expect(ask(cluster, three, encodeReservedOperation({ type: 'maintenance', isOn: false })).status).toBe(
+    'json',
+  )
   cluster.rebuiltWithout(one)
 })
 

@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from 'vitest'
-import { departureRequest } from '../../../cluster/client/members-client.ts'
 import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
+import { encodeReservedOperation } from '../../../cluster/wire/envelope/reserved-operation.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { encodeSettings, settingsKey } from '../../../ports/cluster/keyspace-settings.ts'
@@ -105,7 +105,11 @@ const primaryOf = (cluster: ScenarioCluster, name: string): NodeId =>
 
 function drain(cluster: ScenarioCluster, node: NodeId): void {
   for (let attempt = 0; attempt < 100; attempt++) {
-    const response = retry(cluster, node, departureRequest('drain', node))
+    const response = retry(
+      cluster,
+      node,
+      encodeReservedOperation({ type: 'departure', action: 'drain', node }),
+    )
     if (response.status === 'json' && (JSON.parse(response.json) as Drain).moving.length === 0) return
     cluster.run(300)
   }
@@ -165,7 +169,7 @@ test('undoing a drain gives the keyspaces their replicas back', () => {
     const replicas = () => cluster.node(node).status.keyspaces!.map(({ replicas }) => replicas)
     drain(cluster, node)
     expect(replicas()).toEqual([2])
-    retry(cluster, node, departureRequest('undo', node))
+    retry(cluster, node, encodeReservedOperation({ type: 'departure', action: 'undo', node }))
     cluster.until('all replicas are back', () => replicas().join() === '3')
     expect(writes.incomplete(node)).toEqual([])
   })
@@ -223,7 +227,9 @@ test('a handover that cannot complete is refused before it changes anything, unl
       message: expect.stringMatching(`node ${dead} does not respond.*quorum keyspace single`),
     }
     expect(remove(false)).toMatchObject(refused)
-    expect(ask(cluster, via, departureRequest('drain', node))).toMatchObject(refused)
+    expect(
+      ask(cluster, via, encodeReservedOperation({ type: 'departure', action: 'drain', node })),
+    ).toMatchObject(refused)
     expect(cluster.group(via).stateMachine.keyspaces.leavingMembers.leaving).toEqual([])
     expect(remove(true)).toEqual({ status: 'done' })
     expect(removalOf(cluster, node).lost).toEqual([
@@ -245,7 +251,7 @@ test('a node that dies while its removal waits for another handover is not remov
   overKeyspaces(5, { single: quorum(1, 1) }, (cluster) => {
     const node = cluster.leader()
     const drained = cluster.others(node)[0]!
-    retry(cluster, node, departureRequest('drain', drained))
+    retry(cluster, node, encodeReservedOperation({ type: 'departure', action: 'drain', node: drained }))
     expect(ask(cluster, node, removal(node))).toMatchObject({
       message: expect.stringContaining('still handing over'),
     })
@@ -262,7 +268,7 @@ test('a removal is cancelled only once its caller has stopped repeating it', () 
   overKeyspaces(3, { single: quorum(1, 1) }, (cluster) => {
     const via = cluster.leader()
     const node = cluster.others(via)[0]!
-    const undo = departureRequest('undo', node)
+    const undo = encodeReservedOperation({ type: 'departure', action: 'undo', node })
     ask(cluster, via, removal(node))
     expect(ask(cluster, via, undo)).toMatchObject({
       message: expect.stringContaining('stop that command first'),

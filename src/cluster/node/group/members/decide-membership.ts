@@ -1,10 +1,10 @@
 import { unreachable } from '../../../../foundation/assert.ts'
 import { NODE_ID_MAX, type NodeId } from '../../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../../foundation/version.ts'
-import { STILL_CATCHING_UP } from '../../../../ports/cluster/node-removal.ts'
 import type { Membership, MembershipChange, MembershipStep } from '../../../../protocols/raft/membership.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { MemberRequest, Response } from '../../../wire/envelope/envelope.ts'
+import { STILL_CATCHING_UP } from '../../../wire/peer-errors.ts'
 import { encodeAddresses, type MemberRecord } from '../../state-machine/catalog/members.ts'
 import type { Versions } from './request-versions.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { nodeId } from '../../../../foundation/ids.ts'
-import { STILL_HANDING_OVER } from '../../../../ports/cluster/node-removal.ts'
 import { endpoint } from '../../../../runtime/network.ts'
+import { STILL_HANDING_OVER } from '../../../wire/peer-errors.ts'
 import { LeavingNodes } from './leaving-nodes.ts'
 
 /** Partition 7 moves from `voters` to nodes 1, 2 and 4. `ask` returns what blocks the removal of a node. */

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
-import { STILL_HANDING_OVER } from '../../../../ports/cluster/node-removal.ts'
 import { endpoint } from '../../../../runtime/network.ts'
+import { STILL_HANDING_OVER } from '../../../wire/peer-errors.ts'
 import type { Group } from '../../group/group.ts'
 import { isDown } from '../../group/members/is-down.ts'
 import type { LocatedPartition } from './located-partition.ts'

@@ -6,7 +6,8 @@ import type { Message } from '../../../../protocols/raft/message.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Log } from '../../../storage/log/log.ts'
-import type { ErrorResponse, KeyspaceRequest, Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { ErrorResponse, Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { PartitionOperation, SurveyOperation } from '../../../wire/envelope/reserved-operation.ts'
 import type { PartitionsStatus } from '../../../wire/node-status.ts'
 import type { Group } from '../../group/group.ts'
 import { hastenFirstElection } from '../../group/hosting/first-election.ts'
@@ -263,10 +264,6 @@ export class Partitions {
       void this.#resolver.serve(request.changes).then(reply)
       return true
     }
-    if (request.action === 'where' && request.name === '+partitions') {
-      this.#inspection.where(Number(request.key) as GroupId, '', reply)
-      return true
-    }
     if (id !== this.#dependencies.system.id) {
       // Return the partition's size only for the action `distribution`. Permissions are checked per action, so
       // answering other actions would reveal the size to users who may not see it.
@@ -291,15 +288,20 @@ export class Partitions {
     return true
   }
 
+  /** Reports the replicas and the leader of a partition. */
+  locate({ partition }: PartitionOperation, reply: (response: Response) => void): void {
+    this.#inspection.where(partition as GroupId, '', reply)
+  }
+
   /** Reports what the members hold of a split keyspace; see `surveyReplicas`. */
-  survey(request: KeyspaceRequest, hops: number, asked: OpenRequest): void {
+  survey(operation: SurveyOperation, hops: number, asked: OpenRequest): void {
     const { groups, open } = this.#dependencies
     const dependencies = {
       ...this.#dependencies,
       replicaOf: (id: GroupId) => groups.get(id) ?? this.#fenced.get(id),
       isBeginning: (id: GroupId) => this.#splits.isBeginning(id),
     }
-    surveyReplicas(dependencies, request, hops, (response) => open.finish(asked, response))
+    surveyReplicas(dependencies, operation, hops, (response) => open.finish(asked, response))
   }
 
   /** Delivers a Raft message. Returns false if its group is not hosted here. */

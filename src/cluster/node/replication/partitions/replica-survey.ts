@@ -5,7 +5,8 @@ import type { PartitionMap } from '../../../../protocols/partitions/partition-ma
 import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
 import { isVoter } from '../../../../protocols/raft/quorum/joint.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import type { ErrorResponse, KeyspaceRequest } from '../../../wire/envelope/envelope.ts'
+import type { ErrorResponse } from '../../../wire/envelope/envelope.ts'
+import { encodeReservedOperation, type SurveyOperation } from '../../../wire/envelope/reserved-operation.ts'
 import { SELF_HEALING_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequests, Reply } from '../../routing/open-requests.ts'
@@ -26,22 +27,23 @@ interface SurveyDependencies {
 }
 
 /**
- * Serves a request named `SURVEY_NAME`, whose `key` is the keyspace and whose `changes` is the version of its map. The
- * first node collects the `MemberReplicas` of all. It leaves a member out only if the cluster has recorded it as down.
+ * Serves a survey. The first node collects the `MemberReplicas` of all. It leaves a member out only if the cluster has
+ * recorded it as down.
  */
 export function surveyReplicas(
   dependencies: SurveyDependencies,
-  request: KeyspaceRequest,
+  operation: SurveyOperation,
   hops: number,
   reply: Reply,
 ): void {
   const { self, system, router, open } = dependencies
   const { keyspaces, protocolVersion } = system.stateMachine
-  if (system.appliedIndex < Number(request.changes)) return reply(later(`node ${self} is catching up`))
-  const map = keyspaces.maps.get(request.key)
-  if (map === undefined) return reply(errorResponse('invalid', adviceFor(system, request.key)))
+  const { keyspace, version } = operation
+  if (system.appliedIndex < version) return reply(later(`node ${self} is catching up`))
+  const map = keyspaces.maps.get(keyspace)
+  if (map === undefined) return reply(errorResponse('invalid', adviceFor(system, keyspace)))
   if (protocolVersion < SELF_HEALING_VERSION) {
-    const message = `cannot recover ${request.key} until all members have run this version of Dure: upgrade them, and remove the dead ones with dure member remove --force`
+    const message = `cannot recover ${keyspace} until all members have run this version of Dure: upgrade them, and remove the dead ones with dure member remove --force`
     return reply(errorResponse('unsupported', message, { retryable: true, retryAfterMs: 250 }))
   }
   const reports = [localReplicas(dependencies, map)]
@@ -50,6 +52,7 @@ export function surveyReplicas(
     if (waiting.size === 0) reply({ status: 'json', json: JSON.stringify(reports) })
   }
   replyIfComplete()
+  const request = encodeReservedOperation(operation)
   for (const node of [...waiting]) {
     const isDown = keyspaces.memberHealth.down.includes(node)
     const timeoutMs = isDown ? DOWN_RESPONSE_MS_MAX : RESPONSE_MS_MAX

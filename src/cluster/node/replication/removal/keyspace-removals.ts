@@ -1,10 +1,6 @@
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { type GroupId, groupId, type NodeId } from '../../../../foundation/ids.ts'
-import {
-  type KeyspaceRemovalStatus,
-  REMOVAL_NAME,
-  removalKey,
-} from '../../../../ports/key-value/keyspace-removal.ts'
+import { type KeyspaceRemovalStatus, removalKey } from '../../../../ports/key-value/keyspace-removal.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../../../ports/key-value/restore-markers.ts'
 import { groupsOfMap } from '../../../../protocols/partitions/deleted-partitions.ts'
@@ -15,7 +11,8 @@ import { errorResponse } from '../../../client/error-response.ts'
 import { wellFormed } from '../../../client/partitions/resolve-request.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import type { Table } from '../../../storage/table/table.ts'
-import type { KeyspaceRequest, Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
+import { encodeReservedOperation, type RemovalOperation } from '../../../wire/envelope/reserved-operation.ts'
 import { KEYSPACE_REMOVAL_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
@@ -87,16 +84,10 @@ export class KeyspaceRemovals {
     this.#dependencies = dependencies
   }
 
-  /**
-   * Serves a request about the removal of a keyspace (a `KeyspaceRequest` named `REMOVAL_NAME`). Its `key` holds the
-   * keyspace name, and `changes` holds the action and a version.
-   */
-  serve({ key: name, changes }: KeyspaceRequest, reply: Reply): void {
+  serve(operation: RemovalOperation, reply: Reply): void {
     const { system, ask } = this.#dependencies
-    const [action, version] = changes.split(' ')
-    if (action === 'report') return reply(json(this.#reportOn(name)))
-    if (action !== 'check' && action !== 'clear' && action !== 'delete')
-      return reply(errorResponse('invalid', `unknown action ${action}: use check, clear or delete`))
+    if (operation.action === 'report') return reply(json(this.#reportOn(operation.keyspace)))
+    const { keyspace: name, action, version } = operation
     // Check the cluster's protocol version again here. The client checked it on one node, and this node may lag behind
     // that one.
     if (system.stateMachine.protocolVersion < KEYSPACE_REMOVAL_VERSION) {
@@ -108,7 +99,7 @@ export class KeyspaceRemovals {
       const respond = (isStarted: boolean): void =>
         reply(json<KeyspaceRemovalStatus>({ isStarted, isLinked, unreachable }))
       if (action === 'check' || unreachable.length > 0) return respond(false)
-      const command = startCommit(system, name, action, Number(version))
+      const command = startCommit(system, name, action, version)
       if (command === undefined) return respond(false)
       ask({ kind: 'command', command }, COMMIT_MS_MAX, (response) =>
         response.status === 'command' ? respond(response.result.kind === 'committed') : reply(response),
@@ -246,13 +237,7 @@ export class KeyspaceRemovals {
   ): void {
     const { self, system, router, open, wake } = this.#dependencies
     const others = membersOf(system.raft.membership).filter((node) => node !== self)
-    const request = {
-      kind: 'keyspace',
-      action: 'repair',
-      name: REMOVAL_NAME,
-      key: name,
-      changes: 'report',
-    } as const
+    const request = encodeReservedOperation({ type: 'removal', keyspace: name, action: 'report' })
     const reports: Report[] = []
     const unreachable: NodeId[] = []
     if (others.length === 0) return done(reports, unreachable)
