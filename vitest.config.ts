@@ -79,6 +79,7 @@ export default defineConfig({
       'bin/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
       'test/tooling/bundler/quiet-logger.ts',
+      'test/tooling/suites/remove-directories.ts',
     ],
     env: {
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled'),

@@ -1,7 +1,7 @@
-import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { SUMMARY_PARTS } from '../benchmarks/benchmark.ts'
 import { benchmarkNames } from '../benchmarks/catalogue.ts'
 import { readOptions } from '../options.ts'
@@ -16,9 +16,8 @@ const locks: Row = { part: 'locks', load: 'Locks', peer: 'etcd', unit: '/s', dur
 /** A copy of the project's files, which are never written. */
 let root: string
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'dure-bench-pages-'))
+  root = temporaryDirectory('bench-pages')
   for (const path of FILES) cpSync(join(import.meta.dirname, '../..', path), join(root, path))
-  return () => rmSync(root, { recursive: true })
 })
 
 const read = (path: string = PAGES[0]): string => readFileSync(join(root, path), 'utf8')

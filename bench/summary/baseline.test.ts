@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { machine } from '../report/machine.ts'
 import { changeOf, readBaseline, type Summary } from './baseline.ts'
 import type { Figures, Row } from './row.ts'
@@ -39,8 +39,7 @@ test('a row is compared only with a measured row of the same load and peer', () 
 })
 
 test('the baseline is the summary in an --output file, and any other file is refused', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-baseline-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('baseline')
   const path = join(directory, 'before.json')
   expect(() => readBaseline(path)).toThrow('cannot be read as JSON')
   writeFileSync(path, JSON.stringify({ reports: [{ benchmark: 'speed', data: [] }] }))

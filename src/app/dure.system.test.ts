@@ -1,7 +1,5 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { type Cursor, type KeyspaceChange, open } from '../entries/index.ts'
 import { utf8 } from '../foundation/bytes.ts'
 import type { Engine } from '../ports/key-value/engine.ts'
@@ -79,23 +77,18 @@ test.for<[string, unknown, string]>([
 })
 
 test('an embedded store refuses a malformed write instead of treating it as a different one', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'dure-doors-'))
-  try {
-    await using dure = await open({ directory })
-    const sessions = dure.keyspace<string>('sessions')
-    const { version } = await sessions.put('a', 'x')
-    const wrong = [
-      () => sessions.put('a', 'y', { ifVersion: undefined as never }),
-      () => sessions.put('a', 'y', { ttl: 500 } as object),
-      () => sessions.delete('a', { version } as object),
-      () => dure.store.commit({ operations: [{ kind: 'set', key: utf8('sessions\0a') } as never] }),
-    ]
-    for (const call of wrong)
-      await expect(call()).rejects.toMatchObject({ code: 'invalid', outcome: 'failed' })
-    expect(await sessions.get('a')).toEqual({ exists: true, value: 'x', version })
-  } finally {
-    await rm(directory, { recursive: true })
-  }
+  const directory = temporaryDirectory('doors')
+  await using dure = await open({ directory })
+  const sessions = dure.keyspace<string>('sessions')
+  const { version } = await sessions.put('a', 'x')
+  const wrong = [
+    () => sessions.put('a', 'y', { ifVersion: undefined as never }),
+    () => sessions.put('a', 'y', { ttl: 500 } as object),
+    () => sessions.delete('a', { version } as object),
+    () => dure.store.commit({ operations: [{ kind: 'set', key: utf8('sessions\0a') } as never] }),
+  ]
+  for (const call of wrong) await expect(call()).rejects.toMatchObject({ code: 'invalid', outcome: 'failed' })
+  expect(await sessions.get('a')).toEqual({ exists: true, value: 'x', version })
 })
 
 test('a keyspace watch delivers the typed changes under its prefix, starting from a cursor', async () => {

@@ -1,16 +1,11 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { CounterClient, CounterServer } from '../../examples/simulate-your-own/counter.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { endpoint } from '../runtime/network.ts'
 import { nodeRuntime } from './node-runtime.ts'
 
-let directory: string
-beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'dure-real-'))
-})
-afterAll(() => rm(directory, { recursive: true, force: true }))
+const directory = temporaryDirectory('real')
 
 const untilKnown = async (ask: () => Promise<number | undefined>): Promise<number> =>
   (await ask()) ?? untilKnown(ask)

@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { kafkaOptions } from './kafka-options.ts'
 
 const brokers = ['kafka:9093']
@@ -12,8 +12,7 @@ const optionsOf = (variables: Record<string, string>) =>
   )
 
 test('credentials come from variables and files', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('kafka')
   const file = (name: string): string => {
     writeFileSync(join(directory, name), `${name}\n`)
     return join(directory, name)

@@ -1,13 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { open } from '../app/open.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
 test('a directory that a program uses as an embedded store is opened directly', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-own-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('own')
   const run = (...args: readonly string[]) => runInProcess(['--directory', directory, ...args])
   expect((await run('get', 'a')).stderr).toContain('no cluster was started')
 

@@ -1,17 +1,13 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { open } from '../app/open.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
 beforeEach(() => {
-  const [before, project] = [process.cwd(), mkdtempSync(join(tmpdir(), 'dure-advice-'))]
+  const [before, project] = [process.cwd(), temporaryDirectory('advice')]
   process.chdir(project)
-  return () => {
-    process.chdir(before)
-    rmSync(project, { recursive: true })
-  }
+  return () => process.chdir(before)
 })
 
 const run = (line: string, env: NodeJS.ProcessEnv = {}) => runInProcess(line.split(' '), { env })

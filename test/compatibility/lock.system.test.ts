@@ -1,23 +1,20 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, expect, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { type Commit, previousRelease } from '../support/releases/release.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** The error of both releases for a directory that another process is using. */
 const inUse = /another process is using this data directory/
 
-const parent = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+const parent = temporaryDirectory('promises')
 const children: ChildProcess[] = []
-afterAll(async () => {
-  await killAll()
-  rmSync(parent, { recursive: true, force: true })
-})
+afterAll(() => killAll())
 
 async function killAll(): Promise<void> {
   for (const child of children.splice(0)) {

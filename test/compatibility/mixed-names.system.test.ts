@@ -1,13 +1,12 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitMs } from '../support/eventually.ts'
 import { openRelease } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const NAMES = ['SendMail', 'mail', 'mail:welcome', 'media.send_mail']
 
@@ -46,8 +45,7 @@ test.runIf(isLong)(
     for (const path of ['/v1/queues/mail:welcome', '/v1/sagas/SendMail/runs'])
       expect(await get(path)).toEqual([400, expect.stringContaining('use 1 to 63 characters from a-z')])
 
-    const folder = await mkdtemp(join(tmpdir(), 'dure-names-'))
-    onTestFinished(() => rm(folder, { recursive: true, force: true }))
+    const folder = temporaryDirectory('names')
     const [file, directory] = [join(folder, 'snapshot.dure'), join(folder, 'restored')]
     for (const args of [
       ['backup', file, '--http', cluster.httpAddresses[0]!],

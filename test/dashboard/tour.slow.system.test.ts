@@ -1,7 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import axe from 'axe-core'
 import type { Browser } from 'playwright-core'
@@ -11,13 +9,14 @@ import { tourMessages } from '../../src/dashboard/ui/view/tour-messages.ts'
 import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { launchChromium, requireChromium } from '../support/chromium.ts'
 import { isLong } from '../support/size.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const root = join(import.meta.dirname, '../..')
 const WITHIN_MS = 60_000
 
 /** Follows the tour on five real nodes, which it kills, writes to, partitions and heals. */
 describe.runIf(requireChromium())('the tour', { timeout: WITHIN_MS }, () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-tour-'))
+  const directory = temporaryDirectory('tour')
   let cluster: ChildProcess
   let browser: Browser
   let url: string
@@ -44,7 +43,6 @@ describe.runIf(requireChromium())('the tour', { timeout: WITHIN_MS }, () => {
     const ended = once(cluster, 'exit')
     cluster.kill('SIGINT')
     await ended
-    rmSync(directory, { recursive: true, force: true })
   }, WITHIN_MS)
 
   test.for<'en' | 'ko'>(isLong ? ['en', 'ko'] : ['ko'])(

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const root = join(import.meta.dirname, '../..')
 const example = (name: string): string => join(root, 'deploy', name)
@@ -22,13 +22,9 @@ test('the configuration in the deployment guide matches the example, and a node 
 
 const analyze = '/usr/bin/systemd-analyze'
 test.skipIf(!existsSync(analyze))('systemd-analyze accepts the unit file', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-unit-'))
-  try {
-    // systemd-analyze requires the executable to exist.
-    const unit = readFileSync(example('dure.service'), 'utf8').replace('/usr/bin/node', process.execPath)
-    writeFileSync(join(directory, 'dure.service'), unit)
-    execFileSync(analyze, ['verify', join(directory, 'dure.service')], { stdio: 'pipe' })
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
+  const directory = temporaryDirectory('unit')
+  // systemd-analyze requires the executable to exist.
+  const unit = readFileSync(example('dure.service'), 'utf8').replace('/usr/bin/node', process.execPath)
+  writeFileSync(join(directory, 'dure.service'), unit)
+  execFileSync(analyze, ['verify', join(directory, 'dure.service')], { stdio: 'pipe' })
 })

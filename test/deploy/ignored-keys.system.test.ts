@@ -1,14 +1,13 @@
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { createCertificates } from '../../src/cli/certificates/create-certificates.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { ROOT } from './compose/build-context.ts'
 
 function repository() {
-  const root = mkdtempSync(join(tmpdir(), 'dure-keys-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
+  const root = temporaryDirectory('keys')
   const git = (...args: readonly string[]) => execFileSync('git', args, { cwd: root, encoding: 'utf8' })
   git('init', '--quiet')
   return {

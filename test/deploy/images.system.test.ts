@@ -1,15 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { systemHas } from '../support/system-features.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { contextOf, ROOT, readContainerfile, trackedFiles } from './compose/build-context.ts'
 
 /** Runs the `RUN` step that contains `word` beside the files. `npm` and `chown` only record their arguments. */
 function runStep(containerfile: string, word: string, files: readonly string[] = []) {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-image-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('image')
   for (const name of files) writeFileSync(join(directory, name), '')
   const { text } = readContainerfile(join(ROOT, containerfile)).find(
     ({ name, text }) => name === 'RUN' && text.includes(word),

@@ -1,18 +1,14 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { afterAll, beforeEach, describe, expect, test } from 'vitest'
 import { Bank, ways } from '../../examples/bank/bank.ts'
 import { bankService } from '../../examples/bank/service.ts'
 import { open } from '../../src/entries/index.ts'
 import { testDure } from '../../src/entries/testing.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-bank-'))
+const directory = temporaryDirectory('bank')
 const dure = await open({ directory })
-afterAll(async () => {
-  await dure.close()
-  rmSync(directory, { recursive: true })
-})
+afterAll(() => dure.close())
 
 test('the requests in the README get the responses that it shows', async () => {
   const readme = readFileSync(new URL('../../examples/bank/README.md', import.meta.url), 'utf8')

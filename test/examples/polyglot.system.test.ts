@@ -1,9 +1,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempDisposable } from 'node:fs/promises'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { serve } from '@hono/node-server'
@@ -13,6 +11,7 @@ import { findPython } from '../../examples/polyglot/python-worker.ts'
 import { accountService } from '../../examples/polyglot/service.ts'
 import { open } from '../../src/entries/index.ts'
 import { hasPrerequisite } from '../support/prerequisite.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const hasPython = hasPrerequisite({
   name: 'Python',
@@ -51,7 +50,7 @@ test('without Python, the example says what to install', { timeout: 60_000 }, as
 async function startPython(args: readonly string[], proxy?: (path: string) => Response | undefined) {
   const cleanup = new AsyncDisposableStack()
   onTestFinished(() => cleanup.disposeAsync())
-  const directory = cleanup.use(await mkdtempDisposable(join(tmpdir(), 'dure-python-'))).path
+  const directory = temporaryDirectory('python')
   const dure = cleanup.use(await open({ directory }))
   const service = accountService(dure, 'token')
   const payments = new Payments()

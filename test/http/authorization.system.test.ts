@@ -1,7 +1,6 @@
 /** Every route in `apiRoutes` against every guard, so that a new route cannot be added without them. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { request as httpsRequest } from 'node:https'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -19,6 +18,7 @@ import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
 import { type RunningServer, type ServerOptions, startServer } from '../../src/server/start-server.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { type ExampleRequest, exampleRequest } from './example-requests.ts'
 
 const routes = apiRoutes.map((route, index) => [route.operationId, route, `demo-${index}`] as const)
@@ -58,7 +58,7 @@ const WRONG_BLOB_ROLES = OTHER_NAMES.concat(
 )
 
 describe('on a node', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-authorization-'))
+  const directory = temporaryDirectory('authorization')
   const log = createLog({ level: 'error' })
   const tokens = new Map<string, string>()
   let node: RunningNode
@@ -137,7 +137,6 @@ describe('on a node', () => {
   afterAll(async () => {
     await overTls?.close({ timeoutMs: 0 })
     await stopNode()
-    rmSync(directory, { recursive: true, force: true })
   })
 
   test.for(routes)(

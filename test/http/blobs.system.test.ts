@@ -2,10 +2,9 @@
 import { execFile } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { type ClientRequest, request, type Server } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { serve } from '@hono/node-server'
@@ -30,6 +29,7 @@ import { type ServerOptions, startServer } from '../../src/server/start-server.t
 import { BODY_BYTES_MAX } from '../../src/server/transport/request-body.ts'
 import { slowClientLimits } from '../../src/server/transport/slow-client-limits.ts'
 import { hasPrerequisite } from '../support/prerequisite.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const content = randomBytes(BODY_BYTES_MAX + 5)
 const etag = `"${createHash('sha256').update(content).digest('hex')}"`
@@ -291,8 +291,7 @@ test.runIf(hasPython)("the guide's Python program saves, prunes and restores a c
   const { dure, origin } = await setUp(servers.node)
   const checkpoints = dure.blobs('checkpoints')
   for (const step of [1, 2, 3]) await checkpoints.put(`run-7/step-${step}`, utf8('old'))
-  const cwd = mkdtempSync(join(tmpdir(), 'dure-blob-'))
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const cwd = temporaryDirectory('blob')
   writeFileSync(join(cwd, 'model.pt'), content)
   const page = readFileSync(new URL('../../docs/guides/blobs.md', import.meta.url), 'utf8')
   const program = /```python\n(.*?)```/s.exec(page)![1]!

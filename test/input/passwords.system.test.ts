@@ -1,8 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { afterAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -14,17 +11,17 @@ import { kafka } from '../../src/entries/kafka.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** Every address below leads here, to a server that hangs up. */
 const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
 await once(server, 'listening')
 const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
-const directory = mkdtempSync(join(tmpdir(), 'dure-passwords-'))
+const directory = temporaryDirectory('passwords')
 const dure = await open({ directory })
 afterAll(async () => {
   await dure.close()
   server.close()
-  rmSync(directory, { recursive: true, force: true })
 })
 
 const SECRET = /S3C|R3T/i

@@ -1,13 +1,13 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'rolldown'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { isLong } from '../support/size.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { userEnvironment } from '../support/terminal.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -18,7 +18,7 @@ let directory: string
 let checkout: string
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'dure-checkout-'))
+  directory = temporaryDirectory('checkout')
   checkout = join(directory, 'my clone')
   for (const name of COPIED) await cp(join(ROOT, name), join(checkout, name), { recursive: true })
   await symlink(join(ROOT, 'node_modules'), join(checkout, 'node_modules'), 'junction')
@@ -27,7 +27,6 @@ beforeAll(async () => {
   await edit('installed')
   await run('npm', ['run', 'prepare'])
 })
-afterAll(() => rm(directory, { recursive: true, force: true }))
 
 test('programs that start together after an edit all get the new sources, by import and by require', async () => {
   await edit('together')

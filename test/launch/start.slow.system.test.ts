@@ -1,7 +1,6 @@
 import { exec, spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test } from 'vitest'
@@ -12,6 +11,7 @@ import { open } from '../../src/entries/index.ts'
 import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { ImportMarker } from '../../src/transfer/import/import-marker.ts'
 import { npmStart, SHOP_IS_OPEN } from '../support/npm-start.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const SEOUL = 'KR/Seoul/37.566,126.9784'
@@ -21,7 +21,7 @@ let directory: string
 let basePort: number
 let flags: string[]
 beforeEach(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-start-'))
+  directory = temporaryDirectory('start')
   basePort = await freeBasePort()
   flags = ['--directory', join(directory, 'data'), '--base-port', String(basePort)]
 })

@@ -1,18 +1,9 @@
 import { execFile } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const execute = promisify(execFile)
 const ROOT = join(import.meta.dirname, '../..')
@@ -33,11 +24,10 @@ const FAKE_NPM = `
 let checkout: string
 
 beforeEach(() => {
-  checkout = mkdtempSync(join(tmpdir(), 'dure-tools-'))
+  checkout = temporaryDirectory('tools')
   cpSync(join(ROOT, 'bin'), join(checkout, 'bin'), { recursive: true })
   write('package.json', '{ "type": "module" }')
 })
-afterEach(() => rmSync(checkout, { recursive: true, force: true }))
 
 describe('a package in tools/', () => {
   beforeEach(() => {

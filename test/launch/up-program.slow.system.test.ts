@@ -1,13 +1,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Descendants } from '../../src/cli/child-process/descendants.ts'
 import { askSupervisor } from '../../src/cluster/supervisor/control-client.ts'
 import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
 import { skipWithout } from '../support/system-features.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const MAIN = join(import.meta.dirname, '../../src/cli/main.ts')
 const SOON = { timeout: 60_000, interval: 50 }
@@ -32,7 +32,7 @@ const NODE = process.execPath
 /** Runs `dure up` in its own process group, as a shell does, until the application has started. */
 async function up(...program: readonly string[]) {
   skipWithout('posix')
-  const directory = mkdtempSync(join(tmpdir(), 'dure-up-'))
+  const directory = temporaryDirectory('up')
   const path = (name: string) => join(directory, name)
   const read = (name: string) => (existsSync(path(name)) ? readFileSync(path(name), 'utf8') : '')
   writeFileSync(path('app.mjs'), APP)
@@ -46,7 +46,6 @@ async function up(...program: readonly string[]) {
   onTestFinished(async () => {
     for (const tree of trees) tree.kill('SIGKILL')
     await exited
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
   })
   await expect.poll(() => read('pid') || output, SOON).toMatch(/^\d+$/)
   const pid = Number(read('pid'))

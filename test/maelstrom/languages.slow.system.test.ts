@@ -1,8 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { ChildLauncher } from '../../src/cli/child-process/child-launcher.ts'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { type MaelstromRun, runMaelstromTest } from '../../src/proof/maelstrom/run/run-maelstrom-test.ts'
@@ -11,14 +9,14 @@ import { maelstromWorkloads } from '../../src/proof/maelstrom/workloads/catalogu
 import type { MaelstromWorkload } from '../../src/proof/maelstrom/workloads/maelstrom-workload.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { hasPrerequisite } from '../support/prerequisite.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /**
  * Runs programs in two languages as real processes. Each workload must pass the correct program and fail the faulty
  * one.
  */
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-languages-'))
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = temporaryDirectory('languages')
 
 const hasPython = hasPrerequisite({
   name: 'Python',

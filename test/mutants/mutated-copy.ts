@@ -1,13 +1,13 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { applyPatch } from './apply-patch.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 
 /** Creates a runnable copy of the source with the patch applied, or an unmodified copy if there is no patch. */
 export function makeCopy(patch: string | undefined): { readonly root: string; remove(): void } {
-  const copy = mkdtempSync(join(tmpdir(), 'dure-mutant-'))
+  const copy = temporaryDirectory('mutant')
   const remove = (): void => rmSync(copy, { recursive: true, force: true })
   try {
     cpSync(join(root, 'src'), join(copy, 'src'), {
@@ -29,7 +29,8 @@ export function makeCopy(patch: string | undefined): { readonly root: string; re
 /** Returns the command that runs a test on the copy. */
 export function prepareTest(copy: string, file: string): readonly string[] {
   for (const path of [file, 'test', 'bench']) cpSync(join(root, path), join(copy, path), { recursive: true })
-  const test = { testTimeout: 200_000, hookTimeout: 200_000 }
+  const setupFiles = ['test/tooling/suites/remove-directories.ts']
+  const test = { testTimeout: 200_000, hookTimeout: 200_000, setupFiles }
   writeFileSync(join(copy, 'vitest.config.js'), `export default ${JSON.stringify({ test })}`)
   return ['node_modules/vitest/vitest.mjs', 'run']
 }

@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, mkdir, mkdtemp, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../support/pages/page.ts'
 import { previousRelease, releases } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { packedPackage } from './packed.ts'
 
 const execute = promisify(execFile)
@@ -34,7 +34,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
   let packedFiles: string[]
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'dure-package-'))
+    directory = temporaryDirectory('package')
     project = join(directory, 'project')
     await mkdir(project)
     tarball = await packedPackage()
@@ -49,8 +49,6 @@ describe('the packed package', { timeout: 300_000 }, () => {
     )
     await npm(['install', '--no-fund', '--no-audit', '--prefer-offline', tarball], project)
   }, 300_000)
-
-  afterAll(() => rm(directory, { recursive: true, force: true }))
 
   test('contains no tests, CI scripts or benchmarks', () => {
     expect(packedFiles.filter((path) => /\.test\.|^test\/|testdata|^\.ci|^bench/.test(path))).toEqual([])

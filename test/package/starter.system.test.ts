@@ -1,14 +1,14 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { get } from 'node:http'
-import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { codeBlocks, toldOutput } from '../support/pages/page.ts'
 import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { chapters, firstExample, inFunction, replacingOpen, withoutClient } from './handbook-examples.ts'
 import { packedPackage } from './packed.ts'
 
@@ -30,7 +30,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
   const init = (folder: string) => npm(['exec', '--', 'dure', 'init', folder], join(directory, 'tool'))
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'dure-starter-'))
+    directory = temporaryDirectory('starter')
     app = join(directory, 'My App')
     await mkdir(join(directory, 'tool'))
     await writeFile(join(directory, 'tool/package.json'), '{}')
@@ -42,7 +42,6 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
     for (const name of ['express', 'pino'])
       await symlink(join(import.meta.dirname, '../../node_modules', name), join(app, 'node_modules', name))
   }, 600_000)
-  afterAll(() => rm(directory, { recursive: true, force: true }))
 
   /** Saves a file for one test, by a rename, as many editors do. */
   async function save(name: string, text: string): Promise<void> {

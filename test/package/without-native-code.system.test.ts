@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process'
-import { copyFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type TestPostgres, testPostgres } from '../../src/entries/testing.ts'
 import { freeBasePort } from '../../src/proof/clusters/free-ports.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { packedPackage } from './packed.ts'
 
 const MISSING = /needs the native packages lmdb and koffi,.* run `npm install --include=optional`/s
@@ -36,16 +36,13 @@ describe('the packed package without its optional dependencies', { timeout: 300_
   }
 
   beforeAll(async () => {
-    project = await mkdtemp(join(tmpdir(), 'dure-without-native-'))
+    project = temporaryDirectory('without-native')
     server = await testPostgres()
     await writeFile(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }))
     outputOf(install('--omit=optional', await packedPackage(), 'pg@8.23.1'))
   }, 600_000)
 
-  afterAll(async () => {
-    await server.close()
-    await rm(project, { recursive: true, force: true })
-  })
+  afterAll(() => server.close())
 
   test('has no native code and no install script', async () => {
     const files = await readdir(join(project, 'node_modules'), { recursive: true })

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../support/pages/page.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const importSources = new URL('../support/releases/import-sources.ts', import.meta.url).href
 
@@ -14,8 +14,7 @@ test('the programs of the quick start print what the page shows', async () => {
   const programs = codeBlocks(page).filter(({ language }) => language === 'js')
   const names = [...page.matchAll(/Save this as `(.+?)`/g)].map(([, name]) => name!)
   await using cleanup = new AsyncDisposableStack()
-  const cwd = await mkdtemp(join(tmpdir(), 'dure-page-'))
-  cleanup.defer(() => rm(cwd, { recursive: true, force: true }))
+  const cwd = temporaryDirectory('page')
   await symlink(join(import.meta.dirname, '../../node_modules'), join(cwd, 'node_modules'))
   for (const [index, name] of names.entries()) await writeFile(join(cwd, name), programs[index]!.code)
   const main = join(import.meta.dirname, '../../src/cli/main.ts')

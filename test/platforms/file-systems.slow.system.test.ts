@@ -1,10 +1,10 @@
 import { type ExecFileException, execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { skipWithout } from '../support/system-features.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const source = (path: string): string => new URL(`../../src/${path}`, import.meta.url).href
 const OPEN = `import { open } from '${source('entries/index.ts')}'`
@@ -16,7 +16,7 @@ let root: string
 let directory: string
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'dure-platform-'))
+  root = temporaryDirectory('platform')
   // The imitation reads /proc. On Windows and macOS, the other tests use the real file system.
   skipWithout('linux')
   directory = join(root, 'link')

@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
@@ -8,15 +7,15 @@ import { runProgram } from '../../src/cli/child-process/run-program.ts'
 import { isRunning } from '../../src/runtime/node/platform/processes.ts'
 import { isWindows } from '../../src/runtime/node/platform/system.ts'
 import { skipWithout } from '../support/system-features.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 let directory: string
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure programs-'))
+  directory = temporaryDirectory('programs with spaces')
   vi.stubEnv('PATH', `${directory}${delimiter}${process.env.PATH}`)
 })
 afterEach(() => {
   vi.unstubAllEnvs()
-  rmSync(directory, { recursive: true })
 })
 
 /** Installs the command `tool` as npm does: a `.cmd` file on Windows, and a shell script elsewhere. */

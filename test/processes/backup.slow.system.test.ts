@@ -1,7 +1,6 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { TestCluster } from '../../src/cli/testing/command-line.ts'
@@ -16,13 +15,14 @@ import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { createNodeFetch } from '../../src/transfer/backup/node-fetch.ts'
 import { restoreBackup } from '../../src/transfer/backup/restore-backup.ts'
 import { takeBackup } from '../../src/transfer/backup/take-backup.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** A writer's delay between two pairs of writes. */
 const THINK_MS = 100
 
 let directory: string
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-backup-'))
+  directory = temporaryDirectory('backup')
 })
 afterEach(() => rmSync(directory, { recursive: true, force: true }))
 

@@ -1,7 +1,6 @@
 import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { get, request } from 'node:https'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -11,14 +10,12 @@ import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
+const directory = temporaryDirectory('certificates')
 const certificates = join(directory, 'certificates')
 const running: RunningNode[] = []
-afterAll(async () => {
-  await Promise.all(running.map((node) => node.stop()))
-  rmSync(directory, { recursive: true, force: true })
-})
+afterAll(() => Promise.all(running.map((node) => node.stop())))
 
 test.each(['client', 'node-4', 'authority', '../up'])(
   'a user gets no certificate with the name %s',

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Dure } from '../../src/app/dure.ts'
@@ -7,6 +6,7 @@ import { open } from '../../src/app/open.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const MB = 1 << 20
 const CALL = { timeoutMs: 60_000 }
@@ -52,7 +52,7 @@ test('a node that replaces another stores only the rows that exist', async () =>
 })
 
 test('a directory that is restored from a backup stores only the rows that exist', async () => {
-  const root = mkdtempSync(join(tmpdir(), 'dure-disk-space-'))
+  const root = temporaryDirectory('disk-space')
   onTestFinished(() => rmSync(root, { recursive: true, force: true }))
   const [data, file, smaller] = [join(root, 'data'), join(root, 'snapshot.dure'), join(root, 'smaller')]
   const dure = await open({ directory: data })

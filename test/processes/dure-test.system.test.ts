@@ -1,10 +1,10 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { recheckRun } from '../../src/proof/runs/recheck-run.ts'
@@ -15,18 +15,14 @@ import { bank } from '../../src/proof/workloads/bank/bank.ts'
 import { register } from '../../src/proof/workloads/register/register.ts'
 import { DefectiveStore } from '../../src/proof/workloads/testing/defective-store.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 const WAIT_MS_MAX = 120_000
 /** This many calls are enough to detect a store that loses writes. */
 const ANSWERS = 600
 
-let store: string
-
-beforeAll(() => {
-  store = mkdtempSync(join(tmpdir(), 'dure-store-'))
-})
-afterAll(() => rmSync(store, { recursive: true }))
+const store = temporaryDirectory('store')
 
 /** Uses a separate directory for the nodes' data. */
 function begin(...args: readonly string[]): { readonly child: ChildProcess; readonly temporary: string } {

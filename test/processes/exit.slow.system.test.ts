@@ -1,11 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const entry = new URL('../../src/entries/index.ts', import.meta.url).href
 const program = join(import.meta.dirname, 'testdata/exiting.mjs')
@@ -26,8 +25,7 @@ interface Scenario {
 }
 
 async function run({ stores = 1, ...scenario }: Scenario) {
-  const home = mkdtempSync(join(tmpdir(), 'dure-exit-'))
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }))
+  const home = temporaryDirectory('exit')
   const directories = Array.from({ length: stores }, (_, i) => join(home, `${i}`))
   const child = spawn(process.execPath, [program, JSON.stringify({ ...scenario, entry, directories })], {
     env: { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(preload)}` },

@@ -1,5 +1,4 @@
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -10,18 +9,18 @@ import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 let root: string
 let logged: string
 const running = new Set<RunningNode>()
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'dure-links-'))
+  root = temporaryDirectory('links')
   logged = ''
 })
 afterEach(async () => {
   await Promise.all([...running].map((node) => node.stop()))
   running.clear()
-  rmSync(root, { recursive: true, force: true })
 })
 
 const dure = (line: string, env = {}) => runInProcess(line.split(' '), { connect: connectRemote, env })

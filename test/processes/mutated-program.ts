@@ -1,7 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const SOURCES = join(import.meta.dirname, '../../src')
 
@@ -14,7 +14,7 @@ interface Change {
 
 /** A copy of the node program with modified source files, from which nodes can be started. */
 export class MutatedProgram implements Disposable {
-  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-mutated-'))
+  readonly #directory = temporaryDirectory('mutated')
   readonly path = join(this.#directory, 'main.mjs')
 
   /**

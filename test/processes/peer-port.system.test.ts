@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
@@ -20,10 +17,11 @@ import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 // The table of all requests and commands is in `access/authorizer.test.ts`. These tests send what Dure's client never sends.
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-peer-port-'))
+const directory = temporaryDirectory('peer-port')
 const tokens = new Map([['stranger', tokenOf('nobody', 'a'.repeat(43))]])
 const FIRST = groupId(0)
 const PARTITION = groupId(1)
@@ -53,10 +51,7 @@ beforeAll(async () => {
     tokens.set(name, (await runInProcess(line, { connect: connectRemote })).stdout.trim())
   }
 })
-afterAll(async () => {
-  await node.stop()
-  rmSync(directory, { recursive: true, force: true })
-})
+afterAll(() => node.stop())
 
 const asking = (request: Request, group = FIRST): RequestEnvelope => ({
   type: 'request',

@@ -1,14 +1,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const program = join(import.meta.dirname, '../../src/cli/main.ts')
 
 test('dure node exits cleanly on SIGTERM during startup', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-signals-'))
+  const directory = temporaryDirectory('signals')
   const node = ['node', '--node-id', '1', '--cluster-id', 'demo', '--initialize', '--directory', directory]
   const addresses = ['--members', '1=127.0.0.1:0', '--http', '127.0.0.1:0']
   const child = spawn(process.execPath, [program, ...node, ...addresses], {
@@ -24,6 +23,5 @@ test('dure node exits cleanly on SIGTERM during startup', async () => {
     expect(await exited).toEqual([0, null])
   } finally {
     child.kill('SIGKILL')
-    rmSync(directory, { recursive: true, force: true })
   }
 })

@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -29,8 +28,9 @@ import { createLog } from '../../src/server/log/log.ts'
 import { addFirstUser, readFirstUser } from '../../src/server/process/first-user.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-users-'))
+const directory = temporaryDirectory('users')
 const firstUser = join(directory, 'first-user.json')
 let firstToken: string
 let node: RunningNode
@@ -65,7 +65,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await administrator.close()
   await node.stop()
-  rmSync(directory, { recursive: true, force: true })
 })
 
 const run = (...line: readonly string[]) =>

@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
@@ -9,11 +8,12 @@ import { register } from '../../src/proof/workloads/register/register.ts'
 import { listAppend } from '../../src/proof/workloads/transactions/list-append.ts'
 import { launchChromium, requireChromium } from '../support/chromium.ts'
 import { largeRecord } from '../support/large-record.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { type Sample, sampleRun } from './sample-runs.ts'
 
 /** Tests a report's user interactions in a real browser. */
 describe.runIf(requireChromium())('a report in a browser', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-report-'))
+  const directory = temporaryDirectory('report')
   let browser: Browser
   let wrong: Sample
   const open: Page[] = []
@@ -32,10 +32,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
       writeFileSync(join(directory, `${name}.html`), renderReport(record, checked))
     }
   })
-  afterAll(async () => {
-    await browser?.close()
-    rmSync(directory, { recursive: true, force: true })
-  })
+  afterAll(() => browser?.close())
   afterEach(async () => {
     await Promise.all(open.splice(0).map((page) => page.context().close()))
     expect(problems.splice(0)).toEqual([])

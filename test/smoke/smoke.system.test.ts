@@ -1,10 +1,8 @@
 // The only system test in `npm test`: a job and a saga on a real disk, and on real node processes.
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { type Dure, open } from 'dure'
 import { testCluster } from 'dure/testing'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const WAIT = { waitMs: 120_000 }
 
@@ -29,8 +27,7 @@ function application(dure: Dure) {
 }
 
 test('a job and a saga in a directory complete after it is reopened', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'dure-smoke-'))
-  onTestFinished(() => rm(directory, { recursive: true }))
+  const directory = temporaryDirectory('smoke')
   const first = await open({ directory })
   const jobId = await application(first).enqueue()
   await first.close()

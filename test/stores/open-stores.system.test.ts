@@ -1,15 +1,15 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { migrate } from 'drizzle-orm/node-postgres/migrator'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { openStores } from '../../src/entries/postgres.ts'
 import { ask } from '../support/servers/ask.ts'
 import { createServers, homesOf, keyOf, openTestStores, setup } from '../support/servers/open-test-stores.ts'
 import { openOn } from '../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const SLOW = { timeout: 60_000 }
 
@@ -166,8 +166,7 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
   })
 
   test("Drizzle's migrator and queries work in every store, also after a move", async () => {
-    const migrationsFolder = mkdtempSync(join(tmpdir(), 'dure-drizzle-'))
-    onTestFinished(() => rmSync(migrationsFolder, { recursive: true }))
+    const migrationsFolder = temporaryDirectory('drizzle')
     mkdirSync(join(migrationsFolder, 'meta'))
     writeFileSync(
       join(migrationsFolder, 'meta/_journal.json'),

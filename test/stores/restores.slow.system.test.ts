@@ -1,14 +1,13 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../support/pages/page.ts'
 import { ask } from '../support/servers/ask.ts'
 import { createServers, homesOf, openWatched, serversVariable } from '../support/servers/open-test-stores.ts'
 import { createDatabase } from '../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres, runPostgresProgram } from '../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { dure } from './run-command.ts'
 
 const SLOW = { timeout: 120_000 }
@@ -34,8 +33,7 @@ async function runScript(
 
 /** Returns the directory of the dumps. */
 async function backUp(servers: Record<string, string>, first = ''): Promise<string> {
-  const cwd = mkdtempSync(join(tmpdir(), 'dure-dumps-'))
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const cwd = temporaryDirectory('dumps')
   await runScript('pg_dump', cwd, { DURE_POSTGRES_SERVERS: serversVariable(servers) }, first)
   return cwd
 }

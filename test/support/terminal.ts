@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
+import { temporaryDirectory } from './temporary-directory.ts'
 
 /** The environment without what npm and the test run have added, so `node` is the system's Node. */
 export function userEnvironment(): NodeJS.ProcessEnv {
@@ -24,7 +24,7 @@ export interface RunningCommand {
 
 /** A reader's shell, which starts in an empty directory. `cd` and `export` apply to later commands. */
 export class Terminal implements AsyncDisposable {
-  readonly #home = mkdtempSync(join(tmpdir(), 'dure-terminal-'))
+  readonly #home = temporaryDirectory('terminal')
   readonly #started: RunningCommand[] = []
   #env: NodeJS.ProcessEnv = { ...userEnvironment(), PWD: this.#home }
 

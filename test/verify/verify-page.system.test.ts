@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { checkNames } from '../../src/entries/verify.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const page = join(import.meta.dirname, '../../docs/testing/verify.md')
 const examples = join(import.meta.dirname, 'examples.md')
@@ -14,12 +14,11 @@ const example = /```\w+ (\S+)\n([\s\S]*?)```\n\n```\n\$ npx dure (check [^\n]*)\
 const before = process.cwd()
 let directory: string
 beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-page-'))
+  directory = temporaryDirectory('page')
   process.chdir(directory)
 })
 afterAll(() => {
   process.chdir(before)
-  rmSync(directory, { recursive: true })
 })
 
 test.for([

@@ -1,8 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../src/foundation/bytes.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { connectEtcd } from './etcd-client.ts'
 import { EtcdContender, findEtcd } from './etcd-contender.ts'
 import { connectEtcdLocks } from './etcd-locks.ts'
@@ -13,8 +11,7 @@ test.skipIf(program === undefined)(
   'the etcd contender writes and reads at the leader, and continues after the leader is killed',
   async () => {
     await using cleanup = new AsyncDisposableStack()
-    const directory = mkdtempSync(join(tmpdir(), 'dure-bench-test-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = temporaryDirectory('bench-test')
     const contender = new EtcdContender({ program: program!, directory, connections: 1 })
     cleanup.defer(() => contender.stop())
     await contender.start()

@@ -1,8 +1,8 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { readPage } from '../../blocks/core/rows/read-pages.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { blobKeyspace } from '../../ports/key-value/blob-keys.ts'
@@ -16,8 +16,7 @@ const content = randomBytes(700_000)
 function setUp() {
   const model = new ReferenceModel()
   const store = () => new ReferenceStore(model)
-  const directory = mkdtempSync(join(tmpdir(), 'dure-blob-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('blob')
   const [source, copy] = [join(directory, 'source'), join(directory, 'copy')]
   writeFileSync(source, content)
   const run = (line: string, ...rest: string[]) =>

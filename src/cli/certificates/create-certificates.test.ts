@@ -1,16 +1,15 @@
 import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { UNIT_MS } from '../../foundation/text/parse-duration.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 import { createCertificates } from './create-certificates.ts'
 import { issueCertificate } from './issue-certificate.ts'
 
 function folder() {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('certificates')
   const read = (name: string) => new X509Certificate(readFileSync(join(directory, `${name}.crt`)))
   const daysOf = (name: string) => Math.round((Date.parse(read(name).validTo) - Date.now()) / UNIT_MS.d)
   return { plan: { directory, nodes: 3, hosts: [], days: 365 }, read, daysOf }

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto'
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { copyFileSync } from 'node:fs'
 import { createConnection } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { DureError } from '../../foundation/errors.ts'
@@ -122,7 +122,7 @@ describe('connections with certificates', () => {
   })
 
   test('the old certificate stays in use until both its key file and its certificate file are replaced', () => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
+    const directory = temporaryDirectory('certificates')
     const create = (to: string) =>
       createCertificates({ directory: join(directory, to), nodes: 1, hosts: [], days: 1 })
     create('used')
@@ -141,7 +141,6 @@ describe('connections with certificates', () => {
       expect(replace('node-1.crt').cert).not.toEqual(before.cert)
     } finally {
       vi.useRealTimers()
-      rmSync(directory, { recursive: true })
     }
   })
 })

@@ -1,7 +1,7 @@
-import { mkdtempDisposableSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { guard } from '../../app/guard.ts'
 import { utf8 } from '../../foundation/bytes.ts'
@@ -32,8 +32,8 @@ test('a killed service is restarted, and the report says how long that took', as
     expect.stringContaining('no process of stock allows faults'),
   ])
 
-  using directory = mkdtempDisposableSync(join(tmpdir(), 'dure-chaos-'))
-  const slowStart = join(directory.path, 'slow-start')
+  const directory = temporaryDirectory('chaos')
+  const slowStart = join(directory, 'slow-start')
   const [port] = await freePorts(1)
   const program = `
     const server = require('http').createServer((_, response) => response.end(process.pid + ''))

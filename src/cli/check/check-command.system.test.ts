@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { externalHistories } from '../../proof/verify/history/testing/external-histories.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
@@ -41,11 +41,10 @@ const files: Readonly<Record<string, string>> = {
 }
 
 beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-check-'))
+  directory = temporaryDirectory('check')
   mkdirSync(at('folder'))
   for (const [name, text] of Object.entries(files)) writeFileSync(at(name), text)
 })
-afterAll(() => rmSync(directory, { recursive: true }))
 
 const check = (...args: readonly string[]) =>
   runInProcess([

@@ -1,9 +1,8 @@
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { canExitWithParent } from '../../runtime/node/platform/exit-with-parent.ts'
 import { requireProgram } from './child-launcher.ts'
@@ -29,8 +28,7 @@ const runner = (directory: string): string => `
 `
 
 test.runIf(canExitWithParent())('a paused node exits when its parent process is killed', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-launcher-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('launcher')
   const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', runner(directory)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -47,8 +45,7 @@ test.runIf(canExitWithParent())('a paused node exits when its parent process is 
 
 test('requireProgram searches PATH, and refuses a directory', () => {
   skipWithout('posix')
-  const directory = mkdtempSync(join(tmpdir(), 'dure-commands-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('commands')
   expect(requireProgram('sh')).toMatch(/\/sh$/)
   expect(() => requireProgram('sh', directory)).toThrow('it is not in PATH')
   expect(() => requireProgram('./src')).toThrow('it is a directory')

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { runProgram } from './run-program.ts'
 
 test('a paused program still receives the signal to terminate', async () => {
@@ -18,8 +18,7 @@ test('a paused program still receives the signal to terminate', async () => {
 
 test('the command that a script was running is signalled too, and is awaited', async () => {
   skipWithout('posix')
-  const directory = mkdtempSync(join(tmpdir(), 'dure-program-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('program')
   const ending = new AbortController()
   const STEP = 'cd "$DIRECTORY"; trap "sleep 0.2; : > told; exit" TERM; sleep 20 & : > begun; wait'
   const ended = runProgram(['sh', '-c', 'sh -c "$STEP"; true'], { STEP, DIRECTORY: directory }, [

@@ -1,15 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { readClusterFile, writeClusterFile } from '../../cluster/local/cluster-file.ts'
 import { addressesOf, layoutOf } from '../../cluster/local/layout.ts'
 
-let directory: string
-beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-cluster-'))
-})
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = temporaryDirectory('cluster')
 
 test('node i serves HTTP on 8080 + i - 1 and peers on 7000 + i; --base-port moves both', () => {
   expect(addressesOf(layoutOf(2, undefined))).toEqual([

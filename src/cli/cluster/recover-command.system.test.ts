@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { writeClusterFile } from '../../cluster/local/cluster-file.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
@@ -13,12 +13,11 @@ import { runInProcess } from '../testing/run-in-process.ts'
 import { inspectNode, recoverNode } from './stopped-node.ts'
 
 test('reports why a directory cannot be locked, without wrongly blaming a running cluster', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const directory = temporaryDirectory('recover')
   const ports = { basePort: 8080, peerBasePort: 7001 }
   writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 1, ...ports, initialized: [1] })
   mkdirSync(join(directory, 'lock'))
   const { stderr } = await runInProcess(['recover', '--inspect', '--directory', directory])
-  rmSync(directory, { recursive: true })
   expect(stderr).toContain(`cannot recover ${directory}: cannot lock ${join(directory, 'lock')}: EISDIR`)
 })
 
@@ -29,17 +28,16 @@ async function stopNode(directory: string): Promise<void> {
 }
 
 test('a recovered directory has the newest identity format before its first start, so older releases refuse it', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const directory = temporaryDirectory('recover')
   await stopNode(directory)
   await recoverNode(directory, 'recovered')
   const identity = readFileSync(join(directory, 'identity'), 'utf8')
-  rmSync(directory, { recursive: true })
   expect(identity).toContain('"clusterId":"recovered"')
   expect(identity).toContain(`format ${IDENTITY_FORMAT_MAX}\n`)
 })
 
 test('--inspect skips a node whose rows have diverged, and lists the other nodes', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const directory = temporaryDirectory('recover')
   const ports = { basePort: 8080, peerBasePort: 7001 }
   writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 2, ...ports, initialized: [1, 2] })
   await stopNode(join(directory, 'node-1'))
@@ -53,11 +51,10 @@ test('--inspect skips a node whose rows have diverged, and lists the other nodes
 
   writeFileSync(join(directory, 'node-1', DIVERGED_REPLICA_FILE), '')
   expect((await inspect()).stderr).toMatch(/"code":"corrupt".*node-1: the rows of this node differ/)
-  rmSync(directory, { recursive: true })
 })
 
 test('a split keyspace continues on the surviving node', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const directory = temporaryDirectory('recover')
   const before = new Dure(await openDirectory(directory))
   await before.createKeyspace('visits', { split: 'range', at: ['m'] })
   for (const key of ['a', 'z']) await before.keyspace('visits').put(key, key)
@@ -70,13 +67,12 @@ test('a split keyspace continues on the surviving node', async () => {
     await visits.put(key, 'new')
   }
   await after.close()
-  rmSync(directory, { recursive: true })
 })
 
 test.for(['this', 'an earlier'])(
   'a primary keyspace keeps its keys across restarts after a recovery by %s release',
   async (release) => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+    const directory = temporaryDirectory('recover')
     const before = new Dure(await openDirectory(directory))
     await before.createKeyspace('orders', { copy: 'primary' })
     await before.keyspace('orders').put('0', 0)
@@ -96,12 +92,11 @@ test.for(['this', 'an earlier'])(
       for (let i = 0; i <= start; i++) expect((await orders.get(`${i}`)).value).toBe(i)
       await after.close()
     }
-    rmSync(directory, { recursive: true })
   },
 )
 
 test('incomplete keyspaces are named by --inspect, before the confirmation, afterwards and in JSON', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const directory = temporaryDirectory('recover')
   const store = await openDirectory(directory)
   const dure = new Dure(store)
   await dure.createKeyspace('orders', { copy: 'primary' })
@@ -115,7 +110,6 @@ test('incomplete keyspaces are named by --inspect, before the confirmation, afte
   expect((await run('--inspect')).stdout).toMatch(/orders +primary +none/)
   expect((await run()).stderr).toContain(`primary keyspace orders will be empty: ${reason}`)
   const { stdout } = await run('--yes-lose-unconfirmed-writes', '--json')
-  rmSync(directory, { recursive: true })
   expect(JSON.parse(stdout).incomplete_keyspaces).toEqual([
     { name: 'orders', kind: 'primary', state: 'empty', reason },
   ])

@@ -1,15 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../proof/clusters/processes/process-cluster.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 import { httpUrlOf } from './http-url.ts'
 
 test('status --connect shows real nodes, those that are down, and whether the cluster is available', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-status-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('status')
   const certificates = join(directory, 'certificates')
   const made = await runInProcess(['certificates', 'create', '--nodes', '3', '--out', certificates])
   expect(made.code, made.stderr).toBe(0)

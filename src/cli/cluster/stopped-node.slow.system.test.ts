@@ -1,7 +1,7 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { encodeIdentity } from '../../cluster/storage/identity/identity.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
@@ -11,12 +11,10 @@ import { inspectNode, recoverNode } from './stopped-node.ts'
 let directory: string
 
 beforeEach(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-stopped-'))
+  directory = temporaryDirectory('stopped')
   await using store = await openDirectory(directory)
   for (let i = 0; i < 20; i++) await store.put(utf8(`k${i}`), utf8(`v${i}`))
 })
-
-afterEach(() => rmSync(directory, { recursive: true }))
 
 /** The id of the recovered cluster. It has the form of an embedded store's id, so that `openDirectory` accepts it. */
 const NAME = 'embedded-anew'
@@ -69,29 +67,21 @@ test('a recovery that was interrupted after it wrote the cluster id completes wh
 
 test('a recovery that was interrupted before it wrote the log can be run again, and the node still starts', async () => {
   const log = join(directory, 'log')
-  const before = mkdtempSync(join(tmpdir(), 'dure-log-'))
-  try {
-    cpSync(log, before, { recursive: true })
-    for (const name of ['embedded-first', 'embedded-second']) {
-      await recoverNode(directory, name)
-      rmSync(log, { recursive: true })
-      cpSync(before, log, { recursive: true })
-    }
-    await expectAll()
-    expect((await inspectNode(directory)).lastIndex).toBeGreaterThan(1_999_999_999)
-  } finally {
-    rmSync(before, { recursive: true })
+  const before = temporaryDirectory('log')
+  cpSync(log, before, { recursive: true })
+  for (const name of ['embedded-first', 'embedded-second']) {
+    await recoverNode(directory, name)
+    rmSync(log, { recursive: true })
+    cpSync(before, log, { recursive: true })
   }
+  await expectAll()
+  expect((await inspectNode(directory)).lastIndex).toBeGreaterThan(1_999_999_999)
 })
 
 test('a directory that belongs to no node is refused with its path', async () => {
-  const empty = mkdtempSync(join(tmpdir(), 'dure-empty-'))
-  try {
-    await expect(inspectNode(empty)).rejects.toMatchObject({
-      code: 'data-directory',
-      message: expect.stringContaining(empty),
-    })
-  } finally {
-    rmSync(empty, { recursive: true })
-  }
+  const empty = temporaryDirectory('empty')
+  await expect(inspectNode(empty)).rejects.toMatchObject({
+    code: 'data-directory',
+    message: expect.stringContaining(empty),
+  })
 })

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { writeClusterFile } from '../../cluster/local/cluster-file.ts'
 
 const MAIN = join(import.meta.dirname, '../main.ts')
@@ -15,7 +15,7 @@ interface Finished {
 
 let directory: string
 beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-complete-'))
+  directory = temporaryDirectory('complete')
   mkdirSync(join(directory, 'three'))
   writeFileSync(join(directory, 'places.json'), '[]')
   writeClusterFile(join(directory, 'three'), {
@@ -27,7 +27,6 @@ beforeAll(() => {
     initialized: [],
   })
 })
-afterAll(() => rmSync(directory, { recursive: true }))
 
 const run = (...args: readonly string[]): Promise<Finished> =>
   new Promise((finished) => {

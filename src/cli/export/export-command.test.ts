@@ -1,8 +1,8 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable, Writable } from 'node:stream'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { keyspaceEnd, keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
 import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -18,9 +18,8 @@ let model: ReferenceModel
 let directory: string
 beforeEach(() => {
   model = new ReferenceModel()
-  directory = mkdtempSync(join(tmpdir(), 'dure-export-test-'))
+  directory = temporaryDirectory('export-test')
 })
-afterEach(() => rmSync(directory, { recursive: true }))
 
 const CONNECT = ['--connect', '127.0.0.1:7001']
 const open = (): KeyValueStore => new ReferenceStore(model)

@@ -1,14 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { afterAll, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 import { readExpiries } from './keyspace-expiries.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-copy-keyspace-'))
+const directory = temporaryDirectory('copy-keyspace')
 const store = await openDirectory(directory)
 const dure = new Dure(store)
 const HOUR_MS = 3_600_000
@@ -22,10 +20,7 @@ const shared = new Proxy(store, {
   },
 })
 
-afterAll(async () => {
-  await dure.close()
-  rmSync(directory, { recursive: true })
-})
+afterAll(() => dure.close())
 
 const command = (args: readonly string[], stdin = '') =>
   runInProcess(['--connect', '127.0.0.1:7001', '--timeout-ms', '60000', ...args], {

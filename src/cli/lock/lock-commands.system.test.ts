@@ -1,7 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -11,11 +11,10 @@ import { runInProcess } from '../testing/run-in-process.ts'
 let directory: string
 let model: ReferenceModel
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-claims-'))
+  directory = temporaryDirectory('claims')
   const { clock, timer } = nodeTime
   model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
 })
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 const run = (args: readonly string[], interrupted?: AbortSignal) =>
   runInProcess(['--connect', '127.0.0.1:7001', ...args], {

@@ -1,13 +1,12 @@
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { systemHas } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { type Ran, runInProcess } from '../testing/run-in-process.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-maelstrom-test-'))
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = temporaryDirectory('maelstrom-test')
 
 const program = resolve('src/cli/maelstrom/testing/program-process.ts')
 let stores = 0

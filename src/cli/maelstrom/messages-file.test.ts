@@ -1,12 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { MessagesFile } from './messages-file.ts'
 
 test('a message that is still on its way when the file is closed is passed over', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-messages-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('messages')
   const path = join(directory, 'messages.jsonl')
   const file = new MessagesFile(path)
   const message = { src: 'c1', dest: 'n1', body: { type: 'echo' } }

@@ -1,18 +1,17 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { chownToNobody } from '../../runtime/node/programs/as-nobody.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 // A temporary directory is accessible only to its owner, so the tests also cover data under a private parent like
 // /root.
-const parent = mkdtempSync(join(tmpdir(), 'dure-development-'))
-afterAll(() => rmSync(parent, { recursive: true, force: true }))
+const parent = temporaryDirectory('development')
 
 const run = (data: string, args: readonly string[] = [], env = process.env) =>
   runInProcess(['postgres', '--data', join(parent, data), '--port', '0', ...args], { env })

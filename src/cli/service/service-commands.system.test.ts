@@ -1,7 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -18,14 +18,13 @@ const run = (args: readonly string[], interrupted = new AbortController().signal
   })
 
 test('a program that exits with an error is restarted, and one that exits with 0 is not', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-service-'))
+  const directory = temporaryDirectory('service')
   const notes = join(directory, 'notes')
   const program = `const fs = require('fs'); fs.appendFileSync(${JSON.stringify(notes)}, process.env.DURE_SERVICE + ' ')
     process.exit(fs.readFileSync(${JSON.stringify(notes)}).length > 10 ? 0 : 3)`
   const { code, stderr } = await run(['service', 'run', 'payments', '--', process.execPath, '-e', program])
   expect([code, readFileSync(notes, 'utf8')]).toEqual([0, 'payments payments '])
   expect(stderr).toContain('payments exited with code 3: restarting in 500 ms')
-  rmSync(directory, { recursive: true })
 })
 
 test('a program that responds is listed until it exits, even while its database is down', async () => {
@@ -51,7 +50,7 @@ test('a program that responds is listed until it exits, even while its database 
 })
 
 test('a supervised program that crashed is down until it is back, or until the command is stopped', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-service-'))
+  const directory = temporaryDirectory('service')
   const [port] = await freePorts(1)
   const url = `http://127.0.0.1:${port}`
   const program = `const fs = require('fs'), crashed = ${JSON.stringify(join(directory, 'crashed'))}
@@ -76,7 +75,6 @@ test('a supervised program that crashed is down until it is back, or until the c
   interrupted.abort()
   await ended
   expect((await run(['service', 'list', '--down'])).stderr).toContain('no service is down')
-  rmSync(directory, { recursive: true })
 })
 
 test('a supervised program that never starts is down', async () => {

@@ -1,18 +1,13 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { HistoryFiles } from '../../proof/runs/store/history-files.ts'
 import { RunDirectory } from '../../proof/runs/store/run-directory.ts'
 import { finishedTest } from '../../proof/runs/testing/finished-test.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-let store: string
-
-beforeAll(() => {
-  store = mkdtempSync(join(tmpdir(), 'dure-store-'))
-})
-afterAll(() => rmSync(store, { recursive: true }))
+const store = temporaryDirectory('store')
 
 describe('dure test', () => {
   test.for([

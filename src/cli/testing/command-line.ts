@@ -1,7 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { freeBasePort, releaseBasePort } from '../../proof/clusters/free-ports.ts'
 import { removeSync } from '../../runtime/node/platform/files.ts'
@@ -16,7 +15,7 @@ const ENVIRONMENT = {
 
 /** A cluster that a test drives only through the CLI, as a user would, with real processes, ports and disks. */
 export class TestCluster {
-  readonly directory = mkdtempSync(join(tmpdir(), 'dure-cli-'))
+  readonly directory = temporaryDirectory('cli')
   readonly basePort: number
   /** The environment of the next `dure up`, and of its nodes. */
   readonly environment: NodeJS.ProcessEnv = { ...ENVIRONMENT }

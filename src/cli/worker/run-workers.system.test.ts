@@ -1,7 +1,6 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
@@ -28,7 +27,7 @@ test.each([
   async (line, name, variable) => {
     const { clock, timer } = nodeTime
     const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
-    const directory = mkdtempSync(join(tmpdir(), 'dure-workers-'))
+    const directory = temporaryDirectory('workers')
     const dure = new Dure(new ReferenceStore(model))
     await dure.queue('mails').add('to alice')
     const orders = dure.topic<string>('orders')
@@ -51,7 +50,6 @@ test.each([
       expect.stringContaining(`${name}: 2 processes, because work has waited for`),
     ])
     await dure.close()
-    rmSync(directory, { recursive: true })
   },
 )
 
@@ -64,7 +62,7 @@ test('a program that does not exist is refused before any process starts', async
 })
 
 test('no process is left running if the store refuses to count the waiting jobs', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-workers-'))
+  const directory = temporaryDirectory('workers')
   const program = `require('fs').mkdirSync(${JSON.stringify(directory)} + '/' + process.pid); setInterval(() => {}, 1e6)`
   const words = ['queue', 'run', 'mails', '--', process.execPath, '-e', program]
   const store = new ReferenceStore(new ReferenceModel())
@@ -77,5 +75,4 @@ test('no process is left running if the store refuses to count the waiting jobs'
   expect(stderr).toContain('error  shop may not list jobs')
   const [pid] = readdirSync(directory)
   expect(() => process.kill(Number(pid), 0)).toThrow('ESRCH')
-  rmSync(directory, { recursive: true })
 })

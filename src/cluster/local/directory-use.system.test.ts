@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { open } from '../../app/open.ts'
 import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
 import { runInProcess } from '../../cli/testing/run-in-process.ts'
@@ -14,9 +14,8 @@ import { layoutOf } from './layout.ts'
 
 let directory: string
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-directory-'))
+  directory = temporaryDirectory('directory')
 })
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 async function useInOneProcess(): Promise<void> {
   await using dure = await open({ directory })

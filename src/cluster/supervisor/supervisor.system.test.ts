@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text as readText } from 'node:stream/consumers'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { chooseControlAddress, findControlAddress } from './control-address.ts'
 import { askSupervisor } from './control-client.ts'
 import { Supervisor, type SupervisorEvent } from './supervisor.ts'
@@ -19,16 +20,13 @@ let events: SupervisorEvent[]
 let flags: Record<number, string[]>
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-supervisor-'))
+  directory = temporaryDirectory('supervisor')
   events = []
   flags = {}
   supervisor = create(directory)
 })
 
-afterEach(async () => {
-  await supervisor.kill()
-  rmSync(directory, { recursive: true, force: true })
-})
+afterEach(() => supervisor.kill())
 
 const create = (at: string) =>
   new Supervisor({

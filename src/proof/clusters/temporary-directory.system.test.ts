@@ -1,10 +1,9 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { existsSync, readdirSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { childrenOf } from '../../runtime/node/platform/processes.ts'
 import { createTemporaryDirectory, removeTemporaryDirectory } from './temporary-directory.ts'
 
@@ -12,7 +11,7 @@ const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta
 
 /** Runs a program in a process group and a temporary directory of its own, until it prints something. */
 async function start(source: string) {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-interrupt-'))
+  const directory = temporaryDirectory('interrupt')
   const child = spawn(process.execPath, ['--input-type=module', '--eval', source], {
     env: { ...process.env, TMPDIR: directory },
     stdio: 'pipe',
@@ -20,7 +19,6 @@ async function start(source: string) {
   })
   onTestFinished(() => {
     child.kill('SIGKILL')
-    rmSync(directory, { recursive: true, force: true })
   })
   child.stderr.pipe(process.stderr)
   // The cleaner shares the program's stderr, so `close` also waits for the cleaner.

@@ -1,16 +1,15 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { afterAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { readChunks } from '../../runtime/node/disk/read-chunks.ts'
 import { parseHistory } from '../verify/history/parse-history.ts'
 import { readEvents, readHistory } from './read-history.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-history-'))
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = temporaryDirectory('history')
 
 function file(name: string, content: string | Uint8Array): string {
   const path = join(directory, name)

@@ -1,8 +1,8 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { skipWithout } from '../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { freePorts } from '../clusters/free-ports.ts'
 import { type ChildCommand, childProcesses } from '../clusters/processes/child-processes.ts'
 import { checkLinearizable } from '../verify/linearizability/check-linearizable.ts'
@@ -11,12 +11,7 @@ import { mix, repeat } from '../workloads/generator/combinators.ts'
 import type { ServiceTest } from './service-test.ts'
 import { testService } from './test-service.ts'
 
-let store: string
-
-beforeAll(() => {
-  store = mkdtempSync(join(tmpdir(), 'dure-service-'))
-})
-afterAll(() => rmSync(store, { recursive: true }))
+const store = temporaryDirectory('service')
 
 /**
  * Builds a test of an in-memory register. With `isWrong`, every read returns a value that was never written, so the

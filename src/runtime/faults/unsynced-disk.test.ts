@@ -1,7 +1,7 @@
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { Disk } from '../disk.ts'
 import { NodeDisk } from '../node/disk/node-disk.ts'
@@ -15,7 +15,7 @@ let below: NodeDisk
 let disk: Disk
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-unsynced-'))
+  directory = temporaryDirectory('unsynced')
   root = join(directory, 'root')
   mkdirSync(root)
   below = new NodeDisk(root)
@@ -23,7 +23,6 @@ beforeEach(() => {
 })
 afterEach(() => {
   below.release()
-  rmSync(directory, { recursive: true, force: true })
 })
 
 describe('the disk that forgets, as every disk', () => {

@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { freePorts } from '../../proof/clusters/free-ports.ts'
 import { promised } from '../testing/promises.ts'
@@ -11,11 +9,10 @@ let directory: string
 const open: NodeRuntime[] = []
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-runtime-'))
+  directory = temporaryDirectory('runtime')
 })
 afterEach(async () => {
   for (const runtime of open.splice(0)) await runtime.close()
-  rmSync(directory, { recursive: true, force: true })
 })
 
 async function runtimeWith(options: Partial<NodeRuntimeOptions> = {}): Promise<NodeRuntime> {

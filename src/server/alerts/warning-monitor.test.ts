@@ -1,7 +1,7 @@
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync, mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { putLinkState } from '../../blocks/link/admin.ts'
 import { linkKey } from '../../blocks/link/link-rows.ts'
 import { createCertificates } from '../../cli/certificates/create-certificates.ts'
@@ -37,8 +37,7 @@ function monitoring(check: Check) {
 const GIB = 2 ** 30
 
 test('certificates are announced 30 days ahead, including those of links, until they are renewed', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-warnings-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('warnings')
   createCertificates({ directory, nodes: 1, hosts: [], days: 31 })
   mkdirSync(join(directory, 'links/us'), { recursive: true })
   const tls = certificatesIn(directory, 'node-1')

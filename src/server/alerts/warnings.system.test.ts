@@ -1,11 +1,10 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { runInProcess } from '../../cli/testing/run-in-process.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { freePorts } from '../../proof/clusters/free-ports.ts'
@@ -14,8 +13,7 @@ import { parseNodeArguments } from '../process/node-arguments.ts'
 import { runNode } from '../process/run-node.ts'
 
 test('warnings of a real node reach dure status, the metrics, the dashboard and the webhook', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-warnings-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('warnings')
   const posted: string[] = []
   await using hook = createServer(async (request, response) => {
     posted.push(await text(request))

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { readClusterFile } from '../../cluster/local/cluster-file.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { space, userRowKey, userRowValue } from '../../cluster/node/state-machine/row.ts'
@@ -19,12 +19,11 @@ let directory: string
 let file: string
 let into: string
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-restore-'))
+  directory = temporaryDirectory('restore')
   file = join(directory, 'snapshot.dure')
   into = join(directory, 'new')
   writeFileSync(file, backup)
 })
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 const rows = [
   // A malformed session row. A restore drops sessions without parsing them.

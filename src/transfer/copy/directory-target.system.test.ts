@@ -1,14 +1,14 @@
-import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest'
+import { afterEach, beforeAll, expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { runInProcess } from '../../cli/testing/run-in-process.ts'
 import { ResumingSeeder } from '../../cluster/node/backup/seed-table.ts'
 import { open } from '../../entries/index.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })
-const root = mkdtempSync(join(tmpdir(), 'dure-resume-'))
+const root = temporaryDirectory('resume')
 const source = join(root, 'source')
 const PAGES = 30
 const page = (i: number): string => String(i).padStart(2, '0')
@@ -19,7 +19,6 @@ beforeAll(async () => {
   await Promise.all(Array.from({ length: PAGES }, (_, i) => pages.put(page(i), 'x'.repeat(100_000))))
 })
 afterEach(() => vi.restoreAllMocks())
-afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 /** Runs a copy, and simulates Ctrl-C once ten large values (`pages`) have been written to the target. */
 async function interruptedCopy(from: string, to: string, ...flags: readonly string[]): Promise<void> {

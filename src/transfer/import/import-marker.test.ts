@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { wasImported } from '../../cli/import/run-import.ts'
 import { runInProcess } from '../../cli/testing/run-in-process.ts'
@@ -13,11 +13,10 @@ let directory: string
 let file: string
 let model: ReferenceModel
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-import-'))
+  directory = temporaryDirectory('import')
   file = join(directory, 'places.jsonl')
   model = new ReferenceModel()
 })
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 const store = () => new ReferenceStore(model)
 const importFile = () =>

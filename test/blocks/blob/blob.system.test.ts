@@ -1,7 +1,6 @@
-import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { createReadStream } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { open } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
@@ -13,22 +12,17 @@ import {
   rowsOf,
   second,
 } from '../../support/block-suites/blob-suite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 // These tests need real files. The others are in `blob.test.ts`.
 
 const HOUR_MS = 3_600_000
 
-function newDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-blob-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-  return directory
-}
-
 test.for([{}, { copies: 1 }])(
   'a backup during a replacement has the earlier blob and the resumable upload, with %o',
   { timeout: 60_000 },
   async (options) => {
-    const directory = newDirectory()
+    const directory = temporaryDirectory('blob')
     const [file, into] = [join(directory, 'backup'), join(directory, 'restored')]
     {
       await using dure = await open({ directory: join(directory, 'original') })
@@ -55,7 +49,7 @@ test.for([{}, { copies: 1 }])(
 test('time passes while a directory is closed, and the first write collects', {
   timeout: 60_000,
 }, async () => {
-  const directory = newDirectory()
+  const directory = temporaryDirectory('blob')
   {
     await using dure = await open({ directory })
     const blobs = dure.blobs('files')
@@ -80,7 +74,7 @@ test('time passes while a directory is closed, and the first write collects', {
 test('a watch resumes after an upload that is larger than the change feed', {
   timeout: 120_000,
 }, async () => {
-  const directory = newDirectory()
+  const directory = temporaryDirectory('blob')
   await using before = await open({ directory })
   const from = await before.store.cursor()
   await before.keyspace('orders').put('a', 1)

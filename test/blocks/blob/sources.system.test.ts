@@ -1,20 +1,19 @@
 import { once } from 'node:events'
 import { createReadStream } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { testDure } from '../../../src/entries/testing.ts'
 import { expectContent, first } from '../../support/block-suites/blob-suite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Each provides `first` as a stream that shows how many bytes it has. */
 const countedStreams: Record<string, (cleanup: AsyncDisposableStack) => Promise<Readable>> = {
-  async file(cleanup) {
-    const directory = await mkdtemp(join(tmpdir(), 'dure-blob-'))
-    cleanup.defer(() => rm(directory, { recursive: true }))
+  async file() {
+    const directory = temporaryDirectory('blob')
     await writeFile(join(directory, 'file'), first)
     return createReadStream(join(directory, 'file'))
   },

@@ -1,10 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { eventually, waitMs } from '../../support/eventually.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 function define(dure: Dure) {
   const queue = dure.queue<number, number>('squares')
@@ -24,8 +23,7 @@ function define(dure: Dure) {
 test('a restored backup has the collected, uncollected and waiting jobs of a saga, a stopped run, a report and a reply', {
   timeout: 60_000,
 }, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-saga-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('saga')
   const [file, into] = [join(directory, 'backup'), join(directory, 'restored')]
   {
     await using dure = await open({ directory: join(directory, 'original') })

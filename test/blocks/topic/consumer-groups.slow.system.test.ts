@@ -1,16 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { type Dure, open } from '../../../src/entries/index.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 // These tests are too large for the reference model, which is not built for speed.
 
 const PATIENT = { timeout: 60_000 }
 
 async function openDirectory(): Promise<Dure> {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-groups-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('groups')
   return open({ directory })
 }
 

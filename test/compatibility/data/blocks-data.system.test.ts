@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
@@ -10,6 +9,7 @@ import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { releasesWithBlocks } from '../../support/releases/release.ts'
 import { isLong } from '../../support/size.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { hasStudio } from './applications.ts'
 import { finishLinks } from './finish-links.ts'
 import { finishWork } from './finish-work.ts'
@@ -23,8 +23,7 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
   const restored = once(async () => cleanup.use(await openBackup(directory)))
   const cluster = once(() => startCluster(directory, cleanup))
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    directory = temporaryDirectory('promises')
     unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
     // The killed writer's leases last ten more seconds in an open store. CI opens all stores now, so that these waits overlap.
     // In the long run, each test's workers start while the leases are still held. A failure is reported by the store's test.

@@ -1,13 +1,13 @@
-import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
 import { cursorFromText, type Dure, open } from '../../../src/entries/index.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { describeChange, describeRows, PASSING } from './describe-rows.ts'
 import type { Sample } from './write-sample.ts'
 
@@ -20,10 +20,9 @@ const samples: Readonly<Record<'cluster' | 'embedded', Sample>> = JSON.parse(
 describe.concurrent('what 8c670ad wrote', () => {
   let directory: string
   beforeAll(() => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    directory = temporaryDirectory('promises')
     unpackDirectory(readFileSync(join(testdata, '8c670ad.br')), directory)
   })
-  afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
   test('the directory of a killed process opens with all its data', async () => {
     const sample = samples.embedded

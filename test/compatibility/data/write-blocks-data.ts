@@ -6,8 +6,7 @@
  * It needs the commit in the clone's history, Linux, and PostgreSQL with `pg_dump`.
  */
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -17,6 +16,7 @@ import { checkOut } from '../../support/releases/check-out.ts'
 import { packDirectory } from '../../support/releases/packed-directory.ts'
 import { entryPath, nodeProgramPath } from '../../support/releases/release.ts'
 import { PostgresServer } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
 import { databaseUrl, openTenants, SERVERS } from './tenants.ts'
@@ -41,21 +41,17 @@ else await writeAll()
 
 async function writeAll(): Promise<void> {
   using release = checkOut(commit!)
-  const directory = mkdtempSync(join(tmpdir(), 'dure-data-'))
+  const directory = temporaryDirectory('data')
   shiftClockOfChildren()
-  try {
-    if (hasHotel(commit!)) await dumpStores(release.directory, join(directory, 'stores'))
-    await runWriter(release.directory, { directory: join(directory, 'embedded') })
-    await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
-    if (hasStudio(commit!)) await writeLinks(release.directory, join(directory, 'links'))
-    writeFileSync(join(directory, 'postgres.sql'), await dumpPostgres(release.directory))
-    const packed = packDirectory(directory)
-    mkdirSync(join(import.meta.dirname, 'testdata'), { recursive: true })
-    writeFileSync(join(import.meta.dirname, `testdata/${commit}.br`), packed)
-    process.stdout.write(`${packed.length} bytes\n`)
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
+  if (hasHotel(commit!)) await dumpStores(release.directory, join(directory, 'stores'))
+  await runWriter(release.directory, { directory: join(directory, 'embedded') })
+  await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
+  if (hasStudio(commit!)) await writeLinks(release.directory, join(directory, 'links'))
+  writeFileSync(join(directory, 'postgres.sql'), await dumpPostgres(release.directory))
+  const packed = packDirectory(directory)
+  mkdirSync(join(import.meta.dirname, 'testdata'), { recursive: true })
+  writeFileSync(join(import.meta.dirname, `testdata/${commit}.br`), packed)
+  process.stdout.write(`${packed.length} bytes\n`)
 }
 
 /** Nodes and directories store wall-clock times too. A fixed date in the past makes the tests independent of today's. */

@@ -3,12 +3,12 @@
  * embedded store that was killed. `node bin/run.js test/compatibility/data/write-data.ts 8c670ad`
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
 import { packDirectory } from '../../support/releases/packed-directory.ts'
 import { openRelease } from '../../support/releases/release.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { type Sample, writeFirstHalf, writeSecondHalf } from './write-sample.ts'
 
 const [commit, embedded] = process.argv.slice(2)
@@ -29,21 +29,17 @@ if (embedded !== undefined) {
   const sample = await writeSecondHalf(await open({ directory: embedded }), undefined)
   process.stdout.write(JSON.stringify(sample), () => process.kill(process.pid, 'SIGKILL'))
 } else {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-data-'))
-  try {
-    const samples = {
-      cluster: await writeCluster(join(directory, 'cluster'), join(directory, 'backup')),
-      embedded: writeEmbedded(join(directory, 'embedded')),
-    }
-    const testdata = join(import.meta.dirname, 'testdata')
-    mkdirSync(testdata, { recursive: true })
-    writeFileSync(join(testdata, `${commit}.json`), `${JSON.stringify(samples, null, 2)}\n`)
-    const packed = packDirectory(directory)
-    writeFileSync(join(testdata, `${commit}.br`), packed)
-    process.stdout.write(`${packed.length} bytes\n`)
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
+  const directory = temporaryDirectory('data')
+  const samples = {
+    cluster: await writeCluster(join(directory, 'cluster'), join(directory, 'backup')),
+    embedded: writeEmbedded(join(directory, 'embedded')),
   }
+  const testdata = join(import.meta.dirname, 'testdata')
+  mkdirSync(testdata, { recursive: true })
+  writeFileSync(join(testdata, `${commit}.json`), `${JSON.stringify(samples, null, 2)}\n`)
+  const packed = packDirectory(directory)
+  writeFileSync(join(testdata, `${commit}.br`), packed)
+  process.stdout.write(`${packed.length} bytes\n`)
 }
 
 async function writeCluster(directory: string, backup: string): Promise<Sample> {

@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, test } from 'vitest'
@@ -9,6 +8,7 @@ import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { pairedReleases } from '../../support/releases/pairs.ts'
 import { openRelease, releasesWithBlocks } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { hasHotel, hasTheatre } from '../data/applications.ts'
 import { finishTenants, reopenKeptCopy } from '../data/finish-tenants.ts'
 import { finishWork } from '../data/finish-work.ts'
@@ -39,7 +39,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   const server = new PostgresServer()
   let directory: string
   beforeAll(() => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    directory = temporaryDirectory('promises')
     for (const commit of releasesWithBlocks)
       unpackDirectory(
         readFileSync(join(import.meta.dirname, `../data/testdata/${commit}.br`)),
@@ -47,10 +47,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
       )
     return server.start()
   })
-  afterAll(async () => {
-    await server[Symbol.asyncDispose]()
-    rmSync(directory, { recursive: true, force: true })
-  })
+  afterAll(() => server[Symbol.asyncDispose]())
 
   test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
     const client = new pg.Client(server.url)

@@ -10,7 +10,6 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet'
@@ -18,6 +17,7 @@ import type { ICronJob } from 'kubernetes-models/batch/v1/CronJob'
 import type { IPodSpec } from 'kubernetes-models/v1/PodSpec'
 import type { IVolume } from 'kubernetes-models/v1/Volume'
 import { issueCertificate } from '../../../src/cli/certificates/issue-certificate.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { Container, type Sandbox } from './container.ts'
 import { kustomization, MANIFESTS, manifest } from './manifests.ts'
 
@@ -40,7 +40,7 @@ interface Pod {
  * address. The host's network and files are not changed.
  */
 export class LocalKubernetes {
-  readonly directory = mkdtempSync(join(tmpdir(), 'dure-kubernetes-'))
+  readonly directory = temporaryDirectory('kubernetes')
   /** The files of the secret `dure-certificates`. */
   readonly secret = this.#makeDirectory('secret')
   readonly #hub = `dure-pods-${process.pid}`

@@ -1,17 +1,16 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { ICronJob } from 'kubernetes-models/batch/v1/CronJob'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { skipWithout } from '../../support/system-features.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { MANIFESTS, manifest } from './manifests.ts'
 
 test('the backup job makes room on a full volume, and keeps the newest backup however old it is', () => {
   skipWithout('posix')
-  const programs = mkdtempSync(join(tmpdir(), 'dure-backup-job-'))
-  onTestFinished(() => rmSync(programs, { recursive: true }))
+  const programs = temporaryDirectory('backup-job')
   const volume = join(programs, 'volume')
   mkdirSync(volume)
   // It stands in for `dure backup` on a volume with room for three files.

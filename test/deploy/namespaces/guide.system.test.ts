@@ -1,11 +1,11 @@
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DashboardState } from '../../../src/server/observer/dashboard-state.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const root = join(import.meta.dirname, '../../..')
 const DURE = join(root, 'bin/dure.js')
@@ -97,7 +97,7 @@ function hasNamespaces(): boolean {
 }
 
 describe.runIf(hasNamespaces())('three machines, by following the manual', { timeout: 1_800_000 }, () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-machines-'))
+  const directory = temporaryDirectory('machines')
   const certificates = join(directory, 'certificates')
   const own = ['--connect', connect, '--certificates', certificates]
   let machines: Machines
@@ -128,10 +128,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
       }),
     )
   })
-  afterAll(async () => {
-    await machines.end()
-    rmSync(directory, { recursive: true, force: true })
-  })
+  afterAll(() => machines.end())
 
   test('a client with the certificate can manage the cluster, and one without it is refused', async () => {
     const { stdout } = await machines.type(['member', 'list', ...own])

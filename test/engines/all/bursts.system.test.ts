@@ -1,6 +1,3 @@
-import { mkdtempDisposableSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { etcd } from '../../../src/entries/etcd.ts'
@@ -10,6 +7,7 @@ import { testCluster } from '../../../src/entries/testing.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { isLong } from '../../support/size.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const timeout = 180_000
 /** The tests decide by counts. `admission.sim.test.ts` has the default timeout, in virtual time. */
@@ -67,9 +65,7 @@ function burstSuite(start: (cleanup: AsyncDisposableStack) => Promise<Dure>): ()
 }
 
 describe('bursts in a directory', { timeout }, () => {
-  burstSuite((cleanup) =>
-    open({ directory: cleanup.use(mkdtempDisposableSync(join(tmpdir(), 'dure-'))).path }),
-  )
+  burstSuite(() => open({ directory: temporaryDirectory('bursts') }))
 })
 
 describe('bursts on a cluster', { timeout }, () => {

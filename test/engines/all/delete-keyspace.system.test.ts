@@ -1,7 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { etcd } from '../../../src/entries/etcd.ts'
 import { type OpenOptions, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
@@ -9,6 +6,7 @@ import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const call = { timeoutMs: 60_000 }
 const SLOW = { timeout: 120_000 }
@@ -40,8 +38,7 @@ async function clearAndDelete(options: OpenOptions): Promise<void> {
 }
 
 test('an indexed keyspace is cleared and deleted in a directory', SLOW, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-delete-keyspace-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('delete-keyspace')
   await clearAndDelete({ directory })
 })
 

@@ -1,6 +1,3 @@
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import driver from 'cassandra-driver'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { CassandraCluster, findCassandra } from '../../../bench/contenders/cassandra/cassandra-cluster.ts'
@@ -15,6 +12,7 @@ import { scanRange } from '../../../src/ports/key-value/scan-range.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../../src/proof/conformance/check-observed-history.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const jars = findCassandra()
 hasPrerequisite({
@@ -55,7 +53,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   }
 
   beforeAll(async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
+    const directory = temporaryDirectory('cassandra')
     cluster = await CassandraCluster.start({ jars: jars!, directory, isShortLived: true })
     // A node logs that its peers are up before it lists them for clients, which would refuse three replicas meanwhile.
     for (const endpoint of cluster.endpoints)

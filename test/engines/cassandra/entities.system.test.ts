@@ -1,5 +1,4 @@
-import { mkdtempSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import driver, { type types } from 'cassandra-driver'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -15,6 +14,7 @@ import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { scanRange } from '../../../src/ports/key-value/scan-range.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const jars = findCassandra()
 hasPrerequisite({
@@ -71,7 +71,7 @@ describe.runIf(jars)('partitionAt on one node of a real Cassandra', { timeout: 3
   }
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
+    directory = temporaryDirectory('cassandra')
     const settings = { tombstone_failure_threshold: TOMBSTONES_MAX }
     cluster = await CassandraCluster.start({ jars: jars!, directory, isShortLived: true, nodes: 1, settings })
   }, 500_000)

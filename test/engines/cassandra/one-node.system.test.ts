@@ -1,6 +1,4 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -9,6 +7,7 @@ import { type CassandraOptions, cassandra } from '../../../src/entries/cassandra
 import { open } from '../../../src/entries/index.ts'
 import { codeBlocks, readPage, withClose } from '../../support/pages/page.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const jars = findCassandra()
 hasPrerequisite({
@@ -54,7 +53,7 @@ describe.runIf(jars)('one node of a real Cassandra', { timeout: 300_000 }, () =>
   }
 
   beforeAll(async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
+    const directory = temporaryDirectory('cassandra')
     const keystore = await createKeystore(join(directory, 'keystore'))
     ca = keystore.certificate
     const settings = { client_encryption_options: keystore.settings }

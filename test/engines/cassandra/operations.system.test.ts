@@ -1,6 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import driver, { type QueryOptions, type types } from 'cassandra-driver'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -9,6 +8,7 @@ import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { type CassandraOptions, cassandra } from '../../../src/entries/cassandra.ts'
 import { absent, open } from '../../../src/entries/index.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const jars = findCassandra()
 hasPrerequisite({
@@ -56,7 +56,7 @@ describe.runIf(jars)('operating on one node of a real Cassandra', { timeout: 300
   const dure = (...words: string[]) => runInProcess([...words, '--timeout-ms', '60000'])
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-cassandra-'))
+    directory = temporaryDirectory('cassandra')
     const settings = {
       tombstone_warn_threshold: TOMBSTONES_WARNED,
       tombstone_failure_threshold: TOMBSTONES_MAX,

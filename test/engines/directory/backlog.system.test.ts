@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { rmSync } from 'node:fs'
 import { beforeAll, expect, test } from 'vitest'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { withResolvers } from '../../../src/foundation/with-resolvers.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { range } from '../../support/virtual-dure.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -13,7 +12,7 @@ const ROWS = 16_000
 
 let dure: Dure
 beforeAll(async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-backlog-'))
+  const directory = temporaryDirectory('backlog')
   dure = await open({ directory })
   return async () => {
     await dure.close()

@@ -1,5 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
@@ -26,12 +24,12 @@ import { remoteWorkerSuite } from '../../support/block-suites/remote-worker-suit
 import { sagaSuite } from '../../support/block-suites/saga-suite.ts'
 import { scheduleSuite } from '../../support/block-suites/schedule-suite.ts'
 import { eventually } from '../../support/eventually.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 // `test/engines/all/blocks.system.test.ts` runs the suites on PostgreSQL and etcd.
 
 const PATIENT = { timeout: 60_000 }
-const directory = mkdtempSync(join(tmpdir(), 'dure-queue-'))
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = temporaryDirectory('queue')
 
 describe('in a directory', PATIENT, () => {
   let dure: Dure

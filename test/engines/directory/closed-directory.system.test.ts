@@ -1,22 +1,21 @@
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { open } from '../../../src/entries/index.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const HOUR_MS = 3_600_000
 
 let directory: string
 let aheadMs: number
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-closed-'))
+  directory = temporaryDirectory('closed')
   aheadMs = 0
   const { now } = Date
   const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + aheadMs)
   return () => {
     clock.mockRestore()
-    rmSync(directory, { recursive: true, force: true })
   }
 })
 

@@ -1,22 +1,20 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { open } from '../../../src/entries/index.ts'
 import { eventually } from '../../support/eventually.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { BLOCKS, startWork } from './reopened-program.ts'
 
 test('after kill -9 the next process resumes all work at once, and leases of the application remain', {
   timeout: 60_000,
 }, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-reopen-'))
+  const directory = temporaryDirectory('reopen')
   const program = join(import.meta.dirname, 'reopened-program.ts')
   const child = spawn(process.execPath, [program, directory], { stdio: ['ignore', 'pipe', 'inherit'] })
   onTestFinished(() => {
     child.kill('SIGKILL')
-    rmSync(directory, { recursive: true, force: true })
   })
   await once(child.stdout, 'data')
   child.kill('SIGKILL')

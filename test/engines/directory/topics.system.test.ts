@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { callApi } from '../../../src/server/api/blocks/testing/call-api.ts'
@@ -8,19 +5,17 @@ import { consumerOf, remoteSuite } from '../../support/block-suites/remote-suite
 import { streamRemovalSuite } from '../../support/block-suites/stream-removal-suite.ts'
 import { topicSuite } from '../../support/block-suites/topic-suite.ts'
 import { type SecuredNode, startSecuredNode } from '../../support/servers/secured-node.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const PATIENT = { timeout: 60_000 }
 
 describe('topics in a directory', PATIENT, () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-topics-'))
+  const directory = temporaryDirectory('topics')
   let dure: Dure
   beforeAll(async () => {
     dure = await open({ directory })
   }, PATIENT.timeout)
-  afterAll(async () => {
-    await dure.close()
-    rmSync(directory, { recursive: true })
-  })
+  afterAll(() => dure.close())
   topicSuite(() => dure)
   streamRemovalSuite(() => dure)
   remoteSuite(() => dure)

@@ -1,22 +1,17 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import type { TestResults, TestSetup } from '../../../src/proof/workloads/run/test-record.ts'
 import { etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const root = join(import.meta.dirname, '../../..')
 const WAIT_MS_MAX = 60_000
 
-let store: string
-
-beforeAll(() => {
-  store = mkdtempSync(join(tmpdir(), 'dure-store-'))
-})
-afterAll(() => rmSync(store, { recursive: true }))
+const store = temporaryDirectory('store')
 
 /** Uses a separate directory for etcd's data. */
 function begin(program: string, ...args: readonly string[]) {

@@ -1,7 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { globSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { globSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -13,6 +12,7 @@ import { testCluster } from '../../../src/entries/testing.ts'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { requireKafka } from '../../support/servers/require-kafka.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const found = requireKafka()
 const member = fileURLToPath(new URL('./member-process.ts', import.meta.url))
@@ -28,8 +28,7 @@ describe.runIf(found)('Kafka is killed and restarts on another port', { timeout:
   let ports: readonly number[]
   let node: string
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    directory = temporaryDirectory('kafka')
     node = cleanup.use(await testCluster({ nodes: 1 })).addresses[0]!
     ports = await freePorts(2)
     server = await KafkaServer.start(found!, directory, ports[0])

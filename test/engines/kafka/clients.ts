@@ -1,10 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import type { KafkaOptions } from '../../../src/engines/kafka/options.ts'
 import { open } from '../../../src/entries/index.ts'
 import { kafka } from '../../../src/entries/kafka.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 export const patiently = { timeout: 60_000, interval: 100 }
 export const call = { timeoutMs: 60_000 }
@@ -19,8 +17,7 @@ export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 export async function kafkaClients(options: KafkaOptions) {
   const { Admin, Producer } = await import('@platformatic/kafka')
   const cleanup = new AsyncDisposableStack()
-  const directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
-  cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('kafka')
   const { brokers, tls, sasl } = options
   const base = {
     clientId: 'test',

@@ -1,12 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 describe.runIf(requirePostgres())('the public API on PostgreSQL', { timeout: 60_000 }, () => {
   const server = new PostgresServer()
@@ -136,11 +134,10 @@ describe.runIf(requirePostgres())('the public API on PostgreSQL', { timeout: 60_
     expect(tries).toBe(3)
     await Promise.all([client.end(), pool.end()])
 
-    const directory = mkdtempSync(join(tmpdir(), 'dure-other-'))
+    const directory = temporaryDirectory('other')
     const other = await open({ directory })
     const refused = other.transact(() => 1, { tx: client })
     await expect(refused).rejects.toMatchObject({ code: 'unsupported' })
     await other.close()
-    rmSync(directory, { recursive: true })
   })
 })

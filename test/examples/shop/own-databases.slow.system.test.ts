@@ -1,7 +1,6 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, onTestFailed, test, vi } from 'vitest'
@@ -19,6 +18,7 @@ import { createDatabase } from '../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { requireKafka } from '../../support/servers/require-kafka.ts'
 import { isLong } from '../../support/size.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 interface Compose {
   readonly services: Record<string, { readonly command?: string }>
@@ -55,8 +55,7 @@ describe.runIf(kafka && requirePostgres())('services with their own databases', 
   let payment: PostgresServer
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-shop-compose-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    directory = temporaryDirectory('shop-compose')
     others = cleanup.use(new PostgresServer())
     payment = cleanup.use(new PostgresServer())
     const [server] = await Promise.all([

@@ -1,5 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import axe from 'axe-core'
 import type { Locator, Page } from 'playwright-core'
@@ -9,6 +7,7 @@ import { ko } from '../../../examples/shop/storefront/page/text-ko.ts'
 import { freeBasePort } from '../../../src/proof/clusters/free-ports.ts'
 import { launchChromium, requireChromium } from '../../support/chromium.ts'
 import { npmStart, SHOP_IS_OPEN } from '../../support/npm-start.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Longer than the circuit breaker can stay open. */
 const WITHIN_MS = 120_000
@@ -23,8 +22,7 @@ describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_0
   let dashboardUrl: string
 
   beforeAll(async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-shop-page-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = temporaryDirectory('shop-page')
     const flags = [
       `--directory=${join(directory, 'data')}`,
       `--base-port=${await freeBasePort()}`,

@@ -1,13 +1,13 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../../support/pages/page.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 interface Node {
   readonly version: string
@@ -26,7 +26,7 @@ const systemPath = process.env
   .filter((folder) => !folder.includes('node_modules'))
   .join(delimiter)
 
-const directory = await mkdtemp(join(tmpdir(), 'dure-installs-'))
+const directory = temporaryDirectory('installs')
 const nodes = await findNodes()
 
 /**
@@ -41,7 +41,6 @@ describe('Dure', { timeout: 600_000 }, () => {
     program = codeBlocks(await readPage('README.md')).find(({ language }) => language === 'js')!.code
     await execute('git', ['clone', '--quiet', root, clone])
   })
-  afterAll(() => rm(directory, { recursive: true, force: true }))
 
   describe.each([
     // The first installation starts from a clone without packages. It runs on the Node that builds Dure, and the others

@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { expect, vi } from 'vitest'
 import { codeBlocks, readPage } from '../../support/pages/page.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 export type Environment = Readonly<Record<string, string>>
 
@@ -52,7 +52,7 @@ export class Project implements AsyncDisposable {
     const [introduction, ...sections] = (await readPage(page)).split(/^## /m)
     const followed = sections.filter((text) => section === undefined || text.startsWith(`${section}\n`))
     expect(followed, `the section ${section} of ${page}`).not.toEqual([])
-    return new Project(await mkdtemp(join(tmpdir(), 'dure-stack-')), [introduction, ...followed].join('\n'))
+    return new Project(temporaryDirectory('stack'), [introduction, ...followed].join('\n'))
   }
 
   private constructor(directory: string, page: string) {

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
@@ -14,6 +13,7 @@ import {
 } from '../../../src/proof/operations/operations-run.ts'
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
 import { isLong } from '../../support/size.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** New clusters are started until this time is over. The first one always runs to its end. */
 const SECONDS = Number(process.env.DURE_OPERATIONS_SECONDS ?? 0)
@@ -32,7 +32,7 @@ class CommandLineOperator implements OperatedCluster {
   // Workers log every restart of the cluster.
   readonly runtime = { ...nodeTime, logger: undefined }
   readonly #cluster: TestCluster
-  readonly #backups = mkdtempSync(join(tmpdir(), 'dure-operations-'))
+  readonly #backups = temporaryDirectory('operations')
   readonly #backup = join(this.#backups, 'all.dure')
 
   constructor(cluster: TestCluster) {

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process'
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { openDirectory } from '../../../src/cluster/node/host/open-directory.ts'
 import { isLong } from '../../support/size.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const MAIN = join(import.meta.dirname, '../../../src/cli/main.ts')
 const ROWS = 1_000_000
@@ -16,7 +16,7 @@ test.runIf(isLong)(
   'a million rows are imported and exported with a small heap',
   { timeout: 1_200_000 },
   async ({ onTestFinished }) => {
-    const cwd = mkdtempSync(join(tmpdir(), 'dure-million-'))
+    const cwd = temporaryDirectory('million')
     onTestFinished(() => rmSync(cwd, { recursive: true }))
     await (await openDirectory(join(cwd, 'store'))).close()
     const table = join(cwd, 'in.csv')

@@ -1,5 +1,4 @@
-import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { createReadStream, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
@@ -14,6 +13,7 @@ import { askSupervisor } from '../../../src/cluster/supervisor/control-client.ts
 import type { NodeStatus } from '../../../src/cluster/wire/node-status.ts'
 import { open } from '../../../src/entries/index.ts'
 import type { Feature } from '../../support/clusters/features.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { SlowPath } from '../slow-path.ts'
 
 const WRITE_PAUSE_MS = 50
@@ -22,7 +22,7 @@ const WRITE_TIMEOUT_MS = 30_000
 /** A local cluster, operated through the command line with its default timeouts. */
 export class FeatureStore implements AsyncDisposable {
   readonly #cluster: TestCluster
-  readonly #files = mkdtempSync(join(tmpdir(), 'dure-week-'))
+  readonly #files = temporaryDirectory('week')
   readonly #backup = join(this.#files, 'week.dure')
   #path: SlowPath | undefined
 

@@ -1,5 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -16,12 +15,12 @@ import { internal } from '../../../src/foundation/internal.ts'
 import { expectContent, first } from '../../support/block-suites/blob-suite.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { OrdersAndPayments, WELCOME_GIFT } from './orders-and-payments.ts'
 
 const SOON = { timeout: 30_000, interval: 50 }
 const DAY_MS = 86_400_000
-const root = mkdtempSync(join(tmpdir(), 'dure-copy-test-'))
-afterAll(() => rmSync(root, { recursive: true, force: true }))
+const root = temporaryDirectory('copy-test')
 afterEach(() => vi.restoreAllMocks())
 
 const run = (...args: readonly string[]) => runInProcess(args, { env: { NO_COLOR: '1' } })

@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { exitCodes } from '../../../src/cli/exit-code.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { PostgresSink } from '../../../src/engines/postgres/copy/postgres-sink.ts'
@@ -10,6 +8,7 @@ import { ask } from '../../support/servers/ask.ts'
 import { openTestStores } from '../../support/servers/open-test-stores.ts'
 import { createDatabase, openOn } from '../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const LONG = { timeoutMs: 60_000 }
 const logger = { warn() {}, error() {} }
@@ -89,8 +88,7 @@ describe.runIf(requirePostgres())('dure copy --seal', { timeout: 120_000 }, () =
 
   test('names a directory whose path has the quotes of SQL', async () => {
     const { from } = await createPair()
-    const root = mkdtempSync(join(tmpdir(), 'dure-seal-test-'))
-    onTestFinished(() => rmSync(root, { recursive: true, force: true }))
+    const root = temporaryDirectory('seal-test')
     expect((await copy(from, '--to', join(root, "it's $function$"), '--embedded', '--seal')).code).toBe(0)
     expect((await copy(from, '--unseal')).stderr).toContain("it's %24function%24, and both")
   })

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
 import { globSync } from 'node:fs'
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
@@ -116,12 +116,8 @@ async function inProject<Result>(
   files: Readonly<Record<string, string>>,
   use: (directory: string) => Promise<Result>,
 ): Promise<Result> {
-  const directory = await mkdtemp(join(tmpdir(), 'dure-page-'))
-  try {
-    await symlink(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
-    for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text)
-    return await use(directory)
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
+  const directory = temporaryDirectory('page')
+  await symlink(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
+  for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text)
+  return await use(directory)
 }

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 /** A private certificate authority created with `openssl`, and its certificates for a loopback server and a client. */
 export class Certificates implements Disposable {
-  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
+  readonly #directory = temporaryDirectory('certificates')
 
   constructor() {
     const subject = ['-subj', '/CN=Test authority']

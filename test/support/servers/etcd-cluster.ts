@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { findEtcdLeader } from '../../../bench/contenders/etcd/etcd-client.ts'
 import { ServerProcess } from '../../../bench/contenders/server-process.ts'
@@ -11,6 +10,7 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { hasPrerequisite } from '../prerequisite.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 import { EtcdAdmin } from './etcd-admin.ts'
 
 const START_TIMEOUT_MS = 30_000
@@ -44,7 +44,7 @@ export interface ServerTls {
 /** An etcd cluster on loopback, with its own data directory. */
 export class EtcdCluster implements AsyncDisposable {
   readonly #program: string
-  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-etcd-'))
+  readonly #directory = temporaryDirectory('etcd')
   readonly #members: { readonly args: readonly string[]; process: ServerProcess }[] = []
   #ports: readonly number[] = []
   readonly #size: number

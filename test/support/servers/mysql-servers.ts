@@ -9,6 +9,7 @@ import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { OwnedProcess } from '../../../src/proof/clusters/processes/owned-process.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { asNobody, chownToNobody } from '../../../src/runtime/node/programs/as-nobody.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 const START_MS = 120_000
 /** Not logged, so that no replica has a transaction of its own. */
@@ -55,7 +56,7 @@ async function initializedData(mysqld: string): Promise<string> {
 
 /** A MySQL primary and its replicas, which replicate by GTID. The methods are those of `TestMariadb`. */
 export class MysqlServers implements AsyncDisposable {
-  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-mysql-'))
+  readonly #directory = temporaryDirectory('mysql')
   readonly #servers = new Map<string, { readonly port: number; readonly process: OwnedProcess }>()
   #leader = '1'
   #cutOff: readonly string[] = []

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { OwnedProcess } from '../../../src/proof/clusters/processes/owned-process.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { asNobody, chownToNobody } from '../../../src/runtime/node/programs/as-nobody.ts'
 import { hasPrerequisite } from '../prerequisite.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 import { ask } from './ask.ts'
 
 export const requirePooler = (): boolean =>
@@ -25,8 +25,7 @@ export async function startPooler(
   mode: 'transaction' | 'session' = 'transaction',
 ): Promise<string> {
   assert(requirePooler(), 'PgBouncer is installed')
-  const directory = mkdtempSync(join(tmpdir(), 'dure-pooler-'))
-  cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('pooler')
   chownToNobody(directory)
   const [port] = await freePorts(1)
   const settings = join(directory, 'pgbouncer.ini')

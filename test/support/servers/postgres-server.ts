@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, chownSync, existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ServerProcess } from '../../../bench/contenders/server-process.ts'
 import { postgres } from '../../../src/engines/postgres/postgres.ts'
@@ -8,6 +7,7 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { hasPrerequisite } from '../prerequisite.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 const NOBODY = 65_534
 const START_MS = 30_000
@@ -38,7 +38,7 @@ export const runPostgresProgram = (name: string, args: readonly string[], input?
  * `nobody`.
  */
 export class PostgresServer implements AsyncDisposable {
-  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-postgres-'))
+  readonly #directory = temporaryDirectory('postgres')
   readonly #isRoot = process.getuid?.() === 0
   #port = 0
   #process: ServerProcess | undefined

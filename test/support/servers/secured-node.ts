@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
@@ -12,6 +11,7 @@ import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { createLog } from '../../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../../src/server/process/node-arguments.ts'
 import { runNode } from '../../../src/server/process/run-node.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 interface UserOptions {
   readonly limits?: UserLimits
@@ -24,7 +24,7 @@ interface UserOptions {
 
 /** Starts one node with TLS on loopback, in this process. */
 export async function startSecuredNode() {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-access-'))
+  const directory = temporaryDirectory('access')
   const certificates = join(directory, 'certificates')
   const created = await runInProcess(['certificates', 'create', '--nodes', '1', '--out', certificates])
   expect(created.stderr).toContain('certificates')
@@ -83,7 +83,6 @@ export async function startSecuredNode() {
   async function stop(): Promise<void> {
     await admin.close()
     await node.stop()
-    rmSync(directory, { recursive: true, force: true })
   }
 
   return { admin, user, warnings, web: `http://127.0.0.1:${http}`, restart, stop }

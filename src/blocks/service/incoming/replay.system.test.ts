@@ -1,10 +1,9 @@
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { connect } from 'node:http2'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
@@ -12,6 +11,7 @@ import type express from 'express'
 import { type FastifyRequest, fastify } from 'fastify'
 import type { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { Dure } from '../../../app/dure.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { idempotent as forExpress } from '../../../integrations/express.ts'
@@ -33,11 +33,8 @@ const { clock, timer } = nodeTime
 const logger = recordingLogger()
 const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
 const dure = new Dure(new ReferenceStore(model), nodeTime, { logger })
-const uploads = mkdtempSync(join(tmpdir(), 'dure-uploads-'))
-afterAll(async () => {
-  await dure.close()
-  rmSync(uploads, { recursive: true })
-})
+const uploads = temporaryDirectory('uploads')
+afterAll(() => dure.close())
 
 /**
  * A hook that is awaited before the route handler runs. The disconnect test uses it to delay the handler until the

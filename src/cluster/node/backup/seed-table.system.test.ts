@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
@@ -19,15 +17,12 @@ const position = { index: logIndex(7), term: term(1), membership }
 const row = (key: string, value = 'old'): Row => ({ key: utf8(key), value: utf8(value) })
 
 test('a resumed table holds exactly the rows of the last attempt', { timeout: 60_000 }, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-seed-'))
+  const directory = temporaryDirectory('seed')
   const abort = (error: Error) => expect.unreachable(error.message)
   const tables = await new Promise<TableStore>((resolve, reject) =>
     openLmdbTables({ directory, abort }, (error, opened) => (opened ? resolve(opened) : reject(error))),
   )
-  onTestFinished(async () => {
-    await new Promise<void>((resolve) => tables.close(resolve))
-    rmSync(directory, { recursive: true })
-  })
+  onTestFinished(() => new Promise<void>((resolve) => tables.close(resolve)))
   const table = tables.open(groupId(0), membership)
   // Use more stale rows than one commit can remove (10,000), so that removing them takes two commits.
   const stale = Array.from({ length: 10_050 }, (_, i) => row(`b${10_000 + i}`))

@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 import { createNodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { readDirectory } from '../../storage/identity/read-directory.ts'
@@ -12,7 +11,7 @@ import { openNode } from '../host/node.ts'
 import { openDirectory } from '../host/open-directory.ts'
 
 test('a directory with rows of a newer protocol version is refused, and its lock is released', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-newer-'))
+  const directory = temporaryDirectory('newer')
   const store = await openDirectory(directory)
   await store.put(Buffer.from('a'), Buffer.from('1'))
   await store.close()
@@ -41,5 +40,4 @@ test('a directory with rows of a newer protocol version is refused, and its lock
   })
   await runtime.close()
   await (await openDirectory(directory)).close()
-  rmSync(directory, { recursive: true })
 })

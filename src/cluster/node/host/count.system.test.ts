@@ -1,12 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { open } from '../../../entries/index.ts'
 
 test('a long count in a directory lets the event loop run between its pages', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-count-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('count')
   await using dure = await open({ directory })
   await dure.queue('photos').addMany(Array(17_000).fill(0), { timeoutMs: 60_000 })
   const from = new TextEncoder().encode('+queue')

@@ -1,16 +1,14 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { mkdirSync, rmSync } from 'node:fs'
+import { beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { openDirectory } from './open-directory.ts'
 
 let directory: string
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-embedded-'))
+  directory = temporaryDirectory('embedded')
 })
-afterEach(() => rmSync(directory, { recursive: true }))
 
 test('a second call of close() also waits until the directory can be opened again', async () => {
   const store = await openDirectory(directory)

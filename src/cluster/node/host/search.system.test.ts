@@ -1,12 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { open } from '../../../entries/index.ts'
 
 test('concurrent searches in a directory let the event loop run between their slices', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-search-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('search')
   await using dure = await open({ directory })
   const items = dure.keyspace<{ price: number }>('items')
   await Promise.all(

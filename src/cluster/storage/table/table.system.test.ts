@@ -1,9 +1,8 @@
 // Long because it is the whole contract of a table, and each case runs both in memory and on LMDB.
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
@@ -56,7 +55,7 @@ function memoryMachine(): Machine {
 }
 
 function lmdbMachine(): Machine {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-table-'))
+  const directory = temporaryDirectory('table')
   let store: TableStore | undefined
   const close = async (): Promise<void> => {
     const open = store
@@ -78,7 +77,6 @@ function lmdbMachine(): Machine {
     crash: close,
     destroy: async () => {
       await close()
-      rmSync(directory, { recursive: true })
     },
   }
 }

@@ -1,10 +1,10 @@
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { skipWithout } from '../../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { readHistory } from '../../files/read-history.ts'
 import { recheckRun } from '../recheck-run.ts'
 import { finishedTest } from '../testing/finished-test.ts'
@@ -14,11 +14,8 @@ import { RunDirectory } from './run-directory.ts'
 let store: string
 
 beforeEach(() => {
-  store = mkdtempSync(join(tmpdir(), 'dure-store-'))
+  store = temporaryDirectory('store')
 })
-// `force` is needed because the directory may be gone: discarding a run that never started also removes its empty
-// parent directories.
-afterEach(() => rmSync(store, { recursive: true, force: true }))
 
 const at = new Date('2026-11-20T16:55:00.123Z')
 

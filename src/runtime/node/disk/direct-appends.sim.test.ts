@@ -1,8 +1,8 @@
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import type { DiskFile } from '../../disk.ts'
 import { SeededRandom } from '../../seeded-random.ts'
 import { promised } from '../../testing/promises.ts'
@@ -35,13 +35,12 @@ function useWrite(used: unknown): void {
 
 let directory: string
 beforeEach(() => {
-  directory = fs.mkdtempSync(join(tmpdir(), 'dure-direct-'))
+  directory = temporaryDirectory('direct')
   Object.assign(system, { refusal: undefined, tried: 0, taken: 0 })
   useWrite(write)
 })
 afterEach(() => {
   useWrite(realWrite)
-  fs.rmSync(directory, { recursive: true, force: true })
 })
 
 const open = () =>
@@ -51,14 +50,12 @@ const append = (file: DiskFile, at: number, bytes: Uint8Array) =>
 const onDisk = () => fs.readFileSync(join(directory, 'log'))
 
 function takesDirectWrites(): boolean {
-  const path = join(fs.mkdtempSync(join(tmpdir(), 'dure-probe-')), 'probe')
+  const path = join(temporaryDirectory('probe'), 'probe')
   try {
     fs.closeSync(fs.openSync(path, fs.constants.O_CREAT | fs.constants.O_WRONLY | fs.constants.O_DIRECT))
     return hasSyncedWrites
   } catch {
     return false
-  } finally {
-    fs.rmSync(join(path, '..'), { recursive: true })
   }
 }
 const isDirect = takesDirectWrites()

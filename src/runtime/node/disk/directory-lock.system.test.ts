@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { skipWithout } from '../../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { DirectoryLock } from './directory-lock.ts'
 
 let parent: string
@@ -14,14 +14,13 @@ const lock = new DirectoryLock()
 const children: ChildProcess[] = []
 
 beforeEach(() => {
-  parent = mkdtempSync(join(tmpdir(), 'dure-lock-'))
+  parent = temporaryDirectory('lock')
   directory = join(parent, 'data')
   mkdirSync(directory)
 })
 afterEach(async () => {
   lock.release()
   for (const child of children.splice(0)) await kill(child)
-  rmSync(parent, { recursive: true, force: true })
 })
 
 async function kill(child: ChildProcess): Promise<void> {

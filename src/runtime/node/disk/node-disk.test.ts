@@ -1,8 +1,8 @@
-import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { skipWithout } from '../../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DiskError } from '../../disk.ts'
 import { diskCases } from '../../testing/disk-cases.ts'
@@ -13,12 +13,11 @@ let directory: string
 let disk: NodeDisk
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'dure-disk-'))
+  directory = temporaryDirectory('disk')
   disk = new NodeDisk(directory)
 })
 afterEach(() => {
   disk.release()
-  rmSync(directory, { recursive: true, force: true })
 })
 
 describe('the Node disk, as every disk', () => {

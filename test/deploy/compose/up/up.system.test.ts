@@ -1,9 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { hasPrerequisite } from '../../../support/prerequisite.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { ROOT } from '../build-context.ts'
 import { buildImage, type Image } from '../image.ts'
 import { LocalCompose, type Service } from '../local-compose.ts'
@@ -42,8 +42,7 @@ describe.runIf(canRun)('compose.yaml, in namespaces', { timeout: 1_800_000 }, ()
   let compose: LocalCompose
 
   beforeAll(() => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-compose-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true }))
+    directory = temporaryDirectory('compose')
     images.set('mysql:8.4', mysqlImage(directory, COMPOSE_TOOLS))
     images.set('apache/kafka:4.4.0', kafkaImage(directory, KAFKA_HOME))
     compose = new LocalCompose(directory, servicesOf('--profile', '*'), ({ image }) => images.get(image)!)

@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process'
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { freePorts } from '../../../../src/proof/clusters/free-ports.ts'
 import { OwnedProcess } from '../../../../src/proof/clusters/processes/owned-process.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { kustomization, MANIFESTS } from '../manifests.ts'
 
 export const PATIENCE = { timeout: 120_000, interval: 500 }
@@ -18,7 +18,7 @@ const CONTROLLERS = 'statefulset,job,serviceaccount,persistentvolume-binder'
  * so no container runs, and a test reports the status of pods.
  */
 export class ControlPlane {
-  readonly directory = mkdtempSync(join(tmpdir(), 'dure-control-plane-'))
+  readonly directory = temporaryDirectory('control-plane')
   readonly #kubeconfig = join(this.directory, 'kubeconfig')
   readonly #processes: OwnedProcess[] = []
   readonly #programs: string

@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { KafkaOptions } from '../../../../src/engines/kafka/options.ts'
 import { requireKafka } from '../../../support/servers/require-kafka.ts'
@@ -10,6 +7,7 @@ import {
   startSecuredKafkaCluster,
 } from '../../../support/servers/secured-kafka-cluster.ts'
 import { isLong } from '../../../support/size.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { all, call, kafkaClients, patiently } from '../clients.ts'
 
 const found = isLong ? requireKafka() : undefined
@@ -19,12 +17,11 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
   let directory: string
   let cluster: SecuredKafkaCluster
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
+    directory = temporaryDirectory('kafka')
     cluster = await startSecuredKafkaCluster(found!, directory)
   }, 240_000)
   afterAll(() => {
     cluster?.[Symbol.dispose]()
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
   })
 
   const sasl = { mechanism: 'PLAIN', username: 'app', password: PASSWORD } as const

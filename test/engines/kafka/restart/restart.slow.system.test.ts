@@ -1,6 +1,4 @@
 import { spawn, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -18,6 +16,7 @@ import {
   startSecuredKafkaCluster,
 } from '../../../support/servers/secured-kafka-cluster.ts'
 import { isLong } from '../../../support/size.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { all, call, kafkaClients } from '../clients.ts'
 
 const found = isLong ? requireKafka() : undefined
@@ -60,8 +59,7 @@ describe.runIf(found)('a rolling restart of three Kafka brokers', { timeout: 900
   let cluster: SecuredKafkaCluster
   let operator: Awaited<ReturnType<typeof kafkaClients>>
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
+    directory = temporaryDirectory('kafka')
     cluster = cleanup.use(await startSecuredKafkaCluster(found!, directory))
     operator = cleanup.use(await kafkaClients({ brokers: cluster.plaintextBrokers }))
   }, 400_000)

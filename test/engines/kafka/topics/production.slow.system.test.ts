@@ -1,7 +1,6 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { runInProcess } from '../../../../src/cli/testing/run-in-process.ts'
@@ -13,6 +12,7 @@ import {
   type SecuredKafkaCluster,
   startSecuredKafkaCluster,
 } from '../../../support/servers/secured-kafka-cluster.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { all, call, kafkaClients, patiently } from '../clients.ts'
 
 const found = requireKafka()
@@ -26,8 +26,7 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
   /** The clients of a super user. */
   let operator: Awaited<ReturnType<typeof kafkaClients>>
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
-    cleanup.defer(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
+    directory = temporaryDirectory('kafka')
     cluster = cleanup.use(await startSecuredKafkaCluster(found!, directory, 2))
     operator = cleanup.use(await kafkaClients({ brokers: cluster.plaintextBrokers }))
   }, 300_000)

@@ -1,5 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { KafkaServer } from '../../../../bench/contenders/kafka/kafka-server.ts'
@@ -12,13 +10,14 @@ import type { EventLog } from '../../../../src/ports/event-log/event-log.ts'
 import { logCases } from '../../../../src/ports/event-log/testing/conformance-cases.ts'
 import { around, aroundSuite } from '../../../support/block-suites/around-suite.ts'
 import { requireKafka } from '../../../support/servers/require-kafka.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { describeBacklogs } from './backlogs.ts'
 import { describeInteroperability } from './interoperability.ts'
 
 const found = requireKafka()
 
 describe.runIf(found !== undefined)('topics on a real Kafka', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
+  const directory = temporaryDirectory('kafka')
   let server: KafkaServer
   let log: EventLog & AsyncDisposable
   const engine = () => kafka({ brokers: [`127.0.0.1:${server.port}`], partitions: 3 })
@@ -29,7 +28,6 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
   afterAll(async () => {
     await log?.[Symbol.asyncDispose]()
     await server?.stop()
-    rmSync(directory, { recursive: true, force: true })
   })
 
   const cases = logCases.map((each, i) => [each.name, each, `topic-${i}`] as const)

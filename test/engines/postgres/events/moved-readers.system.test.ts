@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../../src/blocks/core/testing/recording-logger.ts'
 import { runInProcess } from '../../../../src/cli/testing/run-in-process.ts'
 import { postgres as database } from '../../../../src/entries/databases.ts'
@@ -9,6 +7,7 @@ import { type OpenOptions, open } from '../../../../src/entries/index.ts'
 import { postgres } from '../../../../src/entries/postgres.ts'
 import { ask } from '../../../support/servers/ask.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const run = async (...args: readonly string[]) => expect(await runInProcess(args)).toMatchObject({ code: 0 })
 
@@ -16,8 +15,7 @@ test.runIf(requirePostgres())(
   'a consumer and an SQL projection continue in a copy, and the projection refuses an older backup',
   { timeout: 60_000 },
   async () => {
-    const root = mkdtempSync(join(tmpdir(), 'dure-moved-readers-'))
-    onTestFinished(() => rmSync(root, { recursive: true, force: true }))
+    const root = temporaryDirectory('moved-readers')
     const [original, backup, restored] = [join(root, 'data'), join(root, 'backup'), join(root, 'restored')]
     await using server = new PostgresServer()
     await server.start()

@@ -1,19 +1,16 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { runInProcess } from '../../../../src/cli/testing/run-in-process.ts'
 import type { TestResults, TestSetup } from '../../../../src/proof/workloads/run/test-record.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
 import { isLong } from '../../../support/size.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 describe.runIf(requirePostgres())(
   'a PostgreSQL server that dure test starts, under faults',
   { timeout: 180_000 },
   () => {
     test('passes a workload while it is killed and paused', async () => {
-      const store = mkdtempSync(join(tmpdir(), 'dure-store-'))
-      onTestFinished(() => rmSync(store, { recursive: true, force: true }))
+      const store = temporaryDirectory('store')
       const run = async (seconds: string) => {
         const { stdout, stderr, code } = await runInProcess([
           'test',
@@ -53,8 +50,7 @@ describe.runIf(requirePostgres())(
     ] as const)(
       '%s passes the workload %s while replicas are disconnected and promoted',
       async ([engine, workload]) => {
-        const store = mkdtempSync(join(tmpdir(), 'dure-store-'))
-        onTestFinished(() => rmSync(store, { recursive: true, force: true }))
+        const store = temporaryDirectory('store')
         const asked = ['--engine', engine, '--workload', workload, '--nodes', '3', '--store', store, '--json']
         const { stdout, stderr, code } = await runInProcess(['test', ...asked])
         expect(code, stdout + stderr).toBe(0)

@@ -1,7 +1,5 @@
 // Presses each fault button of the shop, and compares what the pages and `dure status` claim with real calls.
 import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -11,6 +9,7 @@ import { freeBasePort } from '../../../../src/proof/clusters/free-ports.ts'
 import { launchChromium, requireChromium } from '../../../support/chromium.ts'
 import { npmStart, SHOP_IS_OPEN } from '../../../support/npm-start.ts'
 import { isLong } from '../../../support/size.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { callNode, callShop } from '../real-calls.ts'
 
 /** Longer than the circuit breaker can stay open. */
@@ -64,8 +63,7 @@ describe.runIf(requireChromium())(
     let dashboard: Page
 
     beforeAll(async () => {
-      directory = mkdtempSync(join(tmpdir(), 'dure-shop-claims-'))
-      cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
+      directory = temporaryDirectory('shop-claims')
       const flags = [
         `--directory=${join(directory, 'data')}`,
         `--base-port=${await freeBasePort()}`,

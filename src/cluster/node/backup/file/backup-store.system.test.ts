@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { open } from '../../../../app/open.ts'
 import { contentsText } from '../../../../cli/copy/show-contents.ts'
 import { runInProcess } from '../../../../cli/testing/run-in-process.ts'
@@ -23,7 +23,7 @@ let root: string
 const at = (name: string): string => join(root, name)
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), 'dure-backup-store-'))
+  root = temporaryDirectory('backup-store')
   await using dure = await open({ directory: at('data') })
   await dure.createKeyspace('likes', { type: 'counter' })
   await dure.createKeyspace('orders', { copy: 'primary' })
@@ -34,7 +34,6 @@ beforeAll(async () => {
   await dure.topic('clicks').publish(1)
   await dure.backup(at('live.dure'))
 })
-afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 test('a backup of a running program restores every kind of keyspace into a directory', async () => {
   const { code, stderr } = await runInProcess([

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { nodeId } from '../../../../foundation/ids.ts'
 import { NodeFile } from '../../../../runtime/node/disk/node-file.ts'
@@ -61,8 +60,7 @@ function trackReads(): WeakRef<ArrayBufferLike>[] {
 }
 
 test('a node releases the segments that it read at its start, once their entries are compacted', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('recover')
   {
     await using first = await startNode(directory, {})
     for (let i = 0; i < 16; i++) await first.write()

@@ -1,11 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { open } from '../../../../entries/index.ts'
 
 test('a program may exit right after a split, which completes when the directory is reopened', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
+  const directory = temporaryDirectory('split')
   const first = await open({ directory })
   await first.createKeyspace('orders', { split: 'range', at: ['m'] })
   const keys = Array.from({ length: 40 }, (_, i) => `a${i + 10}`)
@@ -18,5 +16,4 @@ test('a program may exit right after a split, which completes when the directory
   for await (const { key } of next.keyspace('orders').list()) found.push(key)
   expect(found).toEqual(keys)
   await next.close()
-  rmSync(directory, { recursive: true })
 })

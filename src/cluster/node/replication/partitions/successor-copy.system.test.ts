@@ -1,14 +1,11 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { open } from '../../../../entries/index.ts'
 import { readLayout } from '../../../client/partitions/layout.ts'
 import { splitKeyspace } from '../../../client/partitions/split-keyspace.ts'
 
 test('puts and deletes during the copy phase of a split reach the successor partitions, on a real disk', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = temporaryDirectory('split')
   const expected = new Map(Array.from({ length: 200 }, (_, i) => [`key-${i}`, 20_000]))
   {
     await using dure = await open({ directory })

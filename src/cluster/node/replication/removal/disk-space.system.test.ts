@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { Dure } from '../../../../app/dure.ts'
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { openDirectory } from '../../host/open-directory.ts'
@@ -21,7 +21,7 @@ test.concurrent.for([
   'the space of a deleted %s keyspace is used again',
   { timeout: 120_000 },
   async ([, options], { onTestFinished }) => {
-    const directory = mkdtempSync(join(tmpdir(), 'dure-removal-'))
+    const directory = temporaryDirectory('removal')
     onTestFinished(() => rmSync(directory, { recursive: true }))
     // Opens the store, calls `run`, and closes the store, which flushes its tables. Returns the tables' size on disk.
     const session = async (run: (dure: Dure) => Promise<unknown>): Promise<number> => {

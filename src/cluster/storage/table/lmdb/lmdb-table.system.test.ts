@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -8,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { afterEach, expect, test, vi } from 'vitest'
 import { skipWithout } from '../../../../../test/support/system-features.ts'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, logIndex, nodeId, term } from '../../../../foundation/ids.ts'
 import type { Table, TablePosition, TableStore } from '../table.ts'
@@ -29,7 +29,7 @@ const program = fileURLToPath(new URL('./testing/flush-forever.ts', import.meta.
 
 const directories: string[] = []
 function directory(): string {
-  const made = mkdtempSync(join(tmpdir(), 'dure-lmdb-'))
+  const made = temporaryDirectory('lmdb')
   directories.push(made)
   return made
 }

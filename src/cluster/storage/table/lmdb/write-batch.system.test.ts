@@ -1,9 +1,8 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
 import { openDatabase } from './environment.ts'
 
 const program = `
@@ -16,8 +15,7 @@ const program = `
   }).catch(() => {})`
 
 test('a batch that throws halfway ends its thread, and commits nothing', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'dure-batch-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory('batch')
   const thread = new Worker(program, { eval: true, workerData: directory, execArgv: [] })
   await expect(once(thread, 'exit')).rejects.toThrow('planned')
   await thread.terminate()

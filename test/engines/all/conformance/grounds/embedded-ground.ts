@@ -1,18 +1,16 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { ClientStore } from '../../../../../src/cluster/client/client-store.ts'
 import { shareDirectory } from '../../../../../src/cluster/node/host/open-directory.ts'
 import { cases } from '../../../../../src/ports/key-value/conformance/cases.ts'
 import { runCases } from '../../../../../src/ports/key-value/conformance/run-cases.ts'
 import { checkObservedHistory } from '../../../../../src/proof/conformance/check-observed-history.ts'
 import { onFaultyDisk } from '../../../../../src/server/faults/faulty-disk.ts'
+import { temporaryDirectory } from '../../../../support/temporary-directory.ts'
 import { type Ground, realClock } from './ground.ts'
 
 const STALL_MS = 2_000
 
 export async function embeddedGround(): Promise<Ground> {
-  const directory = await mkdtemp(join(tmpdir(), 'dure-conformance-'))
+  const directory = temporaryDirectory('conformance')
   const stall = { stallMs: 0 }
   const shared = await shareDirectory(directory, (runtime) => onFaultyDisk(runtime, stall, undefined))
   return {
@@ -39,7 +37,6 @@ export async function embeddedGround(): Promise<Ground> {
       ),
     async close() {
       await shared.close()
-      await rm(directory, { recursive: true })
     },
   }
 }
