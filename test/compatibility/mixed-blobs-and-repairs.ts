@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
 import { latch } from '../support/block-suites/queue-suite.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 import { FILM } from './data/studio.ts'
 
 /** Clients of a release and of today share what `d0fd73ef` added: blobs, caches and held sagas. */

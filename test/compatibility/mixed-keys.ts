@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Dure, Job } from '../../src/entries/index.ts'
 import { EMPTY, latch } from '../support/block-suites/queue-suite.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 const KEYS = ['a', 'b', 'c']
 const JOBS_PER_ROUND = 6

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 /** Clients of a release and of today share what `e9567fdc` added: the options of one job, `undoOn`, `stop` and `patched`. */
 export async function mixedNamesAndStops(released: Dure, today: Dure): Promise<void> {

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { waitMs } from '../support/eventually.ts'
 import { openRelease } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { waitMs } from '../support/waiting.ts'
 
 const NAMES = ['SendMail', 'mail', 'mail:welcome', 'media.send_mail']
 

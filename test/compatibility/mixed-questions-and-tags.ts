@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
-import { waitMs } from '../support/eventually.ts'
+import { waitMs } from '../support/waiting.ts'
 import { defineHotel, type Hotel } from './data/hotel.ts'
 import { leaveQuestion } from './data/write-hotel.ts'
 

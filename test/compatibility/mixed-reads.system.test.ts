@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { waitMs } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, releasesWithKeys } from '../support/releases/release.ts'
+import { waitMs } from '../support/waiting.ts'
 
 const commits = pairedReleases(releasesWithKeys)
 const KEYS = ['a', 'b', 'c', 'd']

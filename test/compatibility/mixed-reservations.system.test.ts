@@ -9,9 +9,9 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, releasesWithKeys } from '../support/releases/release.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 test.for(pairedReleases(releasesWithKeys))(
   '%s and today complete reservations that the other left in flight, and each phase takes effect once',

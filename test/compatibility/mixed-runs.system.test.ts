@@ -3,10 +3,10 @@ import { sentinelKey } from '../../src/blocks/saga/storage/run-index.ts'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { completeIndex, documentPipeline, idsOf, rowsWith } from '../support/block-suites/saga-runs-suite.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, releasesWithBlocks, releasesWithKeys } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 const newestFirst = true
 

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { Dure, DureError, Tx } from '../../src/entries/index.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 const ITEMS = 24
 

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX, SELF_HEALING_VERSION } from '../../src/cluster/wire/protocol-version.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { DEAD_AFTER, loadOn, surviveTwoDeaths } from '../support/clusters/permanent-deaths.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, releasesWithKeys } from '../support/releases/release.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 test.for(pairedReleases(releasesWithKeys))(
   'nodes of release %s with every kind of keyspace are upgraded one by one, and heal if they could not before',

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { fill, link, type Region, valuesOf } from '../support/clusters/linked-regions.ts'
-import { eventually } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { isLong } from '../support/size.ts'
+import { eventually } from '../support/waiting.ts'
 import { catchUpBySnapshot, createKeyspaces, startReleased, type UpgradedRegion } from './upgraded-region.ts'
 
 const WRITES_PER_STEP = 20

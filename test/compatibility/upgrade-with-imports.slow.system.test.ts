@@ -4,10 +4,10 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { Features } from '../support/clusters/features.ts'
-import { waitMs } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, previousRelease } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
+import { waitMs } from '../support/waiting.ts'
 
 const KEYS = isLong ? 50_000 : 3_000
 const REPLICAS = 3

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { eventually } from '../support/eventually.ts'
 import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease } from '../support/releases/release.ts'
+import { eventually } from '../support/waiting.ts'
 
 /** Jobs that are completed before the upgrade takes its next step. */
 const JOBS_PER_STEP = 40

@@ -6,9 +6,9 @@ import { keyspaceKinds } from '../../src/proof/operations/keyspace-kinds.ts'
 import { Ledger } from '../../src/proof/operations/ledger.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { type Region, startRegion } from '../support/clusters/linked-regions.ts'
-import { eventually, waitMs } from '../support/eventually.ts'
 import { openRelease } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
+import { eventually, waitMs } from '../support/waiting.ts'
 
 const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
 const LOG_SNAPSHOTS = new URL('../support/releases/log-snapshots.ts', import.meta.url).href

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { fill, link, startRegion, valuesOf } from '../support/clusters/linked-regions.ts'
-import { eventually } from '../support/eventually.ts'
+import { eventually } from '../support/waiting.ts'
 
 const keysOf = (count: number) =>
   Array.from({ length: count }, (_, i) => `item-${String(i).padStart(5, '0')}`)

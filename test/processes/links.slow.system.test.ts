@@ -10,6 +10,7 @@ import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { waitingWith } from '../support/waiting.ts'
 
 let root: string
 let logged: string
@@ -24,7 +25,7 @@ afterEach(async () => {
 })
 
 const dure = (line: string, env = {}) => runInProcess(line.split(' '), { connect: connectRemote, env })
-const soon = <Value>(read: () => Promise<Value>) => expect.poll(read, { timeout: 15_000, interval: 200 })
+const { eventually } = waitingWith({ timeoutMs: 15_000, intervalMs: 200 })
 
 interface Start {
   readonly peer?: string
@@ -71,7 +72,7 @@ async function linked() {
   await dure(`link create eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await eu.run('put lamp 40')
   await eu.run('put sofa 900')
-  await soon(async () => [await us.get('lamp'), await us.get('sofa')]).toEqual(['40', '900'])
+  await eventually(async () => [await us.get('lamp'), await us.get('sofa')]).toEqual(['40', '900'])
   return { eu, us }
 }
 
@@ -88,7 +89,7 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
   const copy = await startCopy()
   await copy.run('delete lamp')
   await copy.run('put sofa 0')
-  await soon(copy.links).toContain('paused by a restore')
+  await eventually(copy.links).toContain('paused by a restore')
   for (const command of ['resume', 'create']) {
     const { stderr } = await dure(`link ${command} eu=${copy.peer} us=${us.peer} --keyspace cat`)
     expect(stderr).toContain(`still runs at ${eu.peer}`)
@@ -97,11 +98,11 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
   // Pausing and resuming takes longer than the copied cluster would need to start its link.
   await dure(`link pause eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await us.run('put desk 5')
-  await soon(us.links).toContain('eu has paused the link')
-  await soon(eu.links).toContain('paused by an operator')
+  await eventually(us.links).toContain('eu has paused the link')
+  await eventually(eu.links).toContain('paused by an operator')
   expect(await eu.get('desk')).toBe('')
   await dure(`link resume eu=${eu.peer} us=${us.peer} --keyspace cat`)
-  await soon(() => eu.get('desk')).toBe('5')
+  await eventually(() => eu.get('desk')).toBe('5')
   for (const live of [eu, us]) expect([await live.get('lamp'), await live.get('sofa')]).toEqual(['40', '900'])
 }, 60_000)
 
@@ -109,18 +110,18 @@ test('a copy at the old address receives nothing, and catches up without overwri
   const { eu, us } = await linkedWithBackup()
   await eu.run('put lamp 41')
   await us.run('delete sofa')
-  await soon(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['41', ''])
+  await eventually(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['41', ''])
   await Promise.all([eu.stop(), us.stop()])
   const [copy, live] = [await startCopy({ peer: eu.peer }), await start('us', { peer: us.peer })]
   await live.run('put desk 5')
   await copy.run('put chair 7')
-  await soon(live.links).toContain('is a restored copy')
+  await eventually(live.links).toContain('is a restored copy')
   expect(await copy.get('desk')).toBe('')
 
   const { stderr } = await dure(`link resume eu=${copy.peer} us=${live.peer} --keyspace cat`)
   expect(stderr).toContain('eu was restored, so all keys are compared again')
   for (const side of [copy, live])
-    await soon(() => Promise.all(['lamp', 'sofa', 'desk', 'chair'].map(side.get))).toEqual([
+    await eventually(() => Promise.all(['lamp', 'sofa', 'desk', 'chair'].map(side.get))).toEqual([
       '41',
       '',
       '5',
@@ -138,7 +139,7 @@ test('dure copy moves a linked cluster into a new one, whose link is resumed', a
   await copy.run('delete lamp')
   expect(await dure(`link resume eu=${copy.peer} us=${us.peer} --keyspace cat`)).toMatchObject({ code: 0 })
   for (const side of [copy, us])
-    await soon(() => Promise.all(['lamp', 'sofa', 'desk'].map(side.get))).toEqual(['', '900', '5'])
+    await eventually(() => Promise.all(['lamp', 'sofa', 'desk'].map(side.get))).toEqual(['', '900', '5'])
 }, 60_000)
 
 test('dure copy keeps the users of a secured cluster, with their tokens and roles', async () => {
@@ -185,12 +186,12 @@ test('secured clusters are linked with tokens that appear in no list, log or bac
   })
   await eu.run('put lamp 40 --ttl 1h')
   await us.run('put sofa 900')
-  await soon(eu.links).toContain(join(eu.certificates, 'links', 'us'))
+  await eventually(eu.links).toContain(join(eu.certificates, 'links', 'us'))
   await admit(us, eu, 'writer', 'writer:cat/*')
-  await soon(eu.links).toContain('linker:cat')
+  await eventually(eu.links).toContain('linker:cat')
   await admit(us, eu, 'link-eu', 'linker:cat')
   await admit(eu, us, 'link-us', 'linker:cat')
-  await soon(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['40', '900'])
+  await eventually(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['40', '900'])
 
   await dure(`backup ${root}/eu.dure --http ${eu.http}`)
   const shown = [
@@ -209,11 +210,11 @@ test('a new link fills a cleared keyspace again, instead of clearing the other c
   await using client = await open({ connect: [us.peer] })
   await client.clearKeyspace('cat')
   await dure(`link create ${pair} --keyspace cat`)
-  await soon(async () => [await eu.get('lamp'), await us.get('lamp')]).toEqual(['40', '40'])
+  await eventually(async () => [await eu.get('lamp'), await us.get('lamp')]).toEqual(['40', '40'])
 
   await dure(`link create ${pair} --keyspace later`)
   await client.createKeyspace('later', { copies: 1, write: 1, read: 1 })
-  await soon(us.links).toContain('is not replicated')
+  await eventually(us.links).toContain('is not replicated')
 })
 
 test('link create refuses a self-link and swapped names, and warns of mixed conflict rules', async () => {

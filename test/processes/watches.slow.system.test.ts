@@ -4,6 +4,7 @@ import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { until } from '../support/waiting.ts'
 
 const ROUNDS = 3
 const WRITES = 60
@@ -38,9 +39,6 @@ async function watchedNode(cluster: ProcessCluster): Promise<number> {
   })
 }
 
-const until = (what: string, condition: () => boolean): Promise<true> =>
-  waitFor(what, WAIT_MS_MAX, async () => condition() || undefined)
-
 test('a watch loses and repeats no change when its node is killed with kill -9', {
   timeout: 120_000,
 }, async () => {
@@ -57,13 +55,13 @@ test('a watch loses and repeats no change when its node is killed with kill -9',
   })()
   for (let round = 0; round < ROUNDS; round++) {
     const counting = counter.count(WRITES)
-    await until('the watch goes on', () => seen.length >= round * WRITES + WRITES / 4)
+    await until(() => seen.length >= round * WRITES + WRITES / 4, 'the watch goes on')
     const node = await watchedNode(cluster)
     await cluster.kill(node)
     await counting
     await cluster.start(node)
   }
-  await until('the watch has seen everything', () => seen.length >= ROUNDS * WRITES)
+  await until(() => seen.length >= ROUNDS * WRITES, 'the watch has seen everything')
   await watch.close()
   await watching
   expect(seen).toEqual(Array.from({ length: ROUNDS * WRITES }, (_, i) => 11 + i))

@@ -2,8 +2,8 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
-import { eventually, waitMs } from '../../support/eventually.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { eventually, waitMs } from '../../support/waiting.ts'
 
 function define(dure: Dure) {
   const queue = dure.queue<number, number>('squares')

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { Dure, type KeyValueStore } from '../../../src/entries/index.ts'
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
-import { eventually, waitMs } from '../../support/eventually.ts'
+import { eventually, waitMs } from '../../support/waiting.ts'
 import { all } from './finish-shop.ts'
 import { defineHotel, ENDED_MS, type Hotel } from './hotel.ts'
 import { HOUR_MS, WRITTEN_AT_MS } from './shop.ts'

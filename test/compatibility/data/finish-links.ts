@@ -6,7 +6,7 @@ import { connectRemote } from '../../../src/cluster/client/remote/connect-remote
 import { readClusterFile } from '../../../src/cluster/local/cluster-file.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
-import { eventually } from '../../support/eventually.ts'
+import { eventually } from '../../support/waiting.ts'
 import { all } from './finish-shop.ts'
 
 /** What both clusters hold in the end. The later write wins in `catalogue`, and that of `eu` in `prices`. */

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { type Blobs, Dure, type KeyValueStore } from '../../../src/entries/index.ts'
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
-import { eventually, waitMs } from '../../support/eventually.ts'
+import { eventually, waitMs } from '../../support/waiting.ts'
 import { all } from './finish-shop.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
 import { defineStudio, FILM, type Studio } from './studio.ts'

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { Dure } from '../../../src/entries/index.ts'
-import { waitMs } from '../../support/eventually.ts'
+import { waitMs } from '../../support/waiting.ts'
 import { HOUR_MS } from './shop.ts'
 
 /** Longer than the writer runs, and over when the data is opened five minutes later. */

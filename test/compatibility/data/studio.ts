@@ -1,5 +1,5 @@
 import type { Dure } from '../../../src/entries/index.ts'
-import { waitMs } from '../../support/eventually.ts'
+import { waitMs } from '../../support/waiting.ts'
 import { HOUR_MS } from './shop.ts'
 
 /** More than one chunk on every store. The pattern compresses well, and differs between chunks. */

@@ -5,10 +5,10 @@ import { revisionSql } from '../../../src/engines/postgres/schema/migration.ts'
 import { REVISION } from '../../../src/engines/postgres/schema/schema-sql.ts'
 import { type Dure, type Job, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { eventually } from '../../support/eventually.ts'
 import { openRelease } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { isLong } from '../../support/size.ts'
+import { eventually } from '../../support/waiting.ts'
 
 const KINDS = ['plain', 'bulk', 'keyed', 'staged', 'confirmed', 'saga'] as const
 type Kind = (typeof KINDS)[number]

@@ -16,9 +16,9 @@ import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../../support/bloc
 import { remoteWorkerSuite } from '../../support/block-suites/remote-worker-suite.ts'
 import { sagaSuite } from '../../support/block-suites/saga-suite.ts'
 import { scheduleSuite } from '../../support/block-suites/schedule-suite.ts'
-import { eventually } from '../../support/eventually.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { eventually } from '../../support/waiting.ts'
 
 const PATIENT = { timeout: 60_000 }
 

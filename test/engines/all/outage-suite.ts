@@ -7,7 +7,7 @@ import { whenAborted } from '../../../src/blocks/core/when-aborted.ts'
 import { text } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../../support/eventually.ts'
+import { eventually, waitMs } from '../../support/waiting.ts'
 
 export const livenessTimeoutMs = 4_000
 

@@ -23,8 +23,8 @@ import {
 import { remoteWorkerSuite } from '../../support/block-suites/remote-worker-suite.ts'
 import { sagaSuite } from '../../support/block-suites/saga-suite.ts'
 import { scheduleSuite } from '../../support/block-suites/schedule-suite.ts'
-import { eventually } from '../../support/eventually.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { eventually } from '../../support/waiting.ts'
 
 // `test/engines/all/blocks.system.test.ts` runs the suites on PostgreSQL and etcd.
 

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { open } from '../../../src/entries/index.ts'
-import { eventually } from '../../support/eventually.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { eventually } from '../../support/waiting.ts'
 import { BLOCKS, startWork } from './reopened-program.ts'
 
 test('after kill -9 the next process resumes all work at once, and leases of the application remain', {

@@ -5,13 +5,8 @@ import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { reportsSpace } from '../../../src/ports/key-value/store-space.ts'
 import { Certificates } from '../../support/servers/certificates.ts'
 import { EtcdAdmin } from '../../support/servers/etcd-admin.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
+import { until } from '../../support/waiting.ts'
 
 const one = utf8('1')
 const key = utf8('a')
@@ -66,7 +61,7 @@ describe.runIf(requireEtcd())('an etcd that requires credentials', { timeout: 60
     await using watch = store.watch(prefixRange(utf8('quiet/')))
     const began = await watch.ready
     await store.put(key, one)
-    await eventually('the cursor moves', () => watch.cursor !== began)
+    await until(() => watch.cursor !== began, 'the cursor moves')
   })
 
   test('reports its space to a user without the root role', async () => {

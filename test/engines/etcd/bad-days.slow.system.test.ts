@@ -9,13 +9,8 @@ import { absent } from '../../../src/ports/key-value/version.ts'
 import type { Change, Watch } from '../../../src/ports/key-value/watch.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { EtcdAdmin } from '../../support/servers/etcd-admin.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
+import { until } from '../../support/waiting.ts'
 
 const one = utf8('1')
 const everything = { from: new Uint8Array(0) }
@@ -61,9 +56,9 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
       for (let i = 0; !isOver; i++) await act(mine, `log/${client}.${i}`, counter, tally)
     })
     const acknowledged = (count: number) => () => tally.done.length >= count
-    await eventually('writes are acknowledged', acknowledged(30))
+    await until(acknowledged(30), 'writes are acknowledged')
     await disturb(cluster)
-    await eventually('writes are acknowledged again', acknowledged(tally.done.length + 30))
+    await until(acknowledged(tally.done.length + 30), 'writes are acknowledged again')
     isOver = true
     await Promise.all(clients)
     await store.put(utf8('log/end'), one, { timeoutMs: 30_000 })
@@ -105,7 +100,7 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
       const found = alone.get(utf8('a'), { consistency: 'eventual', timeoutMs: 1_000 })
       return found.then(({ exists }) => exists).catch(() => false)
     }
-    await eventually('the learner has everything', isTold)
+    await until(isTold, 'the learner has everything')
     await expect(alone.get(utf8('a'), { timeoutMs: 500 })).rejects.toMatchObject({
       code: 'unavailable',
       outcome: 'failed',
@@ -164,7 +159,7 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
     await expect(take(watch, 1)).rejects.toMatchObject(wrong)
     await expect(store.put(utf8('a'), one)).rejects.toMatchObject({ ...wrong, outcome: 'failed' })
     await expect(store.get(utf8('a'))).rejects.toMatchObject(wrong)
-    await eventually('the lease is lost', () => lease.signal.aborted)
+    await until(() => lease.signal.aborted, 'the lease is lost')
 
     const fresh = await open(cluster)
     expect((await fresh.get(utf8('a'))).exists).toBe(false)
@@ -265,14 +260,14 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
     cluster.go(0)
     const lost = { code: 'lease-lost', outcome: 'failed' }
     await expect(store.put(utf8('held'), one, { lease })).rejects.toMatchObject(lost)
-    await eventually('its key goes', async () => !(await store.get(utf8('held'))).exists)
+    await until(async () => !(await store.get(utf8('held'))).exists, 'its key goes')
     const next = await store.lease({ ttlMs: 2_000 })
     expect(next.token).toBeGreaterThan(lease.token)
 
     // The lease is revoked without its holder's knowledge, and etcd reports that.
     await new EtcdAdmin(cluster.endpoints[0]!).revokeAllLeases()
     await expect(store.put(utf8('held'), one, { lease: next })).rejects.toMatchObject(lost)
-    await eventually('the holder is told', () => next.signal.aborted)
+    await until(() => next.signal.aborted, 'the holder is told')
   })
 })
 

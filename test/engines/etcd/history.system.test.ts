@@ -6,14 +6,9 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { versionFromNumber } from '../../../src/ports/key-value/version.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../../src/proof/conformance/check-observed-history.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
+import { until } from '../../support/waiting.ts'
 
 const CLIENTS = 6
 const KEYS = 8
@@ -76,7 +71,7 @@ describe.runIf(requireEtcd())(
       const count = (outcome: ObservedOperation['outcome']) =>
         recorder.history.filter((each) => each.outcome === outcome).length
       const isEnough = () => count('ok') >= 200 && count('comparison-failed') >= 5
-      await eventually('clients saw enough', isEnough, 60_000)
+      await until(isEnough, 'clients saw enough')
       isOver = true
       await Promise.all(clients)
 

@@ -3,13 +3,8 @@ import { etcd } from '../../../src/entries/etcd.ts'
 import { type Dure, type DureError, open } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { EtcdAdmin } from '../../support/servers/etcd-admin.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
+import { until } from '../../support/waiting.ts'
 
 const upTo = (length: number) => Array.from({ length }, (_, i) => i)
 const patiently = { timeoutMs: 30_000 }
@@ -82,10 +77,10 @@ describe.runIf(requireEtcd())('at the limits of etcd', { timeout: 90_000 }, () =
       logger: { ...console, error: (fields: unknown) => void troubles.push(fields) },
     })
     await using election = late.elect('billing', () => undefined)
-    await eventually('the full store is reported', () => troubles.length > 0)
+    await until(() => troubles.length > 0, 'the full store is reported')
     expect(await late.keyspace('rows').delete('a')).toEqual({ existed: true })
     await admin.setFull(false)
-    await eventually('the candidate leads', () => election.isLeading)
+    await until(() => election.isLeading, 'the candidate leads')
   })
 
   test('of the writes that exhaust the quota, exactly the acknowledged ones are applied', async () => {

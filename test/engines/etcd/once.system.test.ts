@@ -4,14 +4,9 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { absent } from '../../../src/ports/key-value/version.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { EtcdAdmin } from '../../support/servers/etcd-admin.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
+import { until } from '../../support/waiting.ts'
 
 const one = utf8('1')
 const two = utf8('2')
@@ -46,7 +41,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     const result = call()
     result.catch(() => {})
     try {
-      await eventually('the first attempt is made', isMade)
+      await until(isMade, 'the first attempt is made')
     } finally {
       door.answerAgain()
     }
@@ -131,7 +126,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     door.swallowAnswersTo((said) => said.includes('dure/slot/') && !said.includes('refused'))
     const refused = store.put(key, two, { ifVersion: absent, timeoutMs: 30_000 })
     refused.catch(() => {})
-    await eventually('an answer is lost', () => door.hasSwallowed)
+    await until(() => door.hasSwallowed, 'an answer is lost')
     await pause(200)
     door.answerAgain()
     await expect(refused).rejects.toMatchObject({ code: 'comparison-failed', outcome: 'failed' })

@@ -4,14 +4,9 @@ import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import type { Change, Watch } from '../../../src/ports/key-value/watch.ts'
 import { EtcdAdmin } from '../../support/servers/etcd-admin.ts'
-import {
-  EtcdCluster,
-  etcdPrograms,
-  eventually,
-  openStore,
-  requireEtcd,
-} from '../../support/servers/etcd-cluster.ts'
+import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
+import { until } from '../../support/waiting.ts'
 
 const one = utf8('1')
 const everything = { from: new Uint8Array(0) }
@@ -148,10 +143,10 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     await using watch = behindDoor.watch(prefixRange(utf8('quiet/')))
     const began = await watch.ready
     const { version: revision } = await store.put(utf8('other'), one)
-    await eventually('the cursor moves', () => watch.cursor !== began)
+    await until(() => watch.cursor !== began, 'the cursor moves')
     const moved = watch.cursor
     await store.put(utf8('other'), one)
-    await eventually('the cursor moves again', () => watch.cursor !== moved)
+    await until(() => watch.cursor !== moved, 'the cursor moves again')
     await new EtcdAdmin(cluster.endpoints[0]!).compact(revision + 1)
     door.cut()
     await store.put(utf8('quiet/a'), one)

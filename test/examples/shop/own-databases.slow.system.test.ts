@@ -19,13 +19,14 @@ import { PostgresServer, requirePostgres } from '../../support/servers/postgres-
 import { requireKafka } from '../../support/servers/require-kafka.ts'
 import { isLong } from '../../support/size.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { waitingWith } from '../../support/waiting.ts'
 
 interface Compose {
   readonly services: Record<string, { readonly command?: string }>
 }
 
 const EXAMPLES = join(import.meta.dirname, '../../../examples')
-const SOON = { timeout: 180_000, interval: 250 }
+const { eventually } = waitingWith({ timeoutMs: 180_000, intervalMs: 250 })
 /** Stands for the containers' names. It differs from the default where the system has more loopback addresses. */
 const HOST = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1'
 
@@ -94,46 +95,46 @@ describe.runIf(kafka && requirePostgres())('services with their own databases', 
 
     const api = jsonClient((path, init) => fetch(`http://${HOST}:${ports[0]}${path}`, init))
     /** Every request of the shop may be repeated. */
-    const eventually = (method: Method, path: string, body?: unknown) =>
-      expect.poll(() => api(method, path, body), SOON)
+    const responseTo = (method: Method, path: string, body?: unknown) =>
+      eventually(() => api(method, path, body))
     const lines = [{ sku: 'tea/green', count: 1 }]
     async function signUpAndOrder(customer: string) {
-      await eventually('PUT', `/customers/${customer}`, {
+      await responseTo('PUT', `/customers/${customer}`, {
         name: customer,
         email: `${customer}@example.com`,
       }).toBeDefined()
-      await eventually('PUT', `/orders/of-${customer}`, { customer, lines, city: 'KR/Seoul' }).toMatchObject({
+      await responseTo('PUT', `/orders/of-${customer}`, { customer, lines, city: 'KR/Seoul' }).toMatchObject({
         total: 12,
       })
     }
     await signUpAndOrder('alice')
-    await eventually('GET', '/orders/of-alice').toMatchObject({ state: 'shipped' })
+    await responseTo('GET', '/orders/of-alice').toMatchObject({ state: 'shipped' })
 
     await payment.kill()
     await signUpAndOrder('bob')
-    await eventually('GET', '/products?q=barley').toMatchObject({ products: [{ sku: 'tea/barley' }] })
-    await eventually('PUT', '/carts/bob', lines).toEqual(lines)
-    await eventually('PUT', '/reviews/r-1', { sku: 'tea/green', text: 'grassy' }).toBeDefined()
-    await eventually('GET', '/customers/bob/orders').toMatchObject([
+    await responseTo('GET', '/products?q=barley').toMatchObject({ products: [{ sku: 'tea/barley' }] })
+    await responseTo('PUT', '/carts/bob', lines).toEqual(lines)
+    await responseTo('PUT', '/reviews/r-1', { sku: 'tea/green', text: 'grassy' }).toBeDefined()
+    await responseTo('GET', '/customers/bob/orders').toMatchObject([
       { state: 'open', progress: { step: 'charge' } },
     ])
     await Promise.all([
-      eventually('GET', '/reviews?q=grassy').toMatchObject([{ id: 'r-1' }]),
-      eventually('GET', '/demo/audit').toMatchObject({ verdict: 'unknown' }),
-      eventually('GET', '/demo/features').toMatchObject([
+      responseTo('GET', '/reviews?q=grassy').toMatchObject([{ id: 'r-1' }]),
+      responseTo('GET', '/demo/audit').toMatchObject({ verdict: 'unknown' }),
+      responseTo('GET', '/demo/features').toMatchObject([
         ...Array(5).fill({ state: 'works' }),
         { feature: 'payments', state: 'fails' },
       ]),
     ])
 
     await payment.start()
-    await eventually('GET', '/orders/of-bob').toMatchObject({ state: 'shipped' })
-    await eventually('GET', '/wallets/bob').toEqual({ balance: 388 })
-    await eventually('GET', '/demo/audit').toMatchObject({
+    await responseTo('GET', '/orders/of-bob').toMatchObject({ state: 'shipped' })
+    await responseTo('GET', '/wallets/bob').toEqual({ balance: 388 })
+    await responseTo('GET', '/demo/audit').toMatchObject({
       verdict: 'balanced',
       money: { found: expect.toSatisfy((coins: number) => coins >= 24) },
     })
-    await eventually('GET', '/dashboards/order/v1/sagas').toMatchObject({
+    await responseTo('GET', '/dashboards/order/v1/sagas').toMatchObject({
       items: expect.arrayContaining([expect.objectContaining({ name: 'shop-order' })]),
     })
     const flags = serviceNames.map((name) => `--database=${name}=${urls.get(`${name}-db`)}`)

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, test } from 'vitest'
 import type { Around, Closable, Dure, HandlerCall } from '../../../src/entries/index.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 const current = new AsyncLocalStorage<HandlerCall>()
 const errors = new WeakMap<HandlerCall, unknown>()

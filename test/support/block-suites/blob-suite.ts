@@ -7,7 +7,7 @@ import { readPage } from '../../../src/blocks/core/rows/read-pages.ts'
 import type { Blobs, BlobsOptions, Dure } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 /** A multiple of every engine's chunk size. */
 export const PART = 512 << 10

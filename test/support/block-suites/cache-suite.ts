@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import type { Cache, CacheOptions, Dure } from '../../../src/entries/index.ts'
 import { withResolvers } from '../../../src/foundation/with-resolvers.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 const PATIENT = { ttlMs: 3_600_000, storeTimeoutMs: 30_000 }
 

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { absent, type Dure, type IndexPage } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 interface User {
   readonly email?: string

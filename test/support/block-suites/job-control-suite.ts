@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { Dure, Job } from '../../../src/entries/index.ts'
 import { withResolvers } from '../../../src/foundation/with-resolvers.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 import { EMPTY } from './queue-suite.ts'
 
 const HOUR_MS = 3_600_000

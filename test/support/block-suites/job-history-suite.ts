@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Dure, Job, Queue } from '../../../src/entries/index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 
 const LARGE = 'd'.repeat(999_000)
 const LARGE_RESULT = 'r'.repeat(999_000)

@@ -3,7 +3,7 @@ import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { Dure } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
 

@@ -3,7 +3,7 @@ import type { Dure, PerKey } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 
 export type Hook = readonly [tenant: string, number: number]
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { type CallApi, callApi } from '../../../src/server/api/blocks/testing/call-api.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 
 interface Received {
   readonly receipt: string

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Dure, JobTicket } from '../../../src/entries/index.ts'
 import { callApi } from '../../../src/server/api/blocks/testing/call-api.ts'
-import { waitMs } from '../eventually.ts'
+import { waitMs } from '../waiting.ts'
 import { EMPTY } from './queue-suite.ts'
 
 const ticket = ({ id, token }: JobTicket): JobTicket => ({ id, token })

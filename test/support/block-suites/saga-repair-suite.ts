@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Dure, SagaRun, Step } from '../../../src/entries/index.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 
 const holding = { onError: () => 'stuck' as const }
 const untilHeld = (run: SagaRun) => eventually(() => run.state()).toMatchObject({ state: 'stuck' })

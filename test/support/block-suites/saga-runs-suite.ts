@@ -7,7 +7,7 @@ import { utf8 } from '../../../src/foundation/bytes.ts'
 import { internal } from '../../../src/foundation/internal.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 
 /** The keys of all rows of blocks that contain the marker. */
 export async function rowsWith({ store }: Dure, marker: string): Promise<string[]> {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually, waitMs } from '../eventually.ts'
+import { eventually, waitMs } from '../waiting.ts'
 import { sagaRepairSuite } from './saga-repair-suite.ts'
 import { sagaRunsSuite } from './saga-runs-suite.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 import { EMPTY } from './queue-suite.ts'
 
 /** The behaviour of stored schedules that every engine must show. `clients` returns clients of one store. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { topicNames } from '../../../src/blocks/topic/inspect.ts'
 import type { Dure, Event } from '../../../src/entries/index.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../waiting.ts'
 import { moveSuite } from './move-suite.ts'
 
 export const never = (): Promise<never> => new Promise(() => {})

@@ -260,16 +260,3 @@ export class EtcdCluster implements AsyncDisposable {
 /** Opens a store that is closed when the test ends. */
 export const openStore = (cluster: EtcdCluster, options: Partial<EtcdOptions> = {}): Promise<KeyValueStore> =>
   etcd({ endpoints: cluster.endpoints, ...options }).open()
-
-/** Polls until the condition holds. */
-export async function eventually(
-  what: string,
-  isSo: () => Promise<boolean> | boolean,
-  withinMs = 20_000,
-): Promise<void> {
-  const deadline = performance.now() + withinMs
-  while (!(await isSo())) {
-    if (performance.now() > deadline) throw new Error(`not within ${withinMs} ms: ${what}`)
-    await pause(20)
-  }
-}

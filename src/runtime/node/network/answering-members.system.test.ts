@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, test } from 'vitest'
+import { waitingWith } from '../../../../test/support/waiting.ts'
 import { tcpFraming } from '../../../cluster/wire/frame/tcp-framing.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { endpoint } from '../../network.ts'
@@ -13,13 +14,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close()
 })
 
-const until = (condition: () => boolean): Promise<void> =>
-  vi.waitFor(
-    () => {
-      if (!condition()) throw new Error('not yet')
-    },
-    { timeout: 10_000, interval: 1 },
-  )
+const { until } = waitingWith({ intervalMs: 1 })
 
 async function node(nodeId: number, options: Partial<NodeNetworkOptions> = {}): Promise<NodeNetwork> {
   const member = { framing: tcpFraming, clusterId: 'test', nodeId, listen: '127.0.0.1:0' }

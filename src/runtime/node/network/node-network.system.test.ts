@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { createConnection, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { waitingWith } from '../../../../test/support/waiting.ts'
 import { tcpFraming } from '../../../cluster/wire/frame/tcp-framing.ts'
 import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
@@ -16,13 +17,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close()
 })
 
-const until = (condition: () => boolean): Promise<void> =>
-  vi.waitFor(
-    () => {
-      if (!condition()) throw new Error('not yet')
-    },
-    { timeout: 10_000, interval: 1 },
-  )
+const { until } = waitingWith({ intervalMs: 1 })
 
 async function open(
   options: Partial<NodeNetworkOptions> = {},

@@ -4,10 +4,9 @@ import { open } from '../../../../src/entries/index.ts'
 import { collect } from '../../../../src/ports/key-value/conformance/conformance-case.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { eventually, until } from '../../../support/waiting.ts'
 
 const patient = { timeoutMs: 30_000 }
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 30_000 })
-const until = (isTrue: () => Promise<boolean>) => vi.waitUntil(isTrue, { timeout: 30_000 })
 
 async function failOverRunningProcesses(cleanup: AsyncDisposableStack) {
   const servers = cleanup.use(await testPostgres({ replicas: 1 }))

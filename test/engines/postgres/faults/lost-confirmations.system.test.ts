@@ -1,13 +1,14 @@
 // A handler has confirmed its work, and a failover loses that commit while its worker still has the claim.
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgres } from '../../../../src/engines/postgres/postgres.ts'
 import { type Claim, type Dure, open, type SagaSteps } from '../../../../src/entries/index.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { waitingWith } from '../../../support/waiting.ts'
 
 const PATIENCE_MS = 120_000
-const until = (isTrue: () => unknown) => vi.waitUntil(isTrue, { timeout: PATIENCE_MS })
+const { until } = waitingWith({ timeoutMs: PATIENCE_MS })
 
 interface Script {
   readonly dure: Dure

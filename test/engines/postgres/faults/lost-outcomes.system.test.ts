@@ -7,9 +7,9 @@ import { type Dure, open } from '../../../../src/entries/index.ts'
 import { text } from '../../../../src/foundation/bytes.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { until } from '../../../support/waiting.ts'
 
 const patient = { timeoutMs: 60_000 }
-const until = (isTrue: () => unknown) => vi.waitUntil(isTrue, { timeout: patient.timeoutMs })
 
 function holdOffsetCommits({ store }: Dure, release: Promise<void>) {
   const commit = store.commit.bind(store)

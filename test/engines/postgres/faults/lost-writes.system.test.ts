@@ -1,7 +1,7 @@
 // Long because all cases share one failover, which takes most of the time.
 // A failover keeps the claim of a handler, and loses writes that the handler has made without confirming its work.
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { KeptOutcomes } from '../../../../src/blocks/topic/group/kept-outcomes.ts'
 import { GroupRows } from '../../../../src/blocks/topic/group/storage/group-rows.ts'
 import type { TopicContext } from '../../../../src/blocks/topic/topic-context.ts'
@@ -13,10 +13,11 @@ import { stagingOf } from '../../../../src/ports/key-value/sql-transaction.ts'
 import { absent } from '../../../../src/ports/key-value/version.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { waitingWith } from '../../../support/waiting.ts'
 
 const PATIENCE_MS = 120_000
 const patient = { timeoutMs: PATIENCE_MS }
-const until = (isTrue: () => unknown) => vi.waitUntil(isTrue, { timeout: PATIENCE_MS })
+const { until } = waitingWith({ timeoutMs: PATIENCE_MS })
 const gate = () => Promise.withResolvers<void>()
 
 const CONTINUING = { ifDisconnected: 'continue' } as const

@@ -14,13 +14,14 @@ import { ask } from '../../../support/servers/ask.ts'
 import { requirePooler, startPooler } from '../../../support/servers/pooler.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 import { TcpDoor } from '../../../support/servers/tcp-door.ts'
+import { waitingWith } from '../../../support/waiting.ts'
 
 const VALUE = utf8('1')
 
 /** Tests that write a past time into a row must also discard the watermarks, below which no row is expected. */
 const FORGET_WATERMARKS = 'delete from dure.swept'
 
-const until = (check: () => unknown) => vi.waitFor(check, { timeout: 30_000, interval: 20 })
+const { untilPasses } = waitingWith({ timeoutMs: 30_000, intervalMs: 20 })
 
 describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { timeout: 60_000 }, () => {
   const server = new PostgresServer()
@@ -54,7 +55,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
   const sent = (pattern: RegExp) => statements.filter((statement) => pattern.test(statement)).length
   const feedReads = () => sent(/width_bucket/)
   const untilRegistered = (ranges: number) =>
-    until(async () => expect(await count('dure.watcher')).toBe(ranges))
+    untilPasses(async () => expect(await count('dure.watcher')).toBe(ranges))
 
   /** Collects the keys that a watch delivers. */
   async function follow(store: KeyValueStore, range: KeyRange): Promise<readonly string[]> {
@@ -124,7 +125,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       const ids = ranges.flatMap((range, i) => (contains(range, key) ? [`${i + 1}`] : []))
       expect((await notified()).toSorted(), JSON.stringify(key)).toEqual(ids)
     }
-    await until(() =>
+    await untilPasses(() =>
       expect(followed).toEqual(ranges.map((range) => keys.filter((key) => contains(range, key)))),
     )
   })
@@ -151,7 +152,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const commitOf = (name: string) =>
       store.commit({ operations: keysOf(name).map((key) => ({ kind: 'put', key: utf8(key), value: VALUE })) })
     await Promise.all(names.map(commitOf))
-    await until(() => expect(followed).toEqual(names.map(keysOf)))
+    await untilPasses(() => expect(followed).toEqual(names.map(keysOf)))
     expect(feedReads() - before).toBeLessThan(20)
   })
 
@@ -167,10 +168,10 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       JSON.stringify([{ compare: [], ranges: [], operations }]),
     ])
     const keys = await follow(store, prefixRange(utf8('a')))
-    await until(() => expect(sent(/register_ranges/)).toBeGreaterThan(0))
+    await untilPasses(() => expect(sent(/register_ranges/)).toBeGreaterThan(0))
     expect(await count('dure.watcher')).toBe(0)
     await writer.query('commit')
-    await until(() => expect(keys).toEqual(['a']))
+    await untilPasses(() => expect(keys).toEqual(['a']))
     await untilRegistered(1)
   })
 
@@ -180,10 +181,10 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await untilRegistered(1)
     await sql('delete from dure.watcher')
     await store.put(utf8('a1'), VALUE)
-    await until(() => expect(keys).toEqual(['a1']))
+    await untilPasses(() => expect(keys).toEqual(['a1']))
     await sql("select pg_terminate_backend(pid) from pg_stat_activity where query like 'listen %'")
     await store.put(utf8('a2'), VALUE)
-    await until(() => expect(keys).toEqual(['a1', 'a2']))
+    await untilPasses(() => expect(keys).toEqual(['a1', 'a2']))
     await untilRegistered(1)
   })
 
@@ -196,9 +197,9 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const store = await open(server.url.replace('app@', 'limited@'))
     const keys = await follow(store, prefixRange(utf8('a')))
     const before = sent(/register_ranges\(\$/)
-    await until(() => expect(sent(/register_ranges\(\$/)).toBeGreaterThan(before + 2))
+    await untilPasses(() => expect(sent(/register_ranges\(\$/)).toBeGreaterThan(before + 2))
     await store.put(utf8('a'), VALUE)
-    await until(() => expect(keys).toEqual(['a']))
+    await untilPasses(() => expect(keys).toEqual(['a']))
     await expect
       .poll(() => warn.mock.calls.map(([message]) => message).toSorted())
       .toEqual([
@@ -223,7 +224,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       .use(new Dure(await open()))
       .queue<string>('q7')
       .add('job')
-    await until(() => expect(done).toEqual(['job']))
+    await untilPasses(() => expect(done).toEqual(['job']))
   })
 
   test('a client without a worker, watch or lease sends nothing, and still reads no expired row', async () => {
@@ -232,7 +233,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await dure.queue('mails').add(1)
     await (await dure.lease({ ttlMs: 60_000 })).release()
     await keys.put('a', 1, { ttlMs: 100 })
-    await until(async () => expect(await count('dure.expirer')).toBe(0))
+    await untilPasses(async () => expect(await count('dure.expirer')).toBe(0))
     await keys.put('b', 1, { ttlMs: 1_000 })
     await pause(700)
     statements.length = 0
@@ -278,7 +279,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const expirer = await postgres({ url: server.url.replace(/127.*(?=\/)/, door.endpoint), schema }).open()
     cleanup.defer(() => expirer.close({ timeoutMs: 0 }))
     await expirer.lease({ ttlMs: 60_000 })
-    await until(async () => expect(await count('dure.expirer')).toBe(1))
+    await untilPasses(async () => expect(await count('dure.expirer')).toBe(1))
     const others = await Promise.all(Array.from({ length: 8 }, () => open()))
     await Promise.all(others.map((store) => store.lease({ ttlMs: 60_000 })))
     const [before, startMs] = [sent(/poll_expiry\(\$/), performance.now()]
@@ -293,8 +294,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     ]
     await expirer.put(utf8('leased'), VALUE, { lease: await expirer.lease({ ttlMs: 1_000 }) })
     await door[Symbol.asyncDispose]()
-    await until(async () => expect((await others[0]!.get(utf8('leased'))).exists).toBe(false))
-    await until(async () =>
+    await untilPasses(async () => expect((await others[0]!.get(utf8('leased'))).exists).toBe(false))
+    await untilPasses(async () =>
       expect(await count(`dure.expirer where rank = 0 and client <> '${dead}'`)).toBe(1),
     )
   })
@@ -311,7 +312,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const wait = AsyncResource.bind(() => waiter.lock('l', () => void (isHeld = true), { waitMs: 30_000 }))
     const { waiting } = await holder.lock('l', async () => {
       const waiting = wait()
-      await until(() => expect(isHeld || watch.mock.calls.length > 1).toBe(true))
+      await untilPasses(() => expect(isHeld || watch.mock.calls.length > 1).toBe(true))
       expect(isHeld).toBe(false)
       range.mockClear()
       return { waiting }
@@ -338,7 +339,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await expect
       .poll(() => sql("select pg_terminate_backend(pid) from pg_stat_activity where query = 'rollback'"))
       .toHaveLength(1)
-    await until(async () => expect(await count("pg_stat_activity where query = 'rollback'")).toBe(0))
+    await untilPasses(async () => expect(await count("pg_stat_activity where query = 'rollback'")).toBe(0))
     expect(await scan(10)).toEqual(keys)
   })
 
@@ -368,7 +369,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await sql(`insert into dure.entry
       select int4send(i), '', 1, now() - interval '1 hour' from generate_series(1, ${2 * REMOVED_ROWS_MAX + 1}) as i;
       ${FORGET_WATERMARKS}`)
-    await until(async () => expect(await count('dure.entry')).toBe(0))
+    await untilPasses(async () => expect(await count('dure.entry')).toBe(0))
     expect(await count('(select distinct commit from dure.change) as commits')).toBe(3)
   })
 
@@ -385,8 +386,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       update dure.swept set cleaned_at = now() - interval '1 hour'`)
     await today.put(utf8('a2'), VALUE)
     await released.put(utf8('a3'), VALUE)
-    await until(() => expect(seenByReleased).toEqual(['a1', 'a2', 'a3']))
-    await until(() => expect(seenToday).toEqual(['a2', 'a3']))
+    await untilPasses(() => expect(seenByReleased).toEqual(['a1', 'a2', 'a3']))
+    await untilPasses(() => expect(seenToday).toEqual(['a2', 'a3']))
   })
 
   test.runIf(requirePooler())(
@@ -396,8 +397,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       const [first, second] = [await open(url), await open(url)]
       const keys = await follow(first, prefixRange(utf8('a')))
       await second.put(utf8('a'), VALUE, { ttlMs: 300 })
-      await until(() => expect(keys).toEqual(['a', 'a']))
-      await until(() => expect(sent(/pg_stat_activity/)).toBeGreaterThan(0))
+      await untilPasses(() => expect(keys).toEqual(['a', 'a']))
+      await untilPasses(() => expect(sent(/pg_stat_activity/)).toBeGreaterThan(0))
       await pause(300)
       expect(sent(/^listen/)).toBe(0)
     },

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { recordingLogger } from '../../../../src/blocks/core/testing/recording-logger.ts'
 import type { Dure } from '../../../../src/entries/index.ts'
-import { eventually, waitMs } from '../../../support/eventually.ts'
 import { openRelease } from '../../../support/releases/release.ts'
 import { createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
+import { eventually, waitMs } from '../../../support/waiting.ts'
 
 const queueOf = (dure: Dure, perKey?: { concurrency: number }) =>
   dure.queue<string>('hooks', { key: (tenant) => tenant, perKey })

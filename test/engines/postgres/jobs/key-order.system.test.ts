@@ -2,7 +2,6 @@ import { setImmediate } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Dure } from '../../../../src/entries/index.ts'
 import { type KeyStarts, keyStartsOf } from '../../../../src/ports/key-value/key-starts.ts'
-import { eventually } from '../../../support/eventually.ts'
 import { openRelease } from '../../../support/releases/release.ts'
 import { createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import {
@@ -11,6 +10,7 @@ import {
   runPostgresProgram,
 } from '../../../support/servers/postgres-server.ts'
 import { TcpDoor } from '../../../support/servers/tcp-door.ts'
+import { eventually } from '../../../support/waiting.ts'
 
 const KEYS = 12
 

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { DURE_COMMAND } from '../../../../examples/shop/demo/run-dure.ts'
 import type { NodeOverview } from '../../../../src/cli/cluster/overview.ts'
 import { freeBasePort } from '../../../../src/proof/clusters/free-ports.ts'
@@ -10,6 +10,7 @@ import { launchChromium, requireChromium } from '../../../support/chromium.ts'
 import { npmStart, SHOP_IS_OPEN } from '../../../support/npm-start.ts'
 import { isLong } from '../../../support/size.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { waitingWith } from '../../../support/waiting.ts'
 import { callNode, callShop } from '../real-calls.ts'
 
 /** Longer than the circuit breaker can stay open. */
@@ -26,7 +27,7 @@ const shareNamed: Readonly<Record<string, string>> = {
   Down: 'none',
 }
 
-const eventually = (check: () => Promise<void>) => vi.waitFor(check, { timeout: WITHIN_MS, interval: 500 })
+const { untilPasses } = waitingWith({ timeoutMs: WITHIN_MS, intervalMs: 500 })
 
 interface Step {
   readonly buttons: readonly string[]
@@ -79,7 +80,7 @@ describe.runIf(requireChromium())(
       const body = JSON.stringify({ name: 'Tester', email: 'tester@example.com' })
       const headers = { 'content-type': 'application/json' }
       const signUp = () => fetch(`${url}/customers/tester`, { method: 'PUT', body, headers })
-      await eventually(async () => expect((await signUp()).status).toBe(200))
+      await untilPasses(async () => expect((await signUp()).status).toBe(200))
     }, 300_000)
     afterAll(() => cleanup.disposeAsync())
 
@@ -186,12 +187,12 @@ describe.runIf(requireChromium())(
     ])('step %$: $buttons', async ({ buttons, works, fails = [], sides, headline }) => {
       for (const name of buttons) await shop.getByRole('button', { name, exact: true }).click()
       if (headline !== undefined) {
-        await eventually(async () =>
+        await untilPasses(async () =>
           expect(await dashboard.locator('.verdict').textContent()).toMatch(headline),
         )
-        await eventually(async () => expect(await compareKeyspaces()).toBe(sides))
+        await untilPasses(async () => expect(await compareKeyspaces()).toBe(sides))
       }
-      await eventually(async () => {
+      await untilPasses(async () => {
         const claimed = await claimsOfShop()
         expect(works.filter((feature) => claimed[feature] !== 'all')).toEqual([])
         expect(fails.filter((feature) => claimed[feature] !== 'none')).toEqual([])
