@@ -1,52 +1,31 @@
 // Installs what package-lock.json asks for and node_modules lacks. Plain JavaScript for any Node from 20 on.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { root } from './paths.js'
 
 /** Where npm notes what it installed. */
-const INSTALLED = 'node_modules/.package-lock.json'
-
-/** A calling npm passes its settings on, as in `npm install --omit=optional` or `npm pack --dry-run`. These overrule them. */
-const NPM_OPTIONS = [
-  '--no-dry-run',
-  '--no-package-lock-only',
-  '--include=dev',
-  '--include=optional',
-  '--prefer-offline',
-  '--no-progress',
-  '--no-fund',
-  '--no-audit',
-  '--loglevel=error',
-]
+export const INSTALLED = 'node_modules/.package-lock.json'
 
 /**
  * Installs what the package in `directory` lacks; output goes to stderr. Ends the process with a message when that fails.
  * The packages named in `without` are removed, so that the others find them in a folder above. Returns whether npm ran.
  */
 export function ensureInstalled(directory = root, { without = [] } = {}) {
-  const findMissing = () => missingPackages(directory).filter((name) => !without.includes(name))
-  const missing = findMissing()
-  if (missing.length > 0) install(directory, missing)
+  const isComplete = missingPackages(directory, without).length === 0
+  if (!isComplete) install(directory, without)
   for (const name of without) rmSync(join(directory, 'node_modules', name), { recursive: true, force: true })
-  const still = missing.length > 0 ? findMissing() : []
+  const still = isComplete ? [] : missingPackages(directory, without)
   if (still.length > 0) {
     fail(
       `npm finished, but ${summary(still)} did not arrive. Remove ${join(directory, 'node_modules')} and run \`npm ci\` in ${directory}.`,
     )
   }
-  return missing.length > 0
+  return !isComplete
 }
 
-function install(directory, missing) {
-  const fresh = !existsSync(join(directory, INSTALLED))
-  const lockFile = relative(root, join(directory, 'package-lock.json'))
-  const what = fresh ? `the packages of ${lockFile}` : `what is missing: ${summary(missing)}`
-  process.stderr.write(`dure: installing ${what} …\n`)
-  // `npm ci` empties node_modules first: never under a cluster that may be running from it.
-  const command = fresh ? ['ci'] : ['install', '--no-save']
-  const script = join(root, 'bin/npm-with-progress.js')
-  const result = spawnSync(process.execPath, [script, ...command, ...NPM_OPTIONS], {
+function install(directory, without) {
+  const result = spawnSync(process.execPath, [join(root, 'bin/install-packages.js'), ...without], {
     cwd: directory,
     stdio: ['ignore', 'ignore', 2],
     // Under `npm install --global` npm tells its children to install globally, too.
@@ -61,7 +40,7 @@ function install(directory, missing) {
 }
 
 /** Names in package-lock.json that this platform needs and node_modules does not hold in that version. */
-function missingPackages(directory) {
+export function missingPackages(directory, without) {
   const wanted = lockedPackages(directory)
   const found = readJson(join(directory, INSTALLED))?.packages ?? {}
   const native = wanted['']?.optionalDependencies ?? {}
@@ -75,7 +54,7 @@ function missingPackages(directory) {
     if (found[path]?.version !== entry.version || !existsSync(join(directory, path, 'package.json')))
       missing.push(name)
   }
-  return missing
+  return missing.filter((name) => !without.includes(name))
 }
 
 export const lockedPackages = (directory) => readJson(join(directory, 'package-lock.json'))?.packages ?? {}
@@ -92,7 +71,7 @@ export function readJson(file) {
 export const suits = (entry) => allows(entry.os, process.platform) && allows(entry.cpu, process.arch)
 const allows = (list, value) => list === undefined || list.includes(value)
 
-function summary(names) {
+export function summary(names) {
   const shown = names.slice(0, 4).join(', ')
   return names.length > 4 ? `${shown} and ${names.length - 4} more` : shown
 }

@@ -10,9 +10,9 @@ import {
   utimesSync,
 } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { withBuildLock } from './checkout/build-lock.cjs'
 import { markAsUsed } from './checkout/build-users.cjs'
 import { builds } from './checkout/layout.cjs'
+import { withBuildLock } from './checkout/lock.cjs'
 import { bundle } from './package/bundle.js'
 import { writeDeclarations } from './package/declarations.js'
 import { dist } from './package/layout.js'

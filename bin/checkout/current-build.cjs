@@ -3,7 +3,7 @@
 const { spawnSync } = require('node:child_process')
 const { existsSync } = require('node:fs')
 const { join } = require('node:path')
-const { withBuildLock } = require('./build-lock.cjs')
+const { withBuildLock } = require('./lock.cjs')
 const { markAsUsed, removeUnusedBuilds } = require('./build-users.cjs')
 const { fingerprint } = require('./fingerprint.cjs')
 const { needsForwarders, writeForwarders } = require('./forwarders.cjs')

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -8,10 +9,12 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 const execute = promisify(execFile)
 const ROOT = join(import.meta.dirname, '../..')
 
-/** Stands in for npm: writes the packages of the lock file, and records its command. */
+/** Stands in for npm: waits while the file `hold` exists, writes the packages of the lock file, and records its command. */
 const FAKE_NPM = `
   const fs = require('node:fs')
   const { packages } = JSON.parse(fs.readFileSync('package-lock.json', 'utf8'))
+  fs.writeFileSync('../../started', '')
+  while (fs.existsSync('../../hold')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
   for (const [path, { version }] of Object.entries(packages).slice(1)) {
     fs.mkdirSync(path, { recursive: true })
     fs.writeFileSync(path + '/package.json', JSON.stringify({ version }))
@@ -41,6 +44,18 @@ describe('a package in tools/', () => {
   test('is installed once, can be imported from the root, and uses the pg of the root', async () => {
     expect(await useOrm()).toBe('1.0.0 the root\n')
     await useOrm()
+    expect(npmCommands()).toBe('ci ')
+  })
+
+  test('is installed once by commands that overlap', async () => {
+    write('hold', '')
+    const first = startOrm()
+    await expect.poll(() => existsSync(join(checkout, 'started'))).toBe(true)
+    const second = startOrm()
+    const [message] = await once(second.child.stderr!, 'data')
+    rmSync(join(checkout, 'hold'))
+    await Promise.all([first, second])
+    expect(String(message)).toContain('another command is installing')
     expect(npmCommands()).toBe('ci ')
   })
 
@@ -107,13 +122,15 @@ function lockOrm(version: string): void {
 }
 
 /** Returns the version of the ORM, and that of the pg that it loads. */
-async function useOrm(): Promise<string> {
+const useOrm = async (): Promise<string> => (await startOrm()).stdout
+
+function startOrm() {
   const program = `
     require('./bin/tools.js').ensureTools(['orms'])
     console.log(require('orm/package.json').version, require('orm').pg())
   `
   const env = { ...process.env, npm_execpath: join(checkout, 'npm/npm-cli.js') }
-  return (await execute(process.execPath, ['--eval', program], { cwd: checkout, env })).stdout
+  return execute(process.execPath, ['--eval', program], { cwd: checkout, env })
 }
 
 const npmCommands = () => readFileSync(join(checkout, 'commands'), 'utf8')
