@@ -324,6 +324,7 @@ export const programs: readonly string[] = [
   'test/platforms/imitate.ts',
   'test/tooling/bundler/bundle-programs.ts',
   'test/tooling/suites/real-world-guard.ts',
+  'test/tooling/suites/remove-directories.ts',
   'test/tooling/suites/run-directory.ts',
   'test/tooling/bundler/quiet-logger.ts',
   'test/soak/main.ts',
