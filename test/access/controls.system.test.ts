@@ -64,7 +64,7 @@ describe('on a cluster with users', () => {
     [['viewer'], 403, 403],
     [['worker:mail', 'writer:+saga/orde'], 403, 403],
   ] as const)('over HTTP, %j reads keys with %i, and changes them with %i', async ([roles, read, change]) => {
-    const { token } = await node.user(roles)
+    const { token, refusals } = await node.user(roles)
     const expectStatus = async (status: number, path: string, body?: object) => {
       const response = await fetch(`${node.web}/v1/${path}`, {
         headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
@@ -84,6 +84,8 @@ describe('on a cluster with users', () => {
     await node.admin.saga('order', () => 1).resume()
     await expectStatus(change, 'sagas/order/pause', {})
     await expectStatus(key === 'viewer' ? 200 : read, 'sagas/order')
+    // These roles cannot list sessions, which an allowed change must not try with them.
+    if (change === 200) expect(refusals()).toEqual([])
   })
 })
 
