@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path/posix'
 import { type Node, SyntaxKind, type SourceFile as Tree } from 'typescript/unstable/ast'
 import * as is from 'typescript/unstable/ast/is'
 import { createVirtualFileSystem } from 'typescript/unstable/fs'
-import { API } from 'typescript/unstable/sync'
+import { API, type Project } from 'typescript/unstable/sync'
 import type { Export, Import, Mention, SourceFile } from './source-file.ts'
 
 /**
@@ -13,29 +13,40 @@ import type { Export, Import, Mention, SourceFile } from './source-file.ts'
  * const files = readProject('/path/to/checkout')
  * ```
  *
- * The parser's interface is marked unstable: the version is pinned, and only this file and `read-names.ts` know it.
+ * The compiler's interface is marked unstable, so its version is pinned.
  */
-export function readProject(root: string): SourceFile[] {
-  return read(new API({ cwd: root }), root)
-}
+export const readProject = (root: string): SourceFile[] => withProject(root, 'tsconfig.json', readFiles)
 
 /** As `readProject`, of files that exist only here: `{ 'src/a.ts': 'export const a = 1' }`. */
-export function readVirtualProject(files: Readonly<Record<string, string>>): SourceFile[] {
+export const readVirtualProject = (files: Readonly<Record<string, string>>): SourceFile[] =>
+  withVirtualProject(files, readFiles)
+
+const readFiles = ({ rootFiles, program }: Project, root: string): SourceFile[] =>
+  rootFiles.map((file) => facts(program.getSourceFile(file)!, file.slice(root.length + 1)))
+
+/** The project is valid only during the call. */
+type Reader<Result> = (project: Project, root: string) => Result
+
+/** `settings` is the path of a tsconfig.json, from `root`. */
+export const withProject = <Result>(root: string, settings: string, reader: Reader<Result>): Result =>
+  read(new API({ cwd: root }), root, settings, reader)
+
+export function withVirtualProject<Result>(
+  files: Readonly<Record<string, string>>,
+  reader: Reader<Result>,
+): Result {
   const root = '/project'
   const settings = JSON.stringify({ compilerOptions: { noLib: true, types: [] }, include: ['**/*'] })
   const absolute = Object.entries(files).map(([path, text]) => [`${root}/${path}`, text])
   const fs = createVirtualFileSystem({ ...Object.fromEntries(absolute), [`${root}/tsconfig.json`]: settings })
-  return read(new API({ cwd: root, fs }), root)
+  return read(new API({ cwd: root, fs }), root, 'tsconfig.json', reader)
 }
 
-function read(api: API, root: string): SourceFile[] {
+function read<Result>(api: API, root: string, settings: string, reader: Reader<Result>): Result {
   try {
-    const snapshot = api.updateSnapshot({ openProjects: [join(root, 'tsconfig.json')] })
-    const [project] = snapshot.getProjects()
-    if (project === undefined) throw new Error(`no tsconfig.json was found in ${root}`)
-    return project.rootFiles.map((file) =>
-      facts(project.program.getSourceFile(file)!, file.slice(root.length + 1)),
-    )
+    const [project] = api.updateSnapshot({ openProjects: [join(root, settings)] }).getProjects()
+    if (project === undefined) throw new Error(`no ${settings} was found in ${root}`)
+    return reader(project, root)
   } finally {
     closeCompiler(api)
   }

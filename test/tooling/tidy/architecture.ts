@@ -313,6 +313,7 @@ export const programs: readonly string[] = [
   'test/compatibility/data/write-data.ts',
   'test/compatibility/docs/write-docs.ts',
   'test/support/releases/pack-release.ts',
+  'test/compatibility/options/write-options.ts',
   'test/compatibility/surface/write-surface.ts',
   'test/compatibility/types/72005c79.ts',
   'test/compatibility/types/a41d3011.ts',
