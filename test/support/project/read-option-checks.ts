@@ -34,7 +34,7 @@ class NeedsCaller extends Error {
 }
 
 /**
- * Evaluates the arguments of every call of `checkNames` in `src/`, following constants, spreads and parameters. It
+ * Evaluates the arguments of every call of `checkNames` in the package, following constants, spreads and parameters. It
  * throws for a list of names that it cannot follow, so that no call goes unchecked.
  */
 export function readOptionChecks(root: string): OptionCheck[] {
@@ -49,13 +49,12 @@ export const readVirtualOptionChecks = (files: Readonly<Record<string, string>>)
   )
 
 function evaluateChecks(
-  { program, checker }: Project,
+  { program, checker, rootFiles }: Project,
   root: string,
   read: (path: string) => string,
 ): OptionCheck[] {
-  const paths = program.getSourceFileNames().filter((path) => path.startsWith(`${root}/src/`))
   // Each syntax tree and each symbol costs a round trip to the compiler's process.
-  const texts = new Map(paths.map((path) => [path, read(path)]))
+  const texts = new Map(rootFiles.map((path) => [path, read(path)]))
   const declarations = new Map<Node, Node | undefined>()
   const callsByHelper = new Map<Node, CallExpression[]>()
 

@@ -4,6 +4,7 @@ import { type Node, SyntaxKind, type SourceFile as Tree } from 'typescript/unsta
 import * as is from 'typescript/unstable/ast/is'
 import { createVirtualFileSystem } from 'typescript/unstable/fs'
 import { API, type Project } from 'typescript/unstable/sync'
+import { cachedFacts } from './cached-facts.ts'
 import type { Export, Import, Mention, SourceFile } from './source-file.ts'
 
 /**
@@ -15,14 +16,22 @@ import type { Export, Import, Mention, SourceFile } from './source-file.ts'
  *
  * The compiler's interface is marked unstable, so its version is pinned.
  */
-export const readProject = (root: string): SourceFile[] => withProject(root, 'tsconfig.json', readFiles)
+export const readProject = (root: string): SourceFile[] =>
+  withProject(root, 'tsconfig.json', (project) =>
+    cachedFacts(root, pathsOf(project, root), (path) => readFile(project, root, path)),
+  )
 
 /** As `readProject`, of files that exist only here: `{ 'src/a.ts': 'export const a = 1' }`. */
 export const readVirtualProject = (files: Readonly<Record<string, string>>): SourceFile[] =>
-  withVirtualProject(files, readFiles)
+  withVirtualProject(files, (project, root) =>
+    pathsOf(project, root).map((path) => readFile(project, root, path)),
+  )
 
-const readFiles = ({ rootFiles, program }: Project, root: string): SourceFile[] =>
-  rootFiles.map((file) => facts(program.getSourceFile(file)!, file.slice(root.length + 1)))
+const pathsOf = ({ rootFiles }: Project, root: string): string[] =>
+  rootFiles.map((file) => file.slice(root.length + 1))
+
+const readFile = ({ program }: Project, root: string, path: string): SourceFile =>
+  facts(program.getSourceFile(`${root}/${path}`)!, path)
 
 /** The project is valid only during the call. */
 type Reader<Result> = (project: Project, root: string) => Result
