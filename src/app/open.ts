@@ -5,6 +5,7 @@ import { checkNames, type Names } from '../foundation/check-names.ts'
 import type { Logger } from '../foundation/logger.ts'
 import { described } from '../foundation/text/described.ts'
 import type { EventEngine } from '../ports/event-log/event-engine.ts'
+import { embedded } from '../ports/key-value/embedded.ts'
 import type { Engine } from '../ports/key-value/engine.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
@@ -141,7 +142,7 @@ async function openStore({
   const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
   const store = await openDirectory(directory as string, logger && new Log(logger))
   await endPreviousSessions(store, directory as string, logger ?? nodeTime.logger)
-  return store
+  return Object.assign(store, { [embedded]: true })
 }
 
 type AnyOptions = Partial<

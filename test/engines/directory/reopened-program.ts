@@ -1,6 +1,6 @@
 import { type Dure, open } from '../../../src/entries/index.ts'
 
-export const BLOCKS = ['election', 'event', 'job', 'lock', 'saga', 'schedule'] as const
+export const BLOCKS = ['election', 'event', 'job', 'lock', 'long job', 'saga', 'schedule'] as const
 
 /** Starts one handler of each block. Only the first process creates the work. */
 export async function startWork(
@@ -8,10 +8,11 @@ export async function startWork(
   isFirst: boolean,
   handle: (block: string) => unknown,
 ): Promise<void> {
-  const [queue, topic] = [dure.queue('q'), dure.topic('t')]
+  const [queue, long, topic] = [dure.queue('q'), dure.queue('long'), dure.topic('t')]
   const saga = dure.saga('s', (steps) => steps.step('one', async () => void (await handle('saga'))))
-  if (isFirst) await Promise.all([queue.add(1), topic.publish(1), saga.start(1, { id: 's-1' })])
+  if (isFirst) await Promise.all([queue.add(1), long.add(1), topic.publish(1), saga.start(1, { id: 's-1' })])
   await queue.work(async () => void (await handle('job')))
+  await long.work(async () => void (await handle('long job')), { ifDisconnected: 'continue' })
   await topic.subscribe('g', () => handle('event'))
   await saga.work()
   dure.elect('e', () => handle('election'))

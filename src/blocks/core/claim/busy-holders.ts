@@ -1,5 +1,6 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { detached } from '../../../foundation/detached.ts'
+import { isEmbedded } from '../../../ports/key-value/embedded.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { absent } from '../../../ports/key-value/version.ts'
@@ -47,6 +48,7 @@ export class BusyHolders {
   /** Whether recovery leaves the work of this holder alone for now, although its lease has ended. Ask again every second. */
   async isAwaited(holder: string): Promise<boolean> {
     const { store } = this.#context
+    if (isEmbedded(store)) return false
     const { where } = this.#subject
     const missedKey = this.#missedKey(holder)
     const [record, missed, awaited, held] = await getMany(store, [

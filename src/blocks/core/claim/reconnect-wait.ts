@@ -1,4 +1,5 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
+import { isEmbedded } from '../../../ports/key-value/embedded.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { absent } from '../../../ports/key-value/version.ts'
@@ -20,6 +21,7 @@ const awaitedKey = (session: string): Uint8Array => utf8(`${session}\0awaited`)
  * so that it also passes for workers that start later, look rarely or exit soon.
  */
 export async function mayReconnect(store: KeyValueStore, session: string): Promise<boolean> {
+  if (isEmbedded(store)) return false
   const [missed, awaited] = await getMany(store, [missedKey(session), awaitedKey(session)])
   if (missed!.exists) return awaited!.exists
   // If a comparison fails, the process is back, or another worker has just started the wait.
