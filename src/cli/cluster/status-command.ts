@@ -25,6 +25,7 @@ import {
   partitionsWithoutLeader,
 } from './overview.ts'
 import { observeRemoteNodes, remoteNotices, remoteSummary, servingLeader } from './remote-overview.ts'
+import { untilReportsAgree } from './until-reports-agree.ts'
 
 type StatusOptions = GlobalOptions & { readonly strict?: boolean }
 
@@ -53,9 +54,16 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
 /** The timeout for a node's status. It is short, because a healthy node responds immediately. */
 const STATUS_TIMEOUT_MS = 1_000
 
+const observe = <Nodes extends readonly NodeOverview[]>(
+  { strict }: StatusOptions,
+  once: () => Promise<Nodes>,
+): Promise<Nodes> => (strict ? untilReportsAgree(once) : once())
+
 async function localStatus(context: CommandContext, options: StatusOptions): Promise<void> {
   const { directory, nodes } = localCluster(options, 'status')
-  const found = await observeNodes(directory, nodes, Math.min(options.timeoutMs, STATUS_TIMEOUT_MS))
+  const found = await observe(options, () =>
+    observeNodes(directory, nodes, Math.min(options.timeoutMs, STATUS_TIMEOUT_MS)),
+  )
   const isAnyone = found.some(({ status, process }) => status !== null || process !== 'unknown')
   if (!isAnyone) {
     const advice = 'start it with `npm start` or `dure up`'
@@ -73,7 +81,7 @@ async function localStatus(context: CommandContext, options: StatusOptions): Pro
 }
 
 async function remoteStatus(context: CommandContext, options: StatusOptions): Promise<void> {
-  const found = await observeRemoteNodes(context, options)
+  const found = await observe(options, () => observeRemoteNodes(context, options))
   context.exitCode = statusExitCode(found, options)
   if (options.json) return writeJson(context, { nodes: found })
   await writeTable(context, found)
