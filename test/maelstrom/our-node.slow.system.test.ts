@@ -41,7 +41,7 @@ async function passUnderFaults(workload: string): Promise<number> {
   return availability.found
 }
 
-/** Five processes, each with its own disk. `dure-node.test.ts` runs the same on virtual time. */
+/** Five processes, each with its own disk. `dure-node.sim.test.ts` runs the same on virtual time. */
 test.for(isLong ? ['lin-kv', 'txn-list-append'] : ['txn-list-append'])(
   'our own store passes %s under cuts, kills and pauses, as processes',
   async (workload) => {

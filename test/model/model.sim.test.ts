@@ -9,13 +9,13 @@ let passed = 0
 let hasFailed = false
 
 test.for(seeds)('the guarantees hold with seed %i', async (seed) => {
+  const failure = await runSeed(seed, { shrinkRuns: 0 })
+  if (failure === undefined) return void passed++
   // One fault fails many seeds, and shrinking is slow, so only the first failure is shrunk.
-  const failure = await runSeed(seed, hasFailed ? { shrinkRuns: 0 } : {})
-  if (failure !== undefined) {
-    hasFailed = true
-    expect.fail(failure.report)
-  }
-  passed++
+  if (hasFailed) expect.fail(failure.report)
+  hasFailed = true
+  console.log(`Seed ${seed} violates "${failure.guarantee}". Shrinking its scenario can take minutes.`)
+  expect.fail(((await runSeed(seed)) ?? failure).report)
 })
 
 if (isComplete)

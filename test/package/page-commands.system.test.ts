@@ -50,7 +50,7 @@ describe.runIf(systemHas('posix'))('the commands of', { timeout: 900_000 }, () =
   })
 
   test('the quick start leave one job waiting', async () => {
-    // installs.test.ts covers the git URL, which would build the package again.
+    // install-methods/ covers the git URL, which would build the package again.
     const page = (await readPage(QUICK_START)).replace(`git+${REPOSITORY}`, `'${await packedPackage()}'`)
     await using terminal = new Terminal()
     let output = ''

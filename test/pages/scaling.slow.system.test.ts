@@ -3,7 +3,7 @@ import { programOf, readPage, runProgram } from '../support/pages/page.ts'
 import { createDatabase } from '../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../support/servers/postgres-server.ts'
 
-// api-page.system.test.ts compiles it, together with the other pages.
+// api-page.slow.system.test.ts compiles it, together with the other pages.
 const page = await readPage('docs/stores/scaling.md')
 
 const BEFORE = `import { mkdirSync, writeFileSync } from 'node:fs'

@@ -9,7 +9,7 @@ import { moduleOf, newErrors, type TypeProblem, typeErrorsOf } from './type-erro
 
 const TIMEOUT_MS = 300_000
 const released = releasesWithDocs.map((commit) => ({ commit, ...readReleasedDocs(commit) }))
-/** `unit-testing-page.system.test.ts` runs these blocks, which start PGlite. */
+/** `unit-testing-page.slow.system.test.ts` runs these blocks, which start PGlite. */
 const sqlExamples = codeBlocks(await readPage('docs/testing/unit-testing.md')).filter(
   ({ language }) => language === 'ts',
 )

@@ -22,7 +22,7 @@ import { eventually } from '../../support/waiting.ts'
 
 const PATIENT = { timeout: 60_000 }
 
-describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
+describe.runIf(requirePostgres())('blocks on PostgreSQL', PATIENT, () => {
   const cleanup = new AsyncDisposableStack()
   const server = new PostgresServer()
   let clients: readonly [Dure, Dure]
@@ -241,7 +241,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   })
 })
 
-describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
+describe.runIf(requireEtcd())('blocks on etcd', PATIENT, () => {
   const cleanup = new AsyncDisposableStack()
   const cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 1 })
   let clients: readonly [Dure, Dure]

@@ -48,7 +48,7 @@ describe.runIf(requireEtcd())('the conformance cases on a real etcd', () => {
 
       it.each(cases.map(({ name, needs }) => [name, needs] as const))('%s', (name, needs) => {
         const { verdict, reason } = results.get(name)!
-        // `etcd-change-marks.test.ts` covers what etcd does instead.
+        // `change-marks.system.test.ts` covers what etcd does instead.
         expect(verdict, reason).toBe(needs?.includes('changeTracking') ? 'skipped' : 'ok')
       })
     })

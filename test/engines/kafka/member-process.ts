@@ -1,4 +1,4 @@
-// A member of a group that sends itself a signal inside its handler: `kafka-member-process.ts NODE BROKER TOPIC SIGNAL`.
+// A member of a group that sends itself a signal inside its handler: `member-process.ts NODE BROKER TOPIC SIGNAL`.
 import { writeSync } from 'node:fs'
 import { type DureError, open } from '../../../src/entries/index.ts'
 import { kafka } from '../../../src/entries/kafka.ts'

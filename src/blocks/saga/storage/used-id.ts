@@ -7,7 +7,7 @@ import { usedIdQueueOf } from './saga-queues.ts'
 import { type RunRecord, rowKey } from './saga-rows.ts'
 
 // The idempotency records of a run's steps can outlive the run. For that long, a marker tells the next run with this
-// id to scope its keys (`step/step-keys.ts`).
+// id to scope its keys (`attempt/step-keys.ts`).
 
 /** The retention of idempotency records, except for the ids of jobs and sagas, and the keys of messages. */
 export const DAY_MS = 24 * 60 * 60_000
