@@ -1,2 +1,2 @@
 /** The package's version. A test checks that it matches package.json. */
-export const DURE_VERSION = '0.7.0'
+export const DURE_VERSION = '0.8.0'
