@@ -66,7 +66,7 @@ describe.runIf(tested.isInstalled())(
       await bank.query("insert into payments values ('b')")
       await expect(pay(both, 'b')).rejects.toHaveProperty(
         'stack',
-        expect.stringMatching(/Duplicate entry.*mariadb-two-phase\.system\.test/s),
+        expect.stringMatching(/Duplicate entry.*two-phase\.system\.test/s),
       )
       expect(await found('b')).toEqual([0, 1])
       // A statement that causes an implicit commit.
