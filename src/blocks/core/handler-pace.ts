@@ -6,6 +6,8 @@ import { type Lag, NOISE_SHARE, PileUpWatch } from './pile-up-watch.ts'
 
 /** How long one iteration of the event loop may last, as a part of the liveness timeout. A keep-alive needs two of them. */
 const ITERATION_SHARE = 1 / 4
+/** After a block, no handler starts for this part of its duration, so that calls with several round trips can end. */
+const REST_SHARE = 1 / 20
 /** The microtasks between two starts. They let a handler reach what it computes after awaiting a settled promise. */
 const MICROTASKS_BETWEEN = 16
 /** Handlers that start more often cannot be computing, and are not separated, so that their calls share batches. */
@@ -27,7 +29,7 @@ export class HandlerPace {
   readonly watch: PileUpWatch | undefined
   readonly #runtime: BlockContext['runtime']
   readonly #iterationMs: number
-  readonly #restMs: number
+  readonly #noiseMs: number
   readonly #waiting: (() => void)[] = []
   /** Whether a call of `#resume` is due. */
   #isPaused = false
@@ -36,12 +38,12 @@ export class HandlerPace {
   /** Set if the pause ends early when a handler does. */
   #pauseTimer: Timer | undefined
   #second = { endMs: Number.NEGATIVE_INFINITY, startedCount: 0, hasHeadStart: false }
+  #restsUntilMs = Number.NEGATIVE_INFINITY
   /** Set after a long block, until it turns out that the handlers were not its cause. */
   #spacing:
     | {
         /** How many handlers may start without spacing: as many as can compute within one iteration. */
         window: number
-        readonly restsUntilMs: number
         startedAtMs: number
         /** How long the event loop has had nothing to do while handlers were held back. */
         idleMs: number
@@ -51,7 +53,7 @@ export class HandlerPace {
   constructor({ runtime, livenessTimeoutMs = LIVENESS_TIMEOUT_MS }: BlockContext) {
     this.#runtime = runtime
     this.#iterationMs = livenessTimeoutMs * ITERATION_SHARE
-    this.#restMs = livenessTimeoutMs * NOISE_SHARE
+    this.#noiseMs = livenessTimeoutMs * NOISE_SHARE
     this.watch = runtime.lagProbe && new PileUpWatch(runtime.lagProbe, livenessTimeoutMs, this.#onLag)
   }
 
@@ -88,11 +90,17 @@ export class HandlerPace {
 
   #waitMs({ blockedMs, runningCount }: PileUpWatch): number {
     // The overdue probe has yet to report.
-    if (blockedMs > this.#iterationMs) return this.#restMs
-    if (this.#spacing === undefined) return 0
-    const { window, restsUntilMs, startedAtMs } = this.#spacing
-    const spacingMs = runningCount < window ? 0 : this.#iterationMs / window
-    return Math.max(restsUntilMs, startedAtMs + spacingMs) - this.#runtime.clock.monotonicMs()
+    if (blockedMs > this.#noiseMs) return this.#restAfter(blockedMs)
+    const spacing = this.#spacing
+    const isSpaced = spacing !== undefined && runningCount >= spacing.window
+    const spacedUntilMs = isSpaced
+      ? spacing.startedAtMs + this.#iterationMs / spacing.window
+      : Number.NEGATIVE_INFINITY
+    return Math.max(this.#restsUntilMs, spacedUntilMs) - this.#runtime.clock.monotonicMs()
+  }
+
+  #restAfter(blockedMs: number): number {
+    return Math.min(this.#noiseMs, blockedMs * REST_SHARE)
   }
 
   readonly #resume = (): void => {
@@ -141,11 +149,12 @@ export class HandlerPace {
 
   readonly #onLag = ({ intervalMs, blockedMs, peakCount }: Lag): boolean => {
     const spacing = this.#spacing
+    const nowMs = this.#runtime.clock.monotonicMs()
+    // The keep-alive, health checks and any recovery from a lost lease need the event loop first.
+    if (blockedMs > this.#noiseMs) this.#restsUntilMs = nowMs + this.#restAfter(blockedMs)
     if (blockedMs > this.#iterationMs) {
-      const nowMs = this.#runtime.clock.monotonicMs()
       const window = Math.max(1, (peakCount * this.#iterationMs) / blockedMs)
-      // The keep-alive, and any recovery from a lost lease, need the event loop first.
-      this.#spacing = { window, restsUntilMs: nowMs + this.#restMs, startedAtMs: nowMs, idleMs: 0 }
+      this.#spacing = { window, startedAtMs: nowMs, idleMs: 0 }
     } else if (spacing !== undefined && this.#waiting.length > 0) {
       spacing.idleMs = Math.max(0, spacing.idleMs + intervalMs - BUSY_PER_LAG * blockedMs)
       if (spacing.idleMs > this.#iterationMs) this.#spacing = undefined

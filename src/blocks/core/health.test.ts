@@ -3,6 +3,8 @@ import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import type { TestProcess } from '../../proof/test-dure/test-process.ts'
+import { withProcesses } from '../../proof/test-dure/testing/with-processes.ts'
 import { inVirtualTime } from './testing/in-virtual-time.ts'
 import { recordingLogger } from './testing/recording-logger.ts'
 
@@ -100,5 +102,21 @@ test.for([0, 3_000])('a lost lease names the event loop only if it was busy: blo
     await sleep(5_000)
     expect(logger.entries).toMatchObject([{ event: 'session-lost' }])
     expect(logger.entries[0]!.message.includes('its event loop was busy')).toBe(blockMs > 0)
+  }),
+)
+
+test.for([
+  ['up', 'the process was blocked', (process: TestProcess) => process.compute(2_000)],
+  ['down', 'the store was silent', (process: TestProcess) => process.sleep(2_000)],
+] as const)('the store is %s if the probe has timed out because %s', ([state, , wait]) =>
+  withProcesses(async (processes) => {
+    const { dure, process } = processes.start()
+    vi.spyOn(dure.store, 'get').mockImplementationOnce(async () => {
+      await wait(process)
+      throw new DureError('timeout', 'the store did not respond')
+    })
+    const checking = dure.health()
+    await processes.sleep(3_000)
+    expect((await checking).connection.state).toBe(state)
   }),
 )

@@ -3,6 +3,7 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { RESTORED_WARNING, restoredKey } from '../../ports/key-value/restore-markers.ts'
 import { reportsSpace, type SpaceReport, type StoreSpace } from '../../ports/key-value/store-space.ts'
 import type { BlockContext } from './block-context.ts'
+import { hasCode } from './classify-error.ts'
 import { errorText } from './error-text.ts'
 import { monitorOf } from './monitor.ts'
 import type { WorkerHealth } from './worker-health.ts'
@@ -28,6 +29,8 @@ export interface ConnectionHealth {
 }
 
 export const PROBE_TIMEOUT_MS = 2_000
+/** If a timer of this delay takes twice as long, the event loop was blocked before the store had had that time to respond. */
+const LAG_CHECK_MS = 500
 
 /** Probes the store with one strong read, and collects its space and the state of the workers. */
 export async function checkHealth(context: BlockContext, options: CallOptions = {}): Promise<Health> {
@@ -40,8 +43,7 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
     [...monitorOf(context).workers].map((worker) => worker.refresh?.({ signal, timeoutMs })),
   )
   const readingSpace = readSpace(context, { signal, timeoutMs })
-  // Every user may read this key, so the check needs no role.
-  const probed = await context.store.get(restoredKey, { signal, timeoutMs }).then(
+  const probed = await probe(context, signal, timeoutMs).then(
     ({ exists }) => {
       isRestored = exists
       return { state: 'up' as const }
@@ -60,6 +62,30 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const warning = [isRestored && RESTORED_WARNING, spaceWarning].filter(Boolean).join('; ')
   const isHealthy = isUp && !space?.isFull && areWorking
   return { isHealthy, connection, workers, ...(space && { space }), ...(warning && { warning }) }
+}
+
+/** Repeats a read that timed out because this process was blocked, so that the store is not blamed for that. */
+async function probe(
+  { store, runtime }: BlockContext,
+  signal: AbortSignal | undefined,
+  timeoutMs: number,
+): Promise<{ readonly exists: boolean }> {
+  // Every user may read this key, so the check needs no role.
+  const read = () => store.get(restoredKey, { signal, timeoutMs })
+  const startMs = runtime.clock.monotonicMs()
+  let firedAtMs: number | undefined
+  const timer = runtime.timer(LAG_CHECK_MS, () => {
+    firedAtMs = runtime.clock.monotonicMs()
+  })
+  try {
+    return await read()
+  } catch (error) {
+    const wasBlocked = (firedAtMs ?? runtime.clock.monotonicMs()) - startMs > 2 * LAG_CHECK_MS
+    if (!(wasBlocked && hasCode(error, 'timeout'))) throw error
+    return await read()
+  } finally {
+    timer.cancel()
+  }
 }
 
 /** Never rejects. A store that serves reads but not its space, as behind some proxies, gets only a warning. */

@@ -31,7 +31,9 @@ interface Waiting {
   readonly endpoint: Endpoint
   readonly requester: Requester
   readonly changes: boolean
-  readonly deadlineMs: number
+  deadlineMs: number
+  /** How often a blocked event loop has extended the deadline. */
+  extensions: number
   /**
    * The response callback. It is cleared once it has run, so that its closure can be garbage-collected: a `Map` can
    * keep a deleted entry in memory for a long time (see `IndexedSet`).
@@ -53,6 +55,11 @@ const isAnswered = (): void => {}
  */
 const GRACE_MS = 100
 const SWEEP_INTERVAL_MS = 25
+/**
+ * After a block of the event loop, timers run before the responses that arrived meanwhile are read, so an overdue request
+ * gets the grace again. One block may delay its sending, and another its response. Then a silent node must be left.
+ */
+const EXTENSIONS_MAX = 2
 /** When a node's request buffer reaches this size, it is sent without waiting for the event-loop iteration to end. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
@@ -123,7 +130,14 @@ export class Connections {
   ): void {
     const id = ++this.#lastId
     const deadlineMs = this.#runtime.clock.monotonicMs() + timeoutMs + GRACE_MS
-    this.#waiting.set(id, { endpoint, requester, changes: isWriteRequest(request), deadlineMs, done })
+    this.#waiting.set(id, {
+      endpoint,
+      requester,
+      changes: isWriteRequest(request),
+      deadlineMs,
+      extensions: 0,
+      done,
+    })
     let outbox = this.#outboxes.get(endpoint)
     if (outbox === undefined) {
       outbox = this.#emptyOutboxes.pop() ?? { writer: new EnvelopeWriter(), ids: [] }
@@ -276,10 +290,16 @@ export class Connections {
 
   #sweepLater(): void {
     this.#isSweeping = true
+    const dueMs = this.#runtime.clock.monotonicMs() + SWEEP_INTERVAL_MS
     this.#runtime.timer(SWEEP_INTERVAL_MS, () => {
       this.#isSweeping = false
       const nowMs = this.#runtime.clock.monotonicMs()
+      const wasBlocked = nowMs - dueMs > GRACE_MS
       for (const [id, waiting] of this.#waiting) {
+        if (wasBlocked && waiting.deadlineMs < nowMs + GRACE_MS && waiting.extensions < EXTENSIONS_MAX) {
+          waiting.deadlineMs = nowMs + GRACE_MS
+          waiting.extensions++
+        }
         if (waiting.deadlineMs > nowMs) continue
         const { requester, endpoint, changes } = waiting
         const isUnsent = changes && this.#discardUnsent(endpoint)

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../../../runtime/network.ts'
@@ -14,6 +14,7 @@ class Nodes {
   nowMs = 0
   #asked: { readonly address: string; readonly to: Endpoint; readonly envelope: RequestEnvelope }[] = []
   readonly #soon: (() => void)[] = []
+  readonly #timers: (() => void)[] = []
   readonly #addressOf = new Map<Endpoint, string>()
   #deliver: (from: Endpoint, message: Uint8Array) => void = () => {}
 
@@ -32,7 +33,10 @@ class Nodes {
       isReachable: (id) => this.#addressOf.has(id),
     }
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 }
-    const timer = () => ({ cancel() {} })
+    const timer = (_delayMs: number, fire: () => void) => {
+      this.#timers.push(fire)
+      return { cancel() {} }
+    }
     const soon = (run: () => void) => void this.#soon.push(run)
     this.transport = new RemoteTransport({ network, clock, timer, soon } as unknown as Runtime, addresses)
   }
@@ -56,6 +60,12 @@ class Nodes {
     const writer = new EnvelopeWriter()
     writer.add({ type: 'response', id: envelope.id, response })
     this.#deliver(to, writer.take())
+  }
+
+  /** Lets time pass in one piece, as while the event loop is blocked, and then fires the timers. */
+  skip(durationMs: number): void {
+    this.nowMs += durationMs
+    for (const fire of this.#timers.splice(0)) fire()
   }
 
   garble(): void {
@@ -166,4 +176,33 @@ test('a client that was given only the address of the leader fails over to anoth
   nodes.garble()
   nodes.transport.request({ kind: 'cursor' }, 1_000, () => {})
   expect(nodes.asked()).toEqual(['cursor of second:1'])
+})
+
+describe('a request whose deadline passes', () => {
+  function ask() {
+    const nodes = new Nodes()
+    const ended: Response[] = []
+    nodes.transport.request({ kind: 'cursor' }, 1_000, (response) => ended.push(response))
+    return { nodes, ended }
+  }
+
+  test('while the event loop is blocked still gets the response that has arrived', () => {
+    const { nodes, ended } = ask()
+    nodes.skip(1_500)
+    nodes.skip(1_500)
+    nodes.answer('cursor', { status: 'done' })
+    expect(ended).toEqual([{ status: 'done' }])
+  })
+
+  test('times out after a third block, so that a busy client leaves a silent node', () => {
+    const { nodes, ended } = ask()
+    for (let blocks = 0; blocks < 3; blocks++) nodes.skip(1_500)
+    expect(ended).toMatchObject([{ code: 'timeout' }])
+  })
+
+  test('while the event loop is responsive times out after the grace', () => {
+    const { nodes, ended } = ask()
+    while (ended.length === 0) nodes.skip(25)
+    expect([nodes.nowMs, ended]).toMatchObject([1_100, [{ code: 'timeout' }]])
+  })
 })

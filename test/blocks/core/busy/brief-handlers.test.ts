@@ -26,6 +26,22 @@ describe.for(KINDS)('twenty handlers of the kind %s that compute for 0.7 s', (ki
     }),
   )
 
+  test('leave the event loop idle between them, for the round trips of other calls', () =>
+    withProcesses(async (processes) => {
+      const startsMs: number[] = []
+      const { add, start } = workersOf(processes, kind, (_id, _claim, { process }) => {
+        startsMs.push(process.runtime.clock.monotonicMs())
+        process.compute(700)
+      })
+      for (const id of ids('a')) await add(id)
+      await start()
+      await processes.sleep(60_000)
+      // The probe starts only once handlers overlap.
+      const idleMs = startsMs.slice(3).map((startMs, at) => startMs - startsMs[at + 2]! - 700)
+      expect(Math.min(...idleMs)).toBeGreaterThanOrEqual(30)
+      expect(Math.max(...idleMs)).toBeLessThanOrEqual(35)
+    }))
+
   test('run once each if they compute after I/O, and stop losing leases once their worker has measured them', () =>
     withProcesses(async (processes) => {
       const { add, start, calls, logger } = workersOf(processes, kind, async (_id, _claim, { process }) => {
