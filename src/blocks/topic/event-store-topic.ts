@@ -8,7 +8,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { logOf } from '../core/monitor.ts'
 import { checkpointsOf } from '../core/rows/projection-checkpoints.ts'
-import { StoredEventLog } from './stored-log/stored-event-log.ts'
+import { PAGE_ROWS_MAX, StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
@@ -87,9 +87,11 @@ const isUnused = (end: LogPosition): boolean => end.every((offset) => offset ===
 
 /** A remote consumer gives only a name. It means an event store, unless an external topic of that name is in use. */
 export async function logOfConsumer({ store, log }: TopicContext, name: string): Promise<EventLog> {
-  if (log instanceof StoredEventLog) return log
+  // A poll returns what is ready, so a small first page would cut its batch short.
+  const stored = new StoredEventLog(store, {}, PAGE_ROWS_MAX)
+  if (log instanceof StoredEventLog) return stored
   const isEventStore = reserved.get(store)?.has(name) || (await hasStreams(store, name))
-  return isEventStore && isUnused((await log.extent(name)).end) ? new StoredEventLog(store) : log
+  return isEventStore && isUnused((await log.extent(name)).end) ? stored : log
 }
 
 /** Warns the reader of an unused external topic if this client has declared an event store of that name. */

@@ -82,6 +82,15 @@ export function remoteSuite(client: () => Dure, connect?: () => Promise<Dure>): 
     expect((await client().keyspace('default').get('fenced')).value).toBe(3)
   })
 
+  test('the first poll of a remote consumer gets a backlog in one batch', async () => {
+    const topic = client().topic<number>('backlog')
+    for (let i = 0; i < 10; i++) await topic.publish(i)
+    const consumer = consumerOf(callApi(client()), 'backlog', { limit: 10, wait_ms: 20_000 })
+    const events = await consumer.poll()
+    for (const event of events) await consumer.end('ack', event)
+    expect(events).toHaveLength(10)
+  })
+
   test('a remote consumer gets the order, retries and dead letters of the library', async () => {
     const topic = client().topic<string>('remote', { key: () => 'k' })
     for (const data of ['a', 'b', 'c']) await topic.publish(data)

@@ -240,7 +240,11 @@ export class Delivery<Data> {
   async #handle(data: Data): Promise<number | undefined> {
     const slot = this.#slot
     if (slot.signal.aborted || slot.handlerSignal.aborted) return this.#repeatUncounted()
-    const run = new HandlerRun(this.#context, { where: this.#options.rows.where, lease: slot.handlerSignal })
+    const run = new HandlerRun(this.#context, {
+      where: this.#options.rows.where,
+      lease: slot.handlerSignal,
+      isRemote: this.#context.remote !== undefined,
+    })
     this.#writes = run.writes
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)

@@ -136,6 +136,7 @@ export class GroupMember<Data> implements Closable {
       attemptsOf: (lane) => this.#deliveries.get(lane.entries[0]!)!.attemptCounts,
       attempted: () => this.#reader.attempted(),
       dequeued: () => this.#reader.wake(),
+      isRemote: context.remote !== undefined,
     })
     this.#buffer = new EventBuffer(this.#limits, (lane) => this.#scheduler.add(lane))
     this.#sessions = GroupSessions.of(context, context.session)

@@ -28,6 +28,8 @@ interface LaneSchedulerOptions {
   readonly attempted: () => void
   /** Called when keys have left the queue without an attempt having ended. */
   readonly dequeued: () => void
+  /** Attempts only wait for remote consumers, so they need not leave the event loop time. */
+  readonly isRemote: boolean
 }
 
 /**
@@ -144,7 +146,7 @@ export class LaneScheduler {
 
   /** Handlers that await no I/O would otherwise work off the whole buffer in one iteration of the event loop. */
   #mustDefer(): boolean {
-    if (this.#ready.length + this.#retries.length === 0) return false
+    if (this.#options.isRemote || this.#ready.length + this.#retries.length === 0) return false
     this.#isDeferred ||= this.#runtime.deferIfBusy?.(this.#resumeDeferred) === true
     return this.#isDeferred
   }

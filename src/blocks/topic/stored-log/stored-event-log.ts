@@ -31,7 +31,7 @@ import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
 import { rowsOfCommit } from './rows-of-commit.ts'
 
 /** The most rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
-const PAGE_ROWS_MAX = 200
+export const PAGE_ROWS_MAX = 200
 /**
  * A row holds one event or a thousand, and PostgreSQL returns all rows that were asked for at once. A read therefore starts
  * with few rows, and sizes each further page by the previous one. A reader that stops early then wastes at most a page.
@@ -67,11 +67,13 @@ export class StoredEventLog implements EventLog {
   readonly guarantees: LogGuarantees
   readonly #store: KeyValueStore
   readonly #readOptions: ReadOptions
+  readonly #firstPageRows: number
 
   /** `readOptions` apply to reads of events. By default, the store's own defaults apply. */
-  constructor(store: KeyValueStore, readOptions: ReadOptions = {}) {
+  constructor(store: KeyValueStore, readOptions: ReadOptions = {}, firstPageRows = FIRST_PAGE_ROWS) {
     this.#store = store
     this.#readOptions = readOptions
+    this.#firstPageRows = firstPageRows
     const { engine, durability } = store.guarantees
     this.guarantees = { engine, durability, atomic: true }
   }
@@ -197,7 +199,7 @@ export class StoredEventLog implements EventLog {
       lastId = events.at(-1)?.id
       return found
     }
-    let pageRows = FIRST_PAGE_ROWS
+    let pageRows = this.#firstPageRows
     while (next < end) {
       const cursor = to === undefined ? await this.#store.cursor({ signal }) : undefined
       if (lastId !== undefined && (await this.#isLost(topic, next - 1, lastId, signal)))
