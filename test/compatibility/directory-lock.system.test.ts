@@ -28,7 +28,7 @@ async function killAll(): Promise<void> {
  * open it.
  */
 async function earlierRelease(commit: Commit, directory: string): Promise<string> {
-  const release = pathToFileURL(join(import.meta.dirname, 'release/release.ts')).href
+  const release = pathToFileURL(join(import.meta.dirname, '../support/releases/release.ts')).href
   const script = `
     const { openRelease } = await import(${JSON.stringify(release)})
     const { open } = await openRelease('${commit}').load()
