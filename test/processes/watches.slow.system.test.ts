@@ -55,7 +55,7 @@ test('a watch loses and repeats no change when its node is killed with kill -9',
   })()
   for (let round = 0; round < ROUNDS; round++) {
     const counting = counter.count(WRITES)
-    await until(() => seen.length >= round * WRITES + WRITES / 4, 'the watch goes on')
+    await until(() => seen.length >= round * WRITES + WRITES / 4, 'the watch continues')
     const node = await watchedNode(cluster)
     await cluster.kill(node)
     await counting

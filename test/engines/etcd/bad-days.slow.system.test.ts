@@ -267,7 +267,7 @@ describe.runIf(requireEtcd())('etcd under faults', { timeout: 90_000 }, () => {
     // The lease is revoked without its holder's knowledge, and etcd reports that.
     await new EtcdAdmin(cluster.endpoints[0]!).revokeAllLeases()
     await expect(store.put(utf8('held'), one, { lease: next })).rejects.toMatchObject(lost)
-    await until(() => next.signal.aborted, 'the holder is told')
+    await until(() => next.signal.aborted, 'the holder is notified')
   })
 })
 

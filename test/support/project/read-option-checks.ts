@@ -75,7 +75,7 @@ function evaluateChecks(
     }
   }
 
-  /** The keys of an object, or the strings of an array. Of a condition, it returns those of both outcomes. */
+  /** The keys of an object, or the strings of an array. For a condition, it returns those of both outcomes. */
   function namesOf(given: Value | undefined): string[] {
     const value = follow(given)
     if (value === undefined) return []
