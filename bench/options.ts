@@ -8,7 +8,7 @@ import {
   WORKER_ROWS,
 } from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              the summary: all headline ratios, in over an hour; it updates the docs
+export const HELP = `npm run bench                              the summary: all headline ratios, in about an hour; it updates the docs
 npm run bench -- --output before.json      the same, kept as a baseline
 npm run bench -- --baseline before.json    the same, with a mark on each ratio that got worse
 npm run bench -- --from before.json        updates the docs from that file, without measuring

@@ -28,7 +28,7 @@ export const TITLES: Titles = {
   'Locks, 64 in flight': { en: 'Locks, three nodes, 64 in flight', ko: '잠금, 3노드, 동시 요청 64개' },
   'PostgreSQL: locks, 1 in flight': {
     en: 'Locks on PostgreSQL, one at a time',
-    ko: 'PostgreSQL에서 락, 한 번에 하나씩',
+    ko: 'PostgreSQL에서 잠금, 한 번에 하나씩',
   },
   'PostgreSQL: clear() of 100,000 jobs, CPU': {
     en: 'CPU time to clear 100,000 jobs on PostgreSQL',
