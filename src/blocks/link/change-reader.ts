@@ -159,8 +159,10 @@ export class ChangeReader {
       for await (const { key } of context.store.watch({ from: Uint8Array.of(0) }, { from, signal }))
         if (!isProgressKey(key)) return
     } catch (error) {
-      // `read` reports and replaces a position that is lost.
-      if (!hasCode(error, 'compacted') && !hasCode(error, 'invalid')) throw error
+      // Without this watch, a write must be assumed. `read` reports and replaces a position that is lost, and a cluster
+      // refuses the watch if it has a partitioned, leaderless or primary-replica keyspace.
+      if (!hasCode(error, 'compacted') && !hasCode(error, 'invalid') && !hasCode(error, 'unsupported'))
+        throw error
     }
   }
 }

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { createKeyspace, settingsFrom } from '../../../src/blocks/keyspace/create-keyspace.ts'
 import { checkpointKey, linkPositionKey } from '../../../src/blocks/link/link-rows.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
@@ -49,8 +50,14 @@ test('rows that both clusters had before the link are merged in batches', () =>
     expect(link.traffic.requests).toBeLessThan(120)
   }))
 
-test('a restart of a cluster whose other keyspaces are busy needs no scan', () =>
+test.for([
+  ['an ordinary', undefined],
+  ['a partitioned', { split: 'ring', partitions: 2 }],
+  ['a leaderless', { copies: 1 }],
+  ['a primary-replica', { copy: 'primary' }],
+] as const)('a restart of a busy cluster that also has %s keyspace needs no scan', ([, options]) =>
   withSimulatedLink(async (link) => {
+    if (options !== undefined) await createKeyspace(link.eu, 'carts', settingsFrom(options))
     await link.create()
     const stop = link.start()
     await fill(link.eu, 500)
@@ -63,7 +70,9 @@ test('a restart of a cluster whose other keyspaces are busy needs no scan', () =
     expect(await link.arrivalMs('new')).toBeLessThan(500)
     await link.caughtUp()
     expect([range.mock.calls.length, link.progress?.copied]).toEqual([0, 1])
-  }))
+    expect(link.logger.entries).toEqual([])
+  }),
+)
 
 test('the links of an idle cluster stop writing', () =>
   withSimulatedLink(async (link) => {
