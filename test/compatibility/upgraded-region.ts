@@ -19,8 +19,11 @@ const KINDS = keyspaceKinds.filter(({ name, hasSingleReplicaWrites }) =>
 )
 /** The keyspaces in which an absent node misses more than the log retains. Each has Raft groups of its own. */
 const FLOODED = isLong ? ['strong', 'ring', 'primary-two'] : ['strong']
-/** Writes of a megabyte each: enough for a flush, and for more than the log and the change feed retain. */
-const FLOOD_WRITES = 128
+/**
+ * Writes of a megabyte each: enough for a flush, and for more than the log and the change feed retain. Today's leader
+ * sends a snapshot only if the missed log is larger than all its tables, which hold the feed of each flooded keyspace.
+ */
+const FLOOD_WRITES = isLong ? 256 : 128
 const FILLER = 'x'.repeat(1_000_000)
 const PAUSE_MS = isLong ? 1_000 : 200
 
