@@ -45,8 +45,12 @@ export function probeReport({
   groups,
   partitions,
   primaries,
+  leaderless,
 }: RoutingDependencies): ProbeReport {
   const applied: [LogName, number][] = []
+  const report = { clusterId: options.clusterId, node: options.nodeId, applied }
+  // The responses to a coordinator would wait behind the rows that it is receiving, and a write cannot be hedged.
+  if (system.stateMachine.keyspaces.all.size > 0 && leaderless.isFilling(options.nodeId)) return report
   const add = (log: LogName, group: Group | undefined): void => {
     if (group?.raft.leader !== undefined) applied.push([log, group.appliedIndex])
   }
@@ -57,5 +61,5 @@ export function probeReport({
     if (placement?.inStep.includes(options.nodeId))
       add(name, primaries.replica(groupId(placement.group))?.group)
   }
-  return { clusterId: options.clusterId, node: options.nodeId, applied }
+  return report
 }

@@ -1,4 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest'
+import { AntiEntropy } from '../../../cluster/node/replication/quorum/anti-entropy.ts'
 import { Handoffs } from '../../../cluster/node/replication/quorum/handoffs.ts'
 import { Peers } from '../../../cluster/node/replication/quorum/peers.ts'
 import { ReplicaTable } from '../../../cluster/node/replication/quorum/replica-table.ts'
@@ -131,6 +132,49 @@ test('a new node gets each of its rows once, and a timeout repeats only one mess
     cluster.until('the old owners have dropped them', () => rowsOn(cluster) === 60_000, 60_000)
     expect(keysOn(cluster, added)).toBeGreaterThan(14_000)
     expect(written() - keysOn(cluster, added)).toBeLessThanOrEqual(3 * 1_024)
+  }
+  overFeatures(seeds, available, grow, { nodes: 3 })
+})
+
+test('a new node is not sent the rows that writes have brought it during its rebuild', () => {
+  const grow = (cluster: ScenarioCluster): void => {
+    const writeAll = (letter: string): void => {
+      for (const key of users(600)) put(cluster, ONE, key, letter.repeat(100_000))
+    }
+    load(cluster, [])
+    writeAll('a')
+    // The first message of each sender waits until all keys are overwritten.
+    const sendRows = vi.spyOn(AntiEntropy.prototype, 'sendRows').mockImplementation(() => {})
+    const { mock } = sendRows.mockClear()
+    const added = cluster.join()
+    cluster.changeMembers({ kind: 'add-voter', node: added })
+    cluster.until('the streams have begun', () => mock.calls.length === 3)
+    writeAll('b')
+    const held = mock.calls.map(([, , ended]) => ended)
+    sendRows.mockReset()
+    for (const ended of held) ended(true)
+    cluster.until('the transition has ended', () => !cluster.node(ONE).leaderlessStatistics.isMoving)
+    const sent = sendRows.mock.calls.filter(([node]) => node === added).flatMap(([, rows]) => rows)
+    expect(sent.length).toBeLessThan(keysOn(cluster, added) / 2)
+  }
+  overFeatures(seeds, available, grow, { nodes: 3 })
+})
+
+test('a new node offers clients no replica until it has its rows', () => {
+  const grow = (cluster: ScenarioCluster): void => {
+    const isOffered = (node: NodeId): boolean => {
+      const response = ask(cluster, node, { kind: 'probe' })
+      return response.status === 'json' && JSON.parse(response.json).applied.length > 0
+    }
+    load(cluster, users(200))
+    const written = countWritten()
+    const added = cluster.join()
+    cluster.changeMembers({ kind: 'add-voter', node: added })
+    cluster.until('it receives rows', () => written() > 0)
+    cluster.run(500)
+    expect([ONE, added].map(isOffered)).toEqual([true, false])
+    cluster.until('the transition has ended', () => !cluster.node(added).leaderlessStatistics.isMoving)
+    expect([ONE, added].map(isOffered)).toEqual([true, true])
   }
   overFeatures(seeds, available, grow, { nodes: 3 })
 })

@@ -8,6 +8,8 @@ import type { ReplicaTable } from './replica-table.ts'
 import { SlotReader } from './slot-reader.ts'
 
 const RETRY_MS = 500
+/** Writes and repairs also fill a recipient, so its checksums are fetched again. They take 256 KiB. */
+const BYTES_PER_COMPARISON = 4 << 20
 
 interface HandoffDependencies {
   readonly runtime: Runtime
@@ -44,8 +46,10 @@ export class Handoff {
   readonly #plan: HandoffPlan
   readonly #done: (silent: ReadonlySet<NodeId>) => void
   readonly #silent = new Set<NodeId>()
-  /** Whether a recipient has all values that this node has in a slot. Checksums say nothing about tombstones. */
-  readonly #hasValues = new Map<NodeId, (slot: number) => boolean>()
+  /** For each recipient, the slots whose checksums were equal, with this node's revision at that time. */
+  readonly #equalAt = new Map<NodeId, Map<number, number>>()
+  /** What each recipient was sent since its last comparison. */
+  readonly #sentBytes = new Map<NodeId, number>()
 
   /** `done` receives the recipients that did not respond. */
   constructor(
@@ -60,19 +64,35 @@ export class Handoff {
 
   start(): void {
     const { keyspace, slots, recipients } = this.#plan
-    const { replicaTable, antiEntropy } = this.#dependencies
-    const sums = replicaTable.sumsOf(keyspace.name)
-    this.#askEach(
+    const { replicaTable } = this.#dependencies
+    this.#compareWith(
       recipients.filter(({ needs }) => slots.some(needs)),
-      ({ node }, ended) =>
-        antiEntropy.equalSlots(node, keyspace, slots, (equal) => {
-          const { revision } = sums
-          if (equal !== undefined)
-            this.#hasValues.set(node, (slot) => equal.has(slot) && !sums.isWrittenSince(slot, revision))
-          ended(equal !== undefined)
-        }),
       () => this.#sendNext(new SlotReader(replicaTable, keyspace.name, this.#slotsToRead())),
     )
+  }
+
+  #compareWith(recipients: readonly Recipient[], done: () => void): void {
+    const { keyspace, slots } = this.#plan
+    const { replicaTable, antiEntropy } = this.#dependencies
+    const sums = replicaTable.sumsOf(keyspace.name)
+    const compare = ({ node }: Recipient, ended: (isAnswered: boolean) => void): void => {
+      this.#sentBytes.set(node, 0)
+      antiEntropy.equalSlots(node, keyspace, slots, (equal) => {
+        // Earlier results stay, because a slot no longer compares equal once some of its rows are dropped here.
+        const equalAt = this.#equalAt.get(node) ?? new Map<number, number>()
+        for (const slot of equal ?? []) equalAt.set(slot, sums.revision)
+        this.#equalAt.set(node, equalAt)
+        ended(equal !== undefined)
+      })
+    }
+    this.#askEach(recipients, compare, done)
+  }
+
+  /** Whether a recipient has all values that this node has in a slot. Checksums say nothing about tombstones. */
+  #hasValues(node: NodeId, slot: number): boolean {
+    const revision = this.#equalAt.get(node)?.get(slot)
+    if (revision === undefined) return false
+    return !this.#dependencies.replicaTable.sumsOf(this.#plan.keyspace.name).isWrittenSince(slot, revision)
   }
 
   #slotsToRead(): number[] {
@@ -86,7 +106,7 @@ export class Handoff {
   }
 
   #gets({ node, needs }: Recipient, slot: number, isDeletion: boolean): boolean {
-    return needs(slot) && !this.#silent.has(node) && (isDeletion || !this.#hasValues.get(node)?.(slot))
+    return needs(slot) && !this.#silent.has(node) && (isDeletion || !this.#hasValues(node, slot))
   }
 
   #reachesAll(slot: number): boolean {
@@ -100,6 +120,10 @@ export class Handoff {
     const { runtime, replicaTable, antiEntropy, forgot } = this.#dependencies
     const { recipients, mayDrop, progressed } = this.#plan
     if (replicaTable.isClosed) return
+    const due = recipients.filter(
+      ({ node }) => !this.#silent.has(node) && (this.#sentBytes.get(node) ?? 0) >= BYTES_PER_COMPARISON,
+    )
+    if (due.length > 0) return this.#compareWith(due, () => this.#sendNext(reader))
     const rows = reader.next()
     if (rows === undefined) return this.#done(this.#silent)
     const slots = rows.map(({ key }) => slotOfKey(key))
@@ -109,7 +133,11 @@ export class Handoff {
       recipients
         .map((recipient) => ({ node: recipient.node, own: rowsFor(recipient) }))
         .filter(({ own }) => own.length > 0),
-      ({ node, own }, ended) => antiEntropy.sendRows(node, own, ended),
+      ({ node, own }, ended) => {
+        const sizeBytes = own.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+        this.#sentBytes.set(node, (this.#sentBytes.get(node) ?? 0) + sizeBytes)
+        antiEntropy.sendRows(node, own, ended)
+      },
       () => {
         progressed(reader.fraction)
         // A write that has replaced one of these rows meanwhile is kept.

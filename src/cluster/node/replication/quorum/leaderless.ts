@@ -304,6 +304,10 @@ export class Leaderless {
     return this.#preferenceLists.names
   }
 
+  isFilling(node: NodeId): boolean {
+    return this.#preferenceLists.isFilling(node)
+  }
+
   get isMoving(): boolean {
     return this.#dependencies.keyspaces.all.size > 0 && this.#preferenceLists.isMoving
   }

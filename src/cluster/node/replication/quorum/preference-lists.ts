@@ -107,6 +107,12 @@ export class PreferenceLists {
     return this.#view.isMoving
   }
 
+  /** Whether a node has joined the ring, or returned to it, and is still receiving its share of the keys. */
+  isFilling(node: NodeId): boolean {
+    const [source] = sourceRings(this.record)
+    return source !== undefined && !placedMembers(source).includes(node) && this.placed.includes(node)
+  }
+
   /** The members that may hold replicas: the voters, and the former voters that are still on some ring. */
   get members(): readonly NodeId[] {
     return this.#view.members
