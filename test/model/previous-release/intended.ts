@@ -14,4 +14,29 @@ export interface IntendedChange {
   avoid?(scenario: Scenario): Scenario
 }
 
-export const intendedChanges: readonly IntendedChange[] = []
+export const intendedChanges: readonly IntendedChange[] = [
+  {
+    after: '72005c79',
+    reason:
+      'Concurrent handlers start a few microtasks apart, so one can return before the next one crashes their process.',
+    explains: returnsBeforeCrash,
+  },
+]
+
+/** The only difference is that calls have returned instead of being killed, just before another one started and was killed. */
+function returnsBeforeCrash({ fact, older, newer }: Difference, { calls }: Observation): boolean {
+  const precedesCrash = calls
+    .filter(({ name }) => fact === `the calls of ${name}`)
+    .map((own) =>
+      calls.some(
+        ({ start, startMs, outcome }) =>
+          startMs === own.startMs && start > own.start && outcome === 'is killed',
+      ),
+    )
+  const asKilled = (value: string): string =>
+    value
+      .split(', ')
+      .map((call, at) => (precedesCrash[at] ? call.replace(/returns$/, 'is killed') : call))
+      .join(', ')
+  return newer.every((value) => older.includes(asKilled(value)))
+}
