@@ -305,6 +305,7 @@ export const programs: readonly string[] = [
   'test/engines/all/conformance/write-engines-page.ts',
   'test/pages/print-listing.ts',
   'test/catch-up/run.ts',
+  'test/mutants/behaviour/compare-process.ts',
   'test/mutants/catch-up/search-process.ts',
   'test/mutants/model/search-process.ts',
   'test/mutants/narration/search-process.ts',
