@@ -142,6 +142,8 @@ test('healthy members that are removed under load, down to one node, can be dest
     cluster.restartAll()
     const last = cluster.leader()
     expect(writes.incomplete(last)).toEqual([])
+    // A restarted replica counts as catching up until the next poll, even if it has just been elected.
+    cluster.run(500)
     expect(cluster.node(last).status.keyspaces?.find(({ name }) => name === 'safe')).toMatchObject({
       replicas: 1,
       warning: expect.stringContaining('acknowledged by 1 node instead of 2'),
