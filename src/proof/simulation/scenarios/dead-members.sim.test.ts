@@ -156,6 +156,20 @@ scenario(
 )
 
 scenario(
+  'an asynchronous primary takes over although its log is flushed just after its election',
+  { nodes: 5, storage: { flushIntervalMs: 20, logKeepBytes: 0 } },
+  async (cluster) => {
+    await cluster.create({ lossy: everyKind.lossy! })
+    for (let failovers = 0; failovers < 2; failovers++) {
+      const { primary } = cluster.catalog.primaries.placementOf('lossy')!
+      cluster.crash(nodeId(primary))
+      cluster.rebuiltWithout(primary)
+    }
+    await cluster.expectKeys()
+  },
+)
+
+scenario(
   'new keyspaces avoid nodes that have hung or just crashed',
   { nodes: 5, deadAfterMs: 300_000 },
   async (cluster) => {

@@ -3,7 +3,7 @@
 import { type NodeId, nodeId, term } from '../../../../foundation/ids.ts'
 import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/cluster/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
-import { agreedIndex } from '../../../../protocols/primary/epochs.ts'
+import { agreedIndex, type EpochStart } from '../../../../protocols/primary/epochs.ts'
 import {
   healedReplicas,
   nextInSyncReplicas,
@@ -24,6 +24,7 @@ import { restoreGroup } from '../../group/startup/restore.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { OpenRequest } from '../../routing/open-requests.ts'
 import { AwaitedWrites } from './awaited-writes.ts'
+import { epochStartOf, firstOfTerm } from './epoch-start.ts'
 import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
 import { ownedRangeOf } from './owned-range.ts'
@@ -100,6 +101,8 @@ export class PrimaryReplica {
   #vacantPolls = 0
   /** False while the replica is being built for the first time. */
   #hasHeldData: boolean
+  /** On the primary: kept from the election, because a flush may drop those entries before the start is recorded. */
+  #epochStart: EpochStart | undefined
   #epochChangedMs = Number.NEGATIVE_INFINITY
   readonly #awaited: AwaitedWrites
   readonly #ask: SendRequest
@@ -331,7 +334,7 @@ export class PrimaryReplica {
 
   #roleChanged(): void {
     const { raft } = this.#group
-    if (raft.role === 'leader' && !this.#hasBegun(raft.term) && !this.#isWriting) this.#recordEpochStart()
+    if (raft.role === 'leader' && !this.#hasBegun(raft.term)) this.#recordEpochStart()
   }
 
   /**
@@ -342,15 +345,9 @@ export class PrimaryReplica {
   #recordEpochStart(): void {
     const { raft } = this.#group
     const { placement, version } = this.#row
-    // The primary's epoch starts with the first entry of its Raft term.
-    const first = firstOfTerm(this.#group)
-    if (first === undefined || placement.epoch !== raft.term) return
-    const beginning = {
-      epoch: raft.term,
-      index: first - 1,
-      after: raft.termAt((first - 1) as typeof raft.lastIndex) ?? 0,
-    }
-    const beginnings = [...placement.beginnings, beginning].slice(-BEGINNINGS_MAX)
+    if (this.#epochStart?.epoch !== raft.term) this.#epochStart = epochStartOf(this.#group)
+    if (this.#epochStart === undefined || placement.epoch !== raft.term) return
+    const beginnings = [...placement.beginnings, this.#epochStart].slice(-BEGINNINGS_MAX)
     this.#write({ ...placement, beginnings }, version, () => {})
   }
 
@@ -492,13 +489,4 @@ export class PrimaryReplica {
       if (isWritten && !this.#isUnreachable) written()
     })
   }
-}
-
-/** The first entry of the primary's epoch; undefined if it is no longer in memory. */
-function firstOfTerm({ raft }: Group): number | undefined {
-  let index: number = raft.lastIndex
-  while (index > raft.base.index && raft.termAt(index as typeof raft.lastIndex) === raft.term) index--
-  return index === raft.lastIndex || raft.termAt(index as typeof raft.lastIndex) === raft.term
-    ? undefined
-    : index + 1
 }
