@@ -5,7 +5,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
-test('cache commands delete, clear and invalidate cached values', async () => {
+function start() {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const run = (...args: readonly string[]) =>
@@ -13,6 +13,11 @@ test('cache commands delete, clear and invalidate cached values', async () => {
       store: () => new ReferenceStore(model),
     })
   const answers = new Dure(new ReferenceStore(model)).cache('answers', { ttlMs: 600_000 })
+  return { run, answers }
+}
+
+test('cache commands delete, clear and invalidate cached values', async () => {
+  const { run, answers } = start()
   for (const key of ['a', 'b', 'c']) await answers.set(key, 1)
 
   expect((await run('delete', 'answers', 'a')).stderr).toContain('deleted 1 value from the cache answers')
@@ -28,4 +33,13 @@ test('cache commands delete, clear and invalidate cached values', async () => {
   expect((await run('invalidate', 'answers', 'tag a', 'tag b')).stderr).toContain('invalidated 2 tags')
   expect((await run('delete', 'answers', long)).stderr).toContain('deleted 1 value')
   expect(await Promise.all(['a', 'b', 'c'].map((key) => answers.get(key)))).toEqual([undefined, undefined, 1])
+})
+
+test('cache delete fences off the running computation', async () => {
+  const { run, answers } = start()
+  await answers.getOrCompute('a', async () => {
+    await run('delete', 'answers', 'a')
+    return 'computed before the delete'
+  })
+  expect(await answers.get('a')).toBeUndefined()
 })
