@@ -82,7 +82,7 @@ test.runIf(isLong)(
     )
     const { stdout: tarball } = await run('npm', ['pack', '--silent'])
     await run('tar', ['-xzf', tarball.trim()])
-    expect(await readdir(join(checkout, 'package/bin'))).toEqual(['dure.js', 'paths.js'])
+    expect(await readdir(join(checkout, 'package/bin'))).toEqual(['dure.js', 'not-built.cjs', 'paths.js'])
     expect(await readdir(join(checkout, 'package/dist'))).not.toContain('builds')
     expect(await readFile(join(checkout, 'package/dist/entries/index.cjs'), 'utf8')).toContain('"packed"')
     await expectEditToShow('after packing')

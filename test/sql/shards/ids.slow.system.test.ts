@@ -51,133 +51,135 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       expect(overlaps()).toEqual([])
     }
 
-    describe.runIf(isPostgres || !tested.isMysql)('sequences', () => {
-      test.each([
-        ['rows that stay', 1, `${ORDERS}; ${STAYING}`],
-        ['deleted rows', 1, `${ORDERS}; ${STAYING}; delete from orders where id > 1`],
-        ['a descending sequence', -1, `${ORDERS}; ${STAYING}`],
-      ])('a new shard with its own offset does not repeat the ids of %s', async (_, sign, history) => {
-        await a.query(`${withSequence(`increment by ${sign}`)}; ${history}`)
-        await a.query(`alter sequence ${sequence} increment by ${2 * sign} restart with ${41 * sign}`)
-        await b.query(withSequence(`increment by ${2 * sign} start with ${2 * sign}`))
-        await using shop = open()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 40)
-      })
+    if (isPostgres || !tested.isMysql)
+      describe('sequences', () => {
+        test.each([
+          ['rows that stay', 1, `${ORDERS}; ${STAYING}`],
+          ['deleted rows', 1, `${ORDERS}; ${STAYING}; delete from orders where id > 1`],
+          ['a descending sequence', -1, `${ORDERS}; ${STAYING}`],
+        ])('a new shard with its own offset does not repeat the ids of %s', async (_, sign, history) => {
+          await a.query(`${withSequence(`increment by ${sign}`)}; ${history}`)
+          await a.query(`alter sequence ${sequence} increment by ${2 * sign} restart with ${41 * sign}`)
+          await b.query(withSequence(`increment by ${2 * sign} start with ${2 * sign}`))
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 40)
+        })
 
-      test('a new shard with its own offset passes a counter that is far ahead', async () => {
-        await a.query(
-          `${withSequence('increment by 2')}; alter sequence ${sequence} restart with 5000001; ${ORDERS}`,
-        )
-        await b.query(withSequence('increment by 2 start with 2'))
-        await using shop = open()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 5_000_000)
-      })
+        test('a new shard with its own offset passes a counter that is far ahead', async () => {
+          await a.query(
+            `${withSequence('increment by 2')}; alter sequence ${sequence} restart with 5000001; ${ORDERS}`,
+          )
+          await b.query(withSequence('increment by 2 start with 2'))
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 5_000_000)
+        })
 
-      test.each([
-        ['start with 1000000', 'start with 1', STAYING],
-        ['start with 1001', 'start with 1 maxvalue 1000', ORDERS],
-        ['start with 1000000', 'increment by -1', ORDERS],
-      ])('a source with "%s" leaves a target with "%s" in its range', async (source, target, history) => {
-        await a.query(`${withSequence(source)}; ${history}`)
-        await b.query(withSequence(target))
-        await using shop = open()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 0)
-        const [row] = await b.query('select max(abs(id)) as id from orders where is_new = 1')
-        expect(Number(row!.id)).toBeLessThan(1000)
-      })
+        test.each([
+          ['start with 1000000', 'start with 1', STAYING],
+          ['start with 1001', 'start with 1 maxvalue 1000', ORDERS],
+          ['start with 1000000', 'increment by -1', ORDERS],
+        ])('a source with "%s" leaves a target with "%s" in its range', async (source, target, history) => {
+          await a.query(`${withSequence(source)}; ${history}`)
+          await b.query(withSequence(target))
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 0)
+          const [row] = await b.query('select max(abs(id)) as id from orders where is_new = 1')
+          expect(Number(row!.id)).toBeLessThan(1000)
+        })
 
-      test('ranges that are set by "restart with" are not reported', async () => {
-        await a.query(
-          `${withSequence('maxvalue 3000')}; alter sequence ${sequence} restart with 2001; ${ORDERS}`,
-        )
-        await b.query(`${withSequence('maxvalue 2000')}; alter sequence ${sequence} restart with 1001`)
-        await using shop = open()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 1000)
-      })
+        test('ranges that are set by "restart with" are not reported', async () => {
+          await a.query(
+            `${withSequence('maxvalue 3000')}; alter sequence ${sequence} restart with 2001; ${ORDERS}`,
+          )
+          await b.query(`${withSequence('maxvalue 2000')}; alter sequence ${sequence} restart with 1001`)
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 1000)
+        })
 
-      test('a new shard that is still at 1 passes a distant counter, and is reported', async () => {
-        await a.query(
-          `${withSequence('start with 1')}; alter sequence ${sequence} restart with 5000001; ${STAYING}`,
-        )
-        await b.query(withSequence('start with 1'))
-        await using shop = open()
-        await shop.rebalance(tables)
-        expect(Math.min(...(await order(shop)))).toBeGreaterThan(5_000_000)
-        expect(overlaps()).toEqual([expect.stringContaining('orders.id')])
-      })
+        test('a new shard that is still at 1 passes a distant counter, and is reported', async () => {
+          await a.query(
+            `${withSequence('start with 1')}; alter sequence ${sequence} restart with 5000001; ${STAYING}`,
+          )
+          await b.query(withSequence('start with 1'))
+          await using shop = open()
+          await shop.rebalance(tables)
+          expect(Math.min(...(await order(shop)))).toBeGreaterThan(5_000_000)
+          expect(overlaps()).toEqual([expect.stringContaining('orders.id')])
+        })
 
-      test('one row with the highest id does not exhaust the sequence of a new shard', async () => {
-        await a.query(`${withSequence('increment by 2 start with 2')}; ${ORDERS};
+        test('one row with the highest id does not exhaust the sequence of a new shard', async () => {
+          await a.query(`${withSequence('increment by 2 start with 2')}; ${ORDERS};
           insert into orders (id, customer) values (2147483647, 1)`)
-        await b.query(withSequence('increment by 2 start with 3 maxvalue 2147483647'))
-        await using shop = open()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 40)
-      })
+          await b.query(withSequence('increment by 2 start with 3 maxvalue 2147483647'))
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 40)
+        })
 
-      test('an exhausted source is drained, even if the user can only draw from its sequence', async () => {
-        await a.query(`${withSequence('maxvalue 20')}; ${ORDERS}`)
-        await b.query(withSequence('start with 21'))
-        const url = new URL(a.url)
-        if (isPostgres) {
-          url.username = 'drawing'
-          await a.query(`create role drawing login; grant all on orders to drawing;
+        test('an exhausted source is drained, even if the user can only draw from its sequence', async () => {
+          await a.query(`${withSequence('maxvalue 20')}; ${ORDERS}`)
+          await b.query(withSequence('start with 21'))
+          const url = new URL(a.url)
+          if (isPostgres) {
+            url.username = 'drawing'
+            await a.query(`create role drawing login; grant all on orders to drawing;
             grant usage, update on ${sequence} to drawing; grant create on database ${url.pathname.slice(1)} to drawing`)
-        }
-        await using shop = server.open(dure, { a: String(url), b: b.url })
-        await shop.rebalance(tables, { without: ['a'] })
-        await expectNewIds(shop, 20)
-      })
+          }
+          await using shop = server.open(dure, { a: String(url), b: b.url })
+          await shop.rebalance(tables, { without: ['a'] })
+          await expectNewIds(shop, 20)
+        })
 
-      test.each([
-        [2, 1],
-        [3, 0],
-      ])('new shards that start with 2 and %i cause %i warnings', async (start, warnings) => {
-        const c = await server.create()
-        await a.query(`${withSequence('increment by 10')}; ${ORDERS}`)
-        await b.query(withSequence('increment by 10 start with 2'))
-        await c.query(withSequence(`increment by 10 start with ${start}`))
-        await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
-        await shop.rebalance(tables)
-        expect(overlaps()).toHaveLength(warnings)
-      })
+        test.each([
+          [2, 1],
+          [3, 0],
+        ])('new shards that start with 2 and %i cause %i warnings', async (start, warnings) => {
+          const c = await server.create()
+          await a.query(`${withSequence('increment by 10')}; ${ORDERS}`)
+          await b.query(withSequence('increment by 10 start with 2'))
+          await c.query(withSequence(`increment by 10 start with ${start}`))
+          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+          await shop.rebalance(tables)
+          expect(overlaps()).toHaveLength(warnings)
+        })
 
-      test('a stored id that an existing shard has yet to generate is reported', async () => {
-        const c = await server.create()
-        for (const [i, each] of [a, b, c].entries())
-          await each.query(withSequence(`increment by 10 start with ${i + 1}`))
-        await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
-        await shop.rebalance(tables, { without: ['c'] })
-        await b.query('insert into orders (id) values (501)')
-        await shop.rebalance(tables)
-        expect(overlaps()).toEqual([expect.stringContaining('b stores values')])
-      })
+        test('a stored id that an existing shard has yet to generate is reported', async () => {
+          const c = await server.create()
+          for (const [i, each] of [a, b, c].entries())
+            await each.query(withSequence(`increment by 10 start with ${i + 1}`))
+          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+          await shop.rebalance(tables, { without: ['c'] })
+          await b.query('insert into orders (id) values (501)')
+          await shop.rebalance(tables)
+          expect(overlaps()).toEqual([expect.stringContaining('b stores values')])
+        })
 
-      test.runIf(isPostgres)('an insert on the target is not taken for a row that arrived', async () => {
-        await a.query(`${withSequence('increment by 2')}; ${ORDERS}`)
-        await b.query(withSequence('increment by 2 start with 2'))
-        const query = pg.Client.prototype.query as (...args: unknown[]) => unknown
-        let inserts = 0
-        // Insert after the target's counter was read, and before its rows are.
-        using _spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (
-          this: pg.Client,
-          ...args: [{ text?: string }]
-        ) {
-          if (!(b.url.endsWith(`/${this.database}`) && args[0].text?.includes('as distance')))
-            return query.apply(this, args)
-          inserts++
-          return b.query(STAYING).then(() => query.apply(this, args))
-        } as never)
-        await using shop = open()
-        await shop.rebalance(tables)
-        expect(inserts).toBeGreaterThan(0)
-        await expectNewIds(shop, 40)
+        if (isPostgres)
+          test('an insert on the target is not taken for a row that arrived', async () => {
+            await a.query(`${withSequence('increment by 2')}; ${ORDERS}`)
+            await b.query(withSequence('increment by 2 start with 2'))
+            const query = pg.Client.prototype.query as (...args: unknown[]) => unknown
+            let inserts = 0
+            // Insert after the target's counter was read, and before its rows are.
+            using _spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (
+              this: pg.Client,
+              ...args: [{ text?: string }]
+            ) {
+              if (!(b.url.endsWith(`/${this.database}`) && args[0].text?.includes('as distance')))
+                return query.apply(this, args)
+              inserts++
+              return b.query(STAYING).then(() => query.apply(this, args))
+            } as never)
+            await using shop = open()
+            await shop.rebalance(tables)
+            expect(inserts).toBeGreaterThan(0)
+            await expectNewIds(shop, 40)
+          })
       })
-    })
 
     test('equal counters are passed and reported, even if no row moves', async () => {
       const table = tableOf(isPostgres ? 'serial' : 'int auto_increment')
@@ -211,9 +213,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       expect(await b.query('select * from orders')).not.toEqual([])
     })
 
-    test.runIf(!isPostgres)(
-      'a write through a connection that predates the offsets is reported',
-      async () => {
+    if (!isPostgres)
+      test('a write through a connection that predates the offsets is reported', async () => {
         for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
         const setIncrement = (step: number) =>
           server.administer(`set global auto_increment_increment = ${step}`)
@@ -227,42 +228,44 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         expect(overlaps()).toEqual([])
         await order(earlier)
         expect(overlaps()).toEqual([expect.stringContaining('applies only to new connections')])
-      },
-    )
+      })
 
-    describe.runIf(!isPostgres)('auto_increment with offsets', () => {
-      /** Both shards are on one server, so each session gets the offset of its database. */
-      async function openWithOffsets(): Promise<Shop> {
-        await server.administer(`set global init_connect =
+    if (!isPostgres)
+      describe('auto_increment with offsets', () => {
+        /** Both shards are on one server, so each session gets the offset of its database. */
+        async function openWithOffsets(): Promise<Shop> {
+          await server.administer(`set global init_connect =
           'set auto_increment_increment = 2, auto_increment_offset = if(database() = "${new URL(b.url).pathname.slice(1)}", 2, 1)'`)
-        return open()
-      }
-      beforeEach(async () => {
-        for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
-        // MySQL caches the counter that this reads.
-        await a.query('select auto_increment from information_schema.tables where table_schema = database()')
-        await a.query(`${ORDERS}; ${STAYING}; ${STAYING}; delete from orders where id > 40`)
-        return () => server.administer("set global init_connect = ''")
-      })
+          return open()
+        }
+        beforeEach(async () => {
+          for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
+          // MySQL caches the counter that this reads.
+          await a.query(
+            'select auto_increment from information_schema.tables where table_schema = database()',
+          )
+          await a.query(`${ORDERS}; ${STAYING}; ${STAYING}; delete from orders where id > 40`)
+          return () => server.administer("set global init_connect = ''")
+        })
 
-      test('a new shard repeats no id of a row that stayed or was deleted', async () => {
-        await using shop = await openWithOffsets()
-        await shop.rebalance(tables)
-        await expectNewIds(shop, 60)
-        await shop.rebalance(tables, { without: ['b'] })
-        expect(overlaps()).toEqual([])
-      })
+        test('a new shard repeats no id of a row that stayed or was deleted', async () => {
+          await using shop = await openWithOffsets()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 60)
+          await shop.rebalance(tables, { without: ['b'] })
+          expect(overlaps()).toEqual([])
+        })
 
-      test('a table that another transaction holds is reported, and its rows still move', async () => {
-        await using shop = await openWithOffsets()
-        await b.query('start transaction; select * from orders')
-        await shop.rebalance(tables)
-        await b.query('commit')
-        expect(overlaps()).toEqual([
-          expect.stringMatching(/alter table `orders` auto_increment.*Lock wait timeout/),
-        ])
-        expect(await b.query('select * from orders')).not.toEqual([])
+        test('a table that another transaction holds is reported, and its rows still move', async () => {
+          await using shop = await openWithOffsets()
+          await b.query('start transaction; select * from orders')
+          await shop.rebalance(tables)
+          await b.query('commit')
+          expect(overlaps()).toEqual([
+            expect.stringMatching(/alter table `orders` auto_increment.*Lock wait timeout/),
+          ])
+          expect(await b.query('select * from orders')).not.toEqual([])
+        })
       })
-    })
   })
 }

@@ -165,9 +165,8 @@ describe.each(dialects)(
       expect(seen).toEqual([0])
     })
 
-    test.runIf(!isPostgres)(
-      'the empty error value of an enum moves, and differs from an empty member',
-      async () => {
+    if (!isPostgres)
+      test('the empty error value of an enum moves, and differs from an empty member', async () => {
         const { b, shop } = await setUp(
           "create table o (c int primary key, size enum('0', '', 'large'))",
           "insert ignore into o values (1, 'huge'), (2, ''), (3, 'large'), (4, null)",
@@ -179,7 +178,6 @@ describe.each(dialects)(
           3,
           null,
         ])
-      },
-    )
+      })
   },
 )

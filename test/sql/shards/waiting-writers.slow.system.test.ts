@@ -241,26 +241,26 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       expect(await b.query(read(id))).toEqual([{ items: 0 }])
     })
 
-    test.runIf(isPostgres)('a transaction keeps its own settings and its own timeout', async () => {
-      await using app = open()
-      const id = moving[0]!
-      const [hasty, patient] = [await app.connect(id), await app.connect(id)]
-      await patient.query('begin isolation level repeatable read, read only')
-      const level = patient.query("select current_setting('transaction_isolation') as level")
-      await hasty.query('begin')
-      await hasty.query("set local lock_timeout = '100ms'")
-      await expect(hasty.query(add(id))).rejects.toMatchObject({ code: '55P03' })
-      await hasty.query('rollback')
-      await endMove()
-      expect(await level).toMatchObject({ rows: [{ level: 'repeatable read' }] })
-      await expect(patient.query(add(id))).rejects.toMatchObject({ code: '25006' })
-      await patient.query('rollback')
-      for (const client of [hasty, patient]) client.release()
-    })
+    if (isPostgres)
+      test('a transaction keeps its own settings and its own timeout', async () => {
+        await using app = open()
+        const id = moving[0]!
+        const [hasty, patient] = [await app.connect(id), await app.connect(id)]
+        await patient.query('begin isolation level repeatable read, read only')
+        const level = patient.query("select current_setting('transaction_isolation') as level")
+        await hasty.query('begin')
+        await hasty.query("set local lock_timeout = '100ms'")
+        await expect(hasty.query(add(id))).rejects.toMatchObject({ code: '55P03' })
+        await hasty.query('rollback')
+        await endMove()
+        expect(await level).toMatchObject({ rows: [{ level: 'repeatable read' }] })
+        await expect(patient.query(add(id))).rejects.toMatchObject({ code: '25006' })
+        await patient.query('rollback')
+        for (const client of [hasty, patient]) client.release()
+      })
 
-    test.runIf(isPostgres)(
-      'a transaction can be cancelled by the process ID that the application has read',
-      async () => {
+    if (isPostgres)
+      test('a transaction can be cancelled by the process ID that the application has read', async () => {
         await using app = open()
         const client = await app.connect(moving[0]!)
         await client.query('begin')
@@ -270,8 +270,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         await expect.poll(() => a.query(cancel), PATIENT).toHaveLength(1)
         expect(await failure).toMatchObject({ code: '57014' })
         client.destroy()
-      },
-    )
+      })
 
     test('destroying a client ends its wait, and closing the database ends all waits', async () => {
       await using app = open()
