@@ -8,7 +8,7 @@ import { ABORTED_POLL_MS } from '../aborted-handlers.ts'
 import type { Batches } from '../job-handler.ts'
 import type { Moment } from '../job-id.ts'
 import { NEVER, type Position, type StoredJob } from '../job-rows.ts'
-import { putTurn, slotKey, turnFor, turnKey } from '../keys/group-rows.ts'
+import { putNotice, putTurn, slotKey, turnFor, turnKey } from '../keys/group-rows.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 import { putGate, takeStarts } from '../rate-gate.ts'
 import type { Group, GroupState } from './read-group.ts'
@@ -90,6 +90,13 @@ export function planTurns(input: PlanInput): GroupPlan[] {
   const filling = new Map<Visit, number>()
   const plans: GroupPlan[] = []
   const visits = input.visits.filter((visit) => {
+    const { hash, slotRelease } = visit.group
+    if (slotRelease !== undefined) {
+      // It is part of a plan, because that commit compares the limits. The notice brings the key back at once.
+      const operations = [...slotRelease.operations, putNotice(input.queue, hash)]
+      plans.push({ hash, started: [], comparisons: [slotRelease.row], operations })
+      return false
+    }
     const { jobs, filledAt } = readyJobs(input, visit, now.atMs)
     if (filledAt !== undefined) filling.set(visit, filledAt)
     if (jobs.length === 0) return true
@@ -102,7 +109,7 @@ export function planTurns(input: PlanInput): GroupPlan[] {
     // The job key is already waiting in the round-robin order, so start nothing now. Rewrite its entry, in case another
     // worker has just consumed that entry without seeing the new job.
     plans.push({
-      hash: visit.group.hash,
+      hash,
       started: [],
       comparisons: [],
       operations: [putTurn(input.queue, queued, false)],

@@ -5,6 +5,7 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { isMarkValid } from '../aborted-handlers.ts'
+import { postpone } from '../job-moves.ts'
 import {
   decodeJobOrError,
   isDue,
@@ -72,6 +73,8 @@ export interface Group {
   readonly delayed: StoredJob[]
   /** A due job that a quota or the circuit breaker holds back. */
   heldBack?: StoredJob
+  /** The write that frees the slot of a waiting retry, which kept it under a limit of 1 that has been raised since. */
+  slotRelease?: Requeue
   readonly malformed: MalformedRow[]
   /** The writes for due jobs that have expired, or are postponed, and for a mark that is no longer needed. */
   readonly dismissed: Requeue[]
@@ -239,6 +242,11 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
       if (!isDue(job, nowMs) || holdsBack(job)) {
         if (isDue(job, nowMs)) group.heldBack ??= job
         else group.delayed.push(job)
+        if (job.slot !== undefined && !job.isUnordered && concurrency !== 1)
+          group.slotRelease ??= {
+            row: { key: row.key, version: row.version },
+            operations: postpone(runtime, queue, job, job.dueAt),
+          }
         skipped = `${rest[0]}\0${rankOf(job.priority)}\0`
         continue
       }

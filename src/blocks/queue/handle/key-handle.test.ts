@@ -207,6 +207,55 @@ test('a higher limit applies at once to a key whose first job starts during the 
     await processes.sleep(60_000)
   }))
 
+/** Starts a worker for which the first attempt of job 0 fails, and is retried after a minute. */
+async function workWithOneFailure({ start, sleep }: Processes, perKey: PerKey, durationMs: number) {
+  const starts: number[] = []
+  const queue = start().dure.queue<Hook>('hooks', { key: ([tenant]) => tenant, perKey })
+  await queue.work(
+    async ({ data: [, number], attempt }) => {
+      starts.push(number)
+      if (number === 0 && attempt === 1) throw new Error('the host is down')
+      await sleep(durationMs)
+    },
+    { concurrency: 10, backoffMs: () => 60_000 },
+  )
+  return starts
+}
+
+test.for(['setLimits', 'perKey'])('a waiting retry frees its slot when %s raises a limit of 1', (how) =>
+  inVirtualTime(async (processes) => {
+    const { queue, work, startsOf } = setUp(processes, { concurrency: 2 })
+    const starts = await workWithOneFailure(processes, { concurrency: 1 }, 100_000)
+    const allStarts = () => [...starts, ...startsOf('acme').map(({ number }) => number)].sort()
+    await queue.addMany(hooksOf('acme', 4))
+    await processes.sleep(1_000)
+    expect(allStarts()).toEqual([0])
+    await (how === 'perKey' ? work(100_000) : queue.key('acme').setLimits({ concurrency: 2 }))
+    await processes.sleep(1_000)
+    expect(allStarts()).toEqual([0, 1, 2])
+    // The retry is due, but now needs a slot like any other job.
+    await processes.sleep(90_000)
+    expect(allStarts()).toEqual([0, 1, 2])
+    await processes.sleep(120_000)
+    expect(allStarts()).toEqual([0, 0, 1, 2, 3])
+  }),
+)
+
+test("a waiting retry keeps its slot if a new worker does not know the key's own limit of 1", () =>
+  inVirtualTime(async (processes) => {
+    const { queue, work, startsOf } = setUp(processes, { concurrency: 5 })
+    await queue.key('acme').setLimits({ concurrency: 1 })
+    const starts = await workWithOneFailure(processes, { concurrency: 5 }, 1)
+    await queue.add(['acme', 0])
+    await processes.sleep(1_000)
+    for (const number of [1, 2, 3, 4]) {
+      await work(1)
+      await queue.add(['acme', number])
+      await processes.sleep(1_000)
+    }
+    expect([starts, startsOf('acme')]).toEqual([[0], []])
+  }))
+
 test('closing when idle does not wait for a paused key, even if a rate limit had delayed it', () =>
   inVirtualTime(async (processes) => {
     const { queue, work, startsOf } = setUp(processes, { perSecond: 0.001 })
