@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The `dure` command. In a checkout it runs the current build under Node 24; in the published package, `dist/`.
+// The `dure` command. In a checkout it runs the current build under Node 24 or later; in the published package, `dist/`.
 import { existsSync } from 'node:fs'
 import { isCheckout } from './paths.js'
 

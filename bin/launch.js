@@ -1,4 +1,4 @@
-// Runs a script under Node 24, wherever that is. Plain JavaScript for any Node from 20 on.
+// Runs a script under Node 24 or later, wherever that is. Plain JavaScript for any Node from 20 on.
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'

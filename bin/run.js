@@ -1,4 +1,4 @@
-// `node bin/run.js SCRIPT [ARGUMENT …]`: installs what is missing and runs the script under Node 24, on the sources.
+// `node bin/run.js SCRIPT [ARGUMENT …]`: installs what is missing and runs the script under Node 24 or later, on the sources.
 import { launch } from './launch.js'
 import { useSources } from './use-sources.js'
 

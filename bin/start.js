@@ -1,4 +1,4 @@
-// `npm start`: installs what is missing, and runs the demo under Node 24.
+// `npm start`: installs what is missing, and runs the demo under Node 24 or later.
 import { join } from 'node:path'
 import { launch } from './launch.js'
 import { root } from './paths.js'

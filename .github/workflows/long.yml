@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - id: list
         run: |
           suites=$(node test/tooling/suites/print-jobs.ts long)
@@ -46,7 +46,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - name: Run the suite as root, which namespaces and mounts need
         run: sudo --preserve-env=CI,DURE_EXTERNAL_DATA env "PATH=$JAVA_HOME_17_X64/bin:$PATH:$CONDA/condabin" npm run test:long -- ${{ matrix.suite }}

@@ -55,7 +55,7 @@ export async function measureSubjects(
         })),
     )
     for (const { name, warmUpCalls, load, store, generator } of settings.mode === 'quick' ? [] : turns) {
-      for (let calls = 0; calls < warmUpCalls; ) {
+      for (let calls = 0; calls < warmUpCalls;) {
         const result = await generator.coordinate({ ...load, warmUpMs: 0, measureMs: WARM_UP_WINDOW_MS })
         settings.progress(
           `${name} × ${load.inFlight}, warming up, ${store}: ${formatNumber(result.perSecond)}/s`,

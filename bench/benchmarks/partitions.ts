@@ -175,7 +175,7 @@ async function splits({ dure }: Nodes, { mode }: Settings): Promise<Figure[]> {
     const isPlanned = async () => (await readLayout(dure.store)).stored.get(name)!.planned !== undefined
     await Promise.all([run(timed, load), dure.splitKeyspace(name, { partition })])
     // The load continues during each poll, and for two rounds after the new partitions have taken over.
-    for (let left = 2; left > 0; ) if (!(await Promise.all([isPlanned(), run(timed, load)]))[0]) left--
+    for (let left = 2; left > 0;) if (!(await Promise.all([isPlanned(), run(timed, load)]))[0]) left--
     figures.push({ what: `longest write in ms while ${formatNumber(keys)} keys are split`, value, beside })
   }
   return figures

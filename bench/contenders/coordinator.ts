@@ -28,9 +28,4 @@ export type CoordinatorTarget =
 
 /** The contenders on PostgreSQL: Dure's blocks and their alternatives. */
 export type PostgresStore =
-  | 'dure-postgres-locks'
-  | 'dure-postgres-sagas'
-  | 'dure-postgres-jobs'
-  | 'advisory-locks'
-  | 'dbos'
-  | 'pg-boss'
+  'dure-postgres-locks' | 'dure-postgres-sagas' | 'dure-postgres-jobs' | 'advisory-locks' | 'dbos' | 'pg-boss'

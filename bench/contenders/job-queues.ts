@@ -5,12 +5,7 @@ export const JOB = { to: 'user@example.com', template: 'welcome' }
 export const SINGLE_JOBS_QUEUE = 'single'
 
 export type JobLibrary =
-  | 'Dure'
-  | 'graphile-worker'
-  | 'pg-boss'
-  | 'Dure on a cluster'
-  | 'BullMQ'
-  | 'BullMQ on PostgreSQL'
+  'Dure' | 'graphile-worker' | 'pg-boss' | 'Dure on a cluster' | 'BullMQ' | 'BullMQ on PostgreSQL'
 
 export interface JobTarget {
   readonly library: JobLibrary

@@ -82,5 +82,5 @@ function readFile(
 process.once('message', (asked: FilesToCheck) => {
   const files = asked.files.map((file) => checkFile(file, asked))
   const peakResidentBytes = process.resourceUsage().maxRSS * 1_024
-  process.send!({ files, peakResidentBytes } satisfies CheckedFiles, () => process.disconnect())
+  process.send!({ files, peakResidentBytes } satisfies CheckedFiles, () => process.disconnect!())
 })

@@ -14,7 +14,7 @@ export async function measureCalls(
   let measureToMs = Number.POSITIVE_INFINITY
   let processors: ProcessorTime | undefined
   const callOn = async (caller: number): Promise<void> => {
-    for (let beganMs = performance.now(); beganMs < measureToMs; ) {
+    for (let beganMs = performance.now(); beganMs < measureToMs;) {
       await call(caller)
       const nowMs = performance.now()
       if (nowMs >= measureFromMs && nowMs < measureToMs) {

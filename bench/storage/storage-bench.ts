@@ -129,7 +129,7 @@ async function benchEncoding(directory: string): Promise<void> {
   const appender = new Appender(log, 1)
   const COUNT = 100_000
   let spentMs = 0
-  for (let done = 0; done < COUNT; ) {
+  for (let done = 0; done < COUNT;) {
     const begun = performance.now()
     let open_ = 500
     const written = new Promise<void>((resolve) => {

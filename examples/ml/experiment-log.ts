@@ -34,7 +34,7 @@ export class ExperimentLog {
   /** Returns the text of a note's ancestors, oldest first, followed by its own. */
   async lineage(id: string): Promise<string[]> {
     const texts = new Map<string, string>()
-    for (let next: string | undefined = id; next !== undefined && !texts.has(next); ) {
+    for (let next: string | undefined = id; next !== undefined && !texts.has(next);) {
       const { text, after }: Note = await this.#get(next)
       texts.set(next, text)
       next = after

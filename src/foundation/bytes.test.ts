@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   bytesFrom,
@@ -13,8 +13,8 @@ import {
 
 const short = fc.uint8Array({ max: 255, maxLength: 4 })
 
-test('bytes order like memcmp', () => {
-  fc.assert(
+test('bytes order like memcmp', async () => {
+  await fc.assert(
     fc.property(short, short, (left, right) => {
       expect(Math.sign(compareBytes(left, right))).toBe(Math.sign(Buffer.compare(left, right)))
       expect(equalBytes(left, right)).toBe(Buffer.compare(left, right) === 0)
@@ -22,8 +22,8 @@ test('bytes order like memcmp', () => {
   )
 })
 
-test('the end of a prefix is the first key behind all that begin with it', () => {
-  fc.assert(
+test('the end of a prefix is the first key behind all that begin with it', async () => {
+  await fc.assert(
     fc.property(short, short, (prefix, key) => {
       const end = prefixEnd(prefix)
       const begins = equalBytes(key.subarray(0, prefix.length), prefix)
@@ -40,8 +40,8 @@ test('nothing comes after the keys that begin with the largest bytes', () => {
   expect(prefixEnd(new Uint8Array([1, 255]))).toEqual(new Uint8Array([2]))
 })
 
-test('joined bytes are the parts in order', () => {
-  fc.assert(
+test('joined bytes are the parts in order', async () => {
+  await fc.assert(
     fc.property(fc.array(short), (parts) => {
       expect(concatBytes(parts)).toEqual(new Uint8Array(Buffer.concat(parts)))
     }),

@@ -75,7 +75,7 @@ export async function rollingDeploy(released: Dure, today: Dure): Promise<void> 
 
 /** `df238f8` refuses a message for as long as a worker of today has claimed the saga; see `mixed-workers.ts`. */
 async function whileOverloaded(send: () => Promise<void>): Promise<void> {
-  for (const untilMs = Date.now() + waitMs; ; ) {
+  for (const untilMs = Date.now() + waitMs; ;) {
     try {
       return await send()
     } catch (error) {

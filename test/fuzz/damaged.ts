@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /**
  * Valid bytes with a few random overwrites, deletions or insertions. They reach deeper into a parser than random bytes.

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   permissionsToResolve,
@@ -22,11 +22,11 @@ import { damaged, damagedJson } from './damaged.ts'
 // The fuzz tests of frames, envelopes, commands, snapshots and backups are next to their source files.
 
 /** Each input must either parse, or be rejected with the error that callers expect. */
-function survives<Input>(
+async function survives<Input>(
   inputs: fc.Arbitrary<Input>,
   read: (input: Input) => void,
   refusal?: new (...args: never[]) => Error,
-): void {
+): Promise<void> {
   let accepted = 0
   const property = fc.property(inputs, (input) => {
     try {
@@ -36,7 +36,7 @@ function survives<Input>(
       if (refusal === undefined || !(error instanceof refusal)) throw error
     }
   })
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
   expect(accepted).toBeGreaterThan(0)
 }
 
@@ -77,33 +77,35 @@ function readTraces(body: unknown): void {
   for (const { span } of readSpans(data).spans) expect(span.startMs + span.tookMs).toBeLessThan(8.64e15)
 }
 
-test('damaged traces are read or refused, as protobuf and as JSON', () => {
+test('damaged traces are read or refused, as protobuf and as JSON', async () => {
   expect(readSpans(exportedTraces.parse(readProtobuf(traces))).spans).toHaveLength(1)
-  survives(damaged(traces), (bytes) => readTraces(readProtobuf(bytes)), DureError)
-  survives(damagedJson(readProtobuf(traces)), readTraces)
+  await survives(damaged(traces), (bytes) => readTraces(readProtobuf(bytes)), DureError)
+  await survives(damagedJson(readProtobuf(traces)), readTraces)
 })
 
-test('damaged records of the log are read or refused', () => {
+test('damaged records of the log are read or refused', async () => {
   const batch = Uint8Array.of(HARD_STATE | ENTRIES, 0, 3, 1, 9, 2, 10, NEW_TERM, 3, 2, 7, 7, 0, 1, 7)
   const visitor = new Proxy({}, { get: () => () => {} }) as RecordVisitor
-  survives(damaged(batch), (bytes) => decodeBatch(bytes, visitor), MalformedBatchError)
+  await survives(damaged(batch), (bytes) => decodeBatch(bytes, visitor), MalformedBatchError)
 })
 
-test('a damaged row of a user does not end the node that applies it', () => {
+test('a damaged row of a user does not end the node that applies it', async () => {
   const user = { fingerprint: 'f', secret: 's', roles: ['reader:a/*'], createdMs: 0, watches: 1 }
-  survives(damagedJson(user), (row) => new Users().changed(userKey('a'), utf8(JSON.stringify(row))))
+  await survives(damagedJson(user), (row) => new Users().changed(userKey('a'), utf8(JSON.stringify(row))))
 })
 
-test('the authorizer handles damaged requests and rows of a cross-partition transaction without crashing', () => {
+test('the authorizer handles damaged requests and rows of a cross-partition transaction without crashing', async () => {
   const place = { id: 'own', home: 2, startedMs: 0 }
   const parts = [{ group: 1, keys: ['a\0b'] }]
   const settlements = [
     { kind: 'free', group: 1, key: 'a\0b', writer: place },
     { kind: 'drop', home: 1, secret: 's', parts },
   ]
-  survives(fc.oneof(...settlements.map(damagedJson)), (asked) => permissionsToResolve(JSON.stringify(asked)))
+  await survives(fc.oneof(...settlements.map(damagedJson)), (asked) =>
+    permissionsToResolve(JSON.stringify(asked)),
+  )
   const put = (key: Uint8Array) => (value: unknown) =>
     permissionsToWrite({ kind: 'put', key, value: utf8(`${JSON.stringify(value)}\n`) }, 'own')
-  survives(damagedJson({ ...place, kind: 'put', ttlMs: 1_000 }), put(intentKey(utf8('a\0b'))))
-  survives(damagedJson({ state: 'committed', parts }), put(recordKey(place)))
+  await survives(damagedJson({ ...place, kind: 'put', ttlMs: 1_000 }), put(intentKey(utf8('a\0b'))))
+  await survives(damagedJson({ state: 'committed', parts }), put(recordKey(place)))
 })

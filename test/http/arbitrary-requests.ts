@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Operation, Parameter, PathItem, Schema } from '../../src/server/http/openapi/openapi.ts'
 
 /** A generated request, which may or may not conform to the OpenAPI document. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
@@ -92,8 +92,8 @@ test('a deep value that is already stored can be read in every way', async () =>
     expect((await cluster.fetch(1, path)).status).toBe(200)
 })
 
-test('a deep value is printed as JSON.stringify would print it', () => {
-  fc.assert(
+test('a deep value is printed as JSON.stringify would print it', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const json = nested(20_000, JSON.stringify(value))
       return stringifyAnyDepth(JSON.parse(json)) === json

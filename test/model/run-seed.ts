@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Failure, Violation } from '../support/guarantee.ts'
 import { type Environment, virtualEnvironment } from '../support/virtual-environment.ts'
 import { attempts } from './attempts/application.ts'
@@ -109,7 +109,7 @@ export async function runSeed(
   if (features === SAGA_MESSAGES) return runScenario(seed, shrinkRuns)
   let failure: Failure | undefined
   let runs = 0
-  const property = fc.asyncProperty(drawn?.scenarios ?? recentScenarios(features), async (scenario) => {
+  const property = fc.property(drawn?.scenarios ?? recentScenarios(features), async (scenario) => {
     if (runs++ > shrinkRuns) return true
     await using environment = createEnvironment()
     const run = new ScenarioRun(environment, features)
@@ -128,7 +128,11 @@ export async function runSeed(
       return false
     }
   })
-  const { failed, errorInstance } = await fc.check(property, { seed, numRuns: 1, unbiased: true })
-  if (failed && failure === undefined) throw errorInstance
+  try {
+    await fc.assert(property, { seed, numRuns: 1, plugins: [fc.unbiased()] })
+  } catch (error) {
+    // A violation is already in `failure`, with its trace.
+    if (failure === undefined) throw error
+  }
   return failure
 }

@@ -6,7 +6,7 @@ import {
   SignatureKind,
   SymbolFlags,
   type Type,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 import { entriesOf } from '../support/project/read-names.ts'
 import { closeCompiler } from '../support/project/read-project.ts'
 
@@ -18,7 +18,7 @@ export function readHiddenTypes(root: string): string[] {
   const api = new API({ cwd: root })
   try {
     const settings = join(root, 'test/compatibility/surface/tsconfig.json')
-    const [project] = api.updateSnapshot({ openProjects: [settings] }).getProjects()
+    const [project] = api.createSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     const exported = entriesOf(root).flatMap(([, source]) =>
       checker

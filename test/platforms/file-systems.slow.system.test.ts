@@ -33,7 +33,7 @@ async function runOn(system: string, program: string): Promise<string> {
     return (await promisify(execFile)(process.execPath, args, options)).stdout.trim()
   } catch (error) {
     // A summary shows only the first lines of a failure, so the program's error comes before its log.
-    const { code, signal, stderr = '' } = error as ExecFileException
+    const { code, signal, stderr = '' } = error as ExecFileException & { stderr?: string }
     const log = stderr.match(LOG_ENTRY)?.join('') ?? ''
     throw new Error(`the program ended with ${signal ?? code}: ${stderr.replace(LOG_ENTRY, '')}${log}`)
   }

@@ -37,7 +37,7 @@ export async function sendRaw(
   const payloads: Uint8Array[] = []
   const decoder = new StreamFrameDecoder(PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_MAX)
   const closed = once(socket, 'close')
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     decoder.push(new Uint8Array(chunk), (payload) => {
       payloads.push(payload)
       return true
@@ -86,7 +86,7 @@ export class Eavesdropper implements AsyncDisposable {
       this.#sockets.add(client).add(node)
       client.on('error', () => {})
       const decoder = new StreamFrameDecoder(PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_MAX)
-      client.on('data', (chunk) => {
+      client.on('data', (chunk: Buffer) => {
         decoder.push(new Uint8Array(chunk), (payload) => this.heard.push(payload.slice()) > 0)
       })
       client.pipe(node).pipe(client)

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { hash as browserHash } from '../../docs/.vitepress/figures/common/node/crypto.ts'
 import { lookUp, viewRing } from '../../docs/.vitepress/figures/hash-ring/ring-view.ts'
@@ -70,7 +70,7 @@ test('a read of two replicas repairs an unknown write, so the next read finds it
   ])
 })
 
-test('every read that is older than an earlier one is reported, and there is none if 2R > N', () => {
+test('every read that is older than an earlier one is reported, and there is none if 2R > N', async () => {
   const count = fc.integer({ min: 1, max: 5 })
   const actions = fc.array(fc.oneof(count, fc.constantFrom('write', 'read')), {
     minLength: 40,
@@ -87,5 +87,5 @@ test('every read that is older than an earlier one is reported, and there is non
       newest = Math.max(newest, version)
     }
   })
-  fc.assert(property, { numRuns: 1_000, seed: 1 })
+  await fc.assert(property, { numRuns: 1_000, seed: 1 })
 })

@@ -8,6 +8,8 @@ import { pause, WaitAborted, waitFor } from '../../../src/proof/clusters/wait-fo
 import { ServerProcess } from '../server-process.ts'
 
 const START_TIMEOUT_MS = 400_000
+/** Cassandra 5.0 needs Java 17, which may not be the system's default. */
+const JAVA = process.env.CASSANDRA_JAVA ?? 'java'
 /** The Java 17 packages that Cassandra needs reflective access to. */
 const OPENED = [
   ...'java.io java.lang java.lang.reflect java.nio java.util java.util.concurrent java.util.concurrent.atomic jdk.internal.misc jdk.internal.ref sun.nio.ch'
@@ -82,7 +84,7 @@ export class CassandraCluster implements AsyncDisposable {
     const logging = `-Dlogback.configurationFile=${join(this.#options.directory, '1', 'logback.xml')}`
     const java = ['-XX:TieredStopAtLevel=1', ...OPENS, logging, '-cp', join(this.#options.jars, '*')]
     const tool = ['org.apache.cassandra.tools.NodeTool', '--port', `${this.#jmxPort}`, ...words]
-    return (await promisify(execFile)('java', [...java, ...tool])).stdout
+    return (await promisify(execFile)(JAVA, [...java, ...tool])).stdout
   }
 
   async kill(node: number): Promise<void> {
@@ -122,7 +124,7 @@ export class CassandraCluster implements AsyncDisposable {
       'org.apache.cassandra.service.CassandraDaemon',
     ]
     const logPath = join(directory, 'cassandra.log')
-    const server = new ServerProcess({ program: 'java', args, logPath })
+    const server = new ServerProcess({ program: JAVA, args, logPath })
     this.#processes.set(node, server)
     const others = this.#nodes
       .filter((other) => other !== node)
@@ -131,7 +133,7 @@ export class CassandraCluster implements AsyncDisposable {
     await waitFor(`node ${node} of Cassandra`, START_TIMEOUT_MS, async () => {
       await pause(500)
       if (!server.isRunning)
-        throw new WaitAborted(`Cassandra exited; is Java 17 in the PATH? ${server.lastOutput}`)
+        throw new WaitAborted(`Cassandra exited; does CASSANDRA_JAVA name a Java 17? ${server.lastOutput}`)
       const log = readFileSync(logPath, 'utf8')
       return signs.every((sign) => log.includes(sign)) || undefined
     })

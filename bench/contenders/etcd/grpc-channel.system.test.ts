@@ -7,7 +7,7 @@ import { GrpcChannel } from './grpc-channel.ts'
 /** A gRPC server of one method, on a free port. */
 async function serve(answer: (stream: ServerHttp2Stream, body: Buffer) => void): Promise<Http2Server> {
   const server = createServer()
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     const chunks: Buffer[] = []
     stream.on('data', (chunk: Buffer) => chunks.push(chunk))
     stream.on('end', () => answer(stream, Buffer.concat(chunks)))

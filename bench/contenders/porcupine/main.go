@@ -49,7 +49,7 @@ func main() {
 func measure(form, file string, rounds int, timeout time.Duration) (measured, error) {
 	result := measured{File: file}
 	var checks, totals []float64
-	for round := 0; round < rounds; round++ {
+	for range rounds {
 		began := time.Now()
 		text, err := os.ReadFile(file)
 		if err != nil {

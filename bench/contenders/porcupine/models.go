@@ -20,8 +20,8 @@ type registerOutput struct {
 // A compare-and-set register.
 func register(initial int) porcupine.Model {
 	return porcupine.Model{
-		Init: func() interface{} { return initial },
-		Step: func(state, input, output interface{}) (bool, interface{}) {
+		Init: func() any { return initial },
+		Step: func(state, input, output any) (bool, any) {
 			current := state.(int)
 			asked := input.(registerInput)
 			answer := output.(registerOutput)
@@ -69,8 +69,8 @@ var texts = porcupine.Model{
 		}
 		return parts
 	},
-	Init: func() interface{} { return "" },
-	Step: func(state, input, output interface{}) (bool, interface{}) {
+	Init: func() any { return "" },
+	Step: func(state, input, output any) (bool, any) {
 		current := state.(string)
 		asked := input.(textInput)
 		answer := output.(textOutput)

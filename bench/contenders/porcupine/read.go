@@ -39,7 +39,7 @@ type line struct {
 
 // An operation as the model takes it; nil for what did not happen.
 type operation struct {
-	input, output interface{}
+	input, output any
 }
 
 // pair turns lines into calls and returns. A call that never returned, or has an unknown outcome, returns at the end.
@@ -67,7 +67,7 @@ func pair(lines []line, convert func(call line, answer *line) (*operation, error
 		}
 	}
 	ids := make([]int, len(lines))
-	outputs := make([]interface{}, len(lines))
+	outputs := make([]any, len(lines))
 	var events []porcupine.Event
 	var late []porcupine.Event
 	next := 0
@@ -150,7 +150,7 @@ func textOperation(call line, answer *line) (*operation, error) {
 // logLines reads Jepsen's log: the process, the type, the function and the value are separated by tabs.
 func logLines(text string) []line {
 	var lines []line
-	for _, row := range strings.Split(text, "\n") {
+	for row := range strings.SplitSeq(text, "\n") {
 		_, entry, found := strings.Cut(row, "jepsen.util - ")
 		fields := strings.Split(entry, "\t")
 		if !found || len(fields) < 4 {

@@ -19,10 +19,7 @@ export interface BlobsOptions<Metadata = unknown, SchemaInput = never> {
 
 /** Bytes, a Node or web stream, or any iterable of bytes. An iterable may reuse its buffer. */
 export type BlobSource =
-  | Uint8Array
-  | Iterable<Uint8Array>
-  | AsyncIterable<Uint8Array>
-  | ReadableStream<Uint8Array>
+  Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array> | ReadableStream<Uint8Array>
 
 export interface BlobPutOptions<Metadata = unknown> extends CallOptions {
   /** A JSON value of up to 64 KiB. */

@@ -59,7 +59,7 @@ export class Chunker {
           `the source yielded ${described(piece)}`,
           'yield Uint8Array, and set no encoding on a stream',
         )
-      for (let at = 0; at < piece.length; ) {
+      for (let at = 0; at < piece.length;) {
         const part = piece.subarray(at, at + row.length - filled)
         row.set(part, filled)
         at += part.length

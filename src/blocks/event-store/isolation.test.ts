@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { text, utf8 } from '../../foundation/bytes.ts'
@@ -94,7 +94,7 @@ function evolve(state: State, event: Added): State {
 
 test('mutating initial, states and events changes no stream, also with conflicts and snapshots', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...carts),
       fc.constantFrom(...schemas),
       fc.array(fc.array(fc.tuple(fc.nat(1), fc.constantFrom('a', 'b')), { maxLength: 4 }), { maxLength: 4 }),
@@ -135,7 +135,7 @@ test('mutating initial, states and events changes no stream, also with conflicts
     { seed: 1, numRuns: 100 },
   ))
 
-test('copies and snapshots preserve any data', () => {
+test('copies and snapshots preserve any data', async () => {
   const anything = fc.anything({
     key: fc.constantFrom('a', 'b', '$', '0', '__proto__'),
     withBigInt: true,
@@ -144,7 +144,7 @@ test('copies and snapshots preserve any data', () => {
     withSet: true,
     withNullPrototype: true,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (value) => {
       const state: Record<string, unknown> = { value, again: value, bytes: Uint8Array.of(1) }
       state.self = state

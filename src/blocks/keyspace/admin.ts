@@ -182,7 +182,7 @@ async function* batchesOf(
     if (keys.length > 0) yield keys
     return
   }
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const keys: Uint8Array[] = []
     for await (const { key } of store.range({ from, to }, { ...call, limit: PAGE_KEYS, valueBytesMax: 0 }))
       keys.push(key)

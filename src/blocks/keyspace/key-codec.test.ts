@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { compareBytes, utf8 } from '../../foundation/bytes.ts'
 import { decodeKey, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.ts'
@@ -6,16 +6,16 @@ import { decodeKey, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.t
 const names = fc.stringMatching(/^[a-z][a-z0-9-]{0,62}$/)
 const keys = fc.string({ unit: 'grapheme', minLength: 1 }).filter((key) => key.isWellFormed())
 
-test('a key survives a round trip', () => {
-  fc.assert(
+test('a key survives a round trip', async () => {
+  await fc.assert(
     fc.property(names, keys, (keyspace, key) => {
       expect(decodeKey(encodeKey(keyspace, key))).toEqual({ keyspace, key })
     }),
   )
 })
 
-test('the keys of a keyspace are contiguous', () => {
-  fc.assert(
+test('the keys of a keyspace are contiguous', async () => {
+  await fc.assert(
     fc.property(names, names, keys, (keyspace, other, key) => {
       const stored = encodeKey(other, key)
       const inside =

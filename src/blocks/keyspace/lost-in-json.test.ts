@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { text } from '../../foundation/bytes.ts'
@@ -70,8 +70,8 @@ test.for([
   expect(text(await encode(value))).toBe(json)
 })
 
-test('values that JSON can represent are never rejected', () => {
-  fc.assert(fc.property(fc.jsonValue(), (value) => findJsonLoss(value) === undefined))
+test('values that JSON can represent are never rejected', async () => {
+  await fc.assert(fc.property(fc.jsonValue(), (value) => findJsonLoss(value) === undefined))
 })
 
 test('a value at the depth limit is checked to its end', async () => {

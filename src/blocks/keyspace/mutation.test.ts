@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -7,7 +7,7 @@ import { bytesCodec } from './value-codec.ts'
 
 test('mutating what was written or read changes nothing, in a keyspace or a transaction', () =>
   fc.assert(
-    fc.asyncProperty(documents, schemas, (document, schema) =>
+    fc.property(documents, schemas, (document, schema) =>
       inVirtualTime(async ({ start }) => {
         const { dure } = start()
         const keyspace = dure.keyspace('documents', { schema })

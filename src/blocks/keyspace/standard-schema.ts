@@ -28,8 +28,7 @@ export type SchemaOption<Output, Input> = StandardSchema<Output> | SchemaWithInp
 export type KnownInput<Input> = unknown extends Input ? never : Input
 
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
 
 export interface SchemaIssue {
   readonly message: string

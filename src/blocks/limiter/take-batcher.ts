@@ -95,7 +95,7 @@ export class TakeBatcher {
   async #serve(key: Uint8Array, waiting: Set<Take>): Promise<void> {
     const { runtime } = this.#context
     await collectCurrentTick()
-    for (let conflicts = 0; waiting.size > 0; ) {
+    for (let conflicts = 0; waiting.size > 0;) {
       const batch = [...waiting]
       try {
         conflicts = (await this.#attempt(key, batch, waiting)) ? 0 : conflicts + 1

@@ -15,7 +15,7 @@ export async function readHeads(
   { withExpiry }: { readonly withExpiry: boolean },
 ): Promise<(RowHead | undefined)[]> {
   const heads = new Map<string, RowHead>()
-  for (let left = keys.toSorted(compareBytes); left.length > 0; ) {
+  for (let left = keys.toSorted(compareBytes); left.length > 0;) {
     const range = { from: left[0]!, to: keyAfter(left.at(-1)!) }
     const limit = left.length
     const page: Uint8Array[] = []

@@ -126,7 +126,7 @@ export class TaggedRows {
    */
   async tag(keys: readonly Uint8Array[], { isReported = false } = {}): Promise<RowState[]> {
     const states = new Map<Uint8Array, RowState>()
-    for (let left = keys; left.length > 0; ) {
+    for (let left = keys; left.length > 0;) {
       const [tags, heads] = await Promise.all([this.readTags(left), this.#readHeads(left)])
       const writes: TagWrite[] = []
       for (const [at, key] of left.entries()) {
@@ -235,7 +235,7 @@ export class TaggedRows {
     writes: readonly Write[],
   ): Promise<{ readonly written: (readonly [Uint8Array, RowState])[]; readonly conflicts: Write[] }> {
     const conflicts: Write[] = []
-    for (let left = writes; left.length > 0; ) {
+    for (let left = writes; left.length > 0;) {
       const comparisons: Comparison[] = []
       const operations: Operation[] = []
       for (const { key, row, tag, operation } of left) {

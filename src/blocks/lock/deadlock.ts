@@ -54,7 +54,7 @@ function reduceGraph(
   queues: ReadonlyMap<string, readonly Waiter[]>,
   waits: readonly Waiter[],
 ): ReadonlyMap<Waiter, readonly Waiter[]> {
-  for (let remaining = new Set(waits); ; ) {
+  for (let remaining = new Set(waits); ;) {
     const waitsIn = byEnclosingCall(remaining)
     const stuck = new Map<Waiter, readonly Waiter[]>()
     for (const queue of queues.values()) {

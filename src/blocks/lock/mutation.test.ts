@@ -1,10 +1,10 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('mutating the names of a lock, or the claim of a lock, an election or a run, does not change what is held', () =>
   fc.assert(
-    fc.asyncProperty(fc.uniqueArray(fc.constantFrom('a', 'b', 'c'), { minLength: 1 }), (wanted) =>
+    fc.property(fc.uniqueArray(fc.constantFrom('a', 'b', 'c'), { minLength: 1 }), (wanted) =>
       inVirtualTime(async ({ start, sleep }) => {
         const { dure } = start()
         const names: string[] = [...wanted]

@@ -89,7 +89,7 @@ export class RemoteHolders {
       const { key, version } = holder ?? { key: waiterKey('+lock', name, ''), version: token as Version }
       return claimOf(this.#store, [{ key, version }], signal)
     }
-    for (let holders = await findAll(); ; ) {
+    for (let holders = await findAll(); ;) {
       try {
         return await commit(locks.map((lock, index) => claimFor(lock, holders[index])))
       } catch (error) {

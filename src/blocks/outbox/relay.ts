@@ -85,7 +85,7 @@ export class Relay {
 
   /** Waits for the appends in flight and records them, so that the next leader does not send them again. */
   async finish(): Promise<void> {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       // Each is recorded when it ends, because an append to an unavailable partition may outlast the process.
       if (this.#sending.size > 0) await Promise.race(this.#sending.values())
       isLast = this.#sending.size === 0

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
@@ -25,7 +25,7 @@ const schemas = [
 
 test('mutating events, rows and options changes no row, also when a batch is retried or halved', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...schemas),
       fc.array(fc.nat(9), { minLength: 1, maxLength: 8 }),
       fc.constantFrom('none', 'conflict', 'halved'),

@@ -279,7 +279,7 @@ export class Projector<Data, Access> {
   async #catchUp(from: LogPosition, isRebuild: boolean, leadership: Claim): Promise<LogPosition> {
     const { clock } = this.#context.runtime
     const { log, name } = this.#options.source
-    for (let shortRounds = 0; ; ) {
+    for (let shortRounds = 0; ;) {
       const startMs = clock.monotonicMs()
       const position = await this.#applyBacklog(from, (await log.extent(name)).end, leadership)
       const count = countBetween(from, position)

@@ -69,7 +69,7 @@ export async function* readCallbacks(
   queue: string,
   prefix: string,
 ): AsyncGenerator<{ readonly callbacks: readonly Callback[]; readonly hasPending: boolean }> {
-  for (let range = callbackRange(queue, prefix), isLast = false; !isLast; ) {
+  for (let range = callbackRange(queue, prefix), isLast = false; !isLast;) {
     const rows: StoredRow[] = []
     let sizeBytes = 0
     for await (const row of store.range(range, { limit: PAGE_ROWS })) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -9,7 +9,7 @@ const ways = fc.constantFrom('add', 'addMany', 'tx.add')
 
 test('mutating the data, the options or the result of a job changes nothing', () =>
   fc.assert(
-    fc.asyncProperty(documents, schemas, ways, fc.boolean(), (document, schema, way, hasWorker) =>
+    fc.property(documents, schemas, ways, fc.boolean(), (document, schema, way, hasWorker) =>
       inVirtualTime(async ({ start, sleep }) => {
         const { dure } = start()
         const queue = dure.queue<unknown, unknown>('mails', { schema })

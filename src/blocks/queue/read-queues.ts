@@ -35,7 +35,7 @@ async function* findQueues(
   after: string | undefined,
 ): AsyncGenerator<{ readonly name: string; readonly rows: readonly StoredRow[] | undefined }> {
   const reading = { ...options, limit: PAGE_ROWS, valueBytesMax: HEADER_BYTES_MAX }
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const from = last === undefined || last < 'A' ? QUEUES.from : prefixRange(utf8(`+queue\0${last}\0`)).to!
     const page = await readPage(store, { ...QUEUES, from }, reading)
     const queues = groupBy(page, nameOf)

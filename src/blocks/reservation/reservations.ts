@@ -324,7 +324,7 @@ export class Reservations {
     timeoutMs: number,
     signal: AbortSignal | undefined,
   ): Promise<'cancel' | 'confirm'> {
-    for (let leftMs = timeoutMs; ; ) {
+    for (let leftMs = timeoutMs; ;) {
       const waitMs = needed === undefined ? leftMs : Math.min(leftMs, POLL_MS)
       leftMs -= waitMs
       try {

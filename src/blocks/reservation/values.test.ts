@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import type { Tx } from '../transaction/tx.ts'
@@ -8,7 +8,7 @@ const UUID = '123e4567-e89b-12d3-a456-426614174000'
 
 test('a participant sees the body as it was at the call, in each phase and each attempt of its transaction, under an id of any length', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(fc.string()), fc.integer({ min: 1, max: 6 }), async (items, uuids) => {
+    fc.property(fc.array(fc.string()), fc.integer({ min: 1, max: 6 }), async (items, uuids) => {
       let respond: ReturnType<typeof holdHandler<string[]>>
       const fetch = async (_: string, { headers, body }: RequestInit) => {
         const { [holdHeaders.key]: key, [holdHeaders.phase]: phase } = headers as Record<string, string>

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
@@ -254,7 +254,7 @@ test('cancelling a saga that waits in a race logs nothing', () =>
 
 test('branches of sleeps and steps end in the order of their total durations, whenever a worker runs', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 3 }), {
         minLength: 2,
         maxLength: 3,

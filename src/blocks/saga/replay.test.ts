@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -148,7 +148,7 @@ async function ordersOf(chains: Chains, hasRanks = true): Promise<readonly unkno
 
 test('parallel steps settle in the same order on replay', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.array(
           fc.tuple(fc.constantFrom('fail', 'schema', 'sleep', 'step'), fc.constantFrom(0, 1, 2, 5, 50)),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -30,7 +30,7 @@ function mutate(box: Box): Box {
 
 test('mutating inputs, results and messages changes no outcome', () =>
   fc.assert(
-    fc.asyncProperty(jsonItems, fc.constantFrom(...schemas), fc.boolean(), (items, options, replayEachStep) =>
+    fc.property(jsonItems, fc.constantFrom(...schemas), fc.boolean(), (items, options, replayEachStep) =>
       inVirtualTime(async ({ start, sleep }) => {
         const { dure } = start()
         /** Passes a fresh object to `call`, and mutates that object as soon as `call` returns. */

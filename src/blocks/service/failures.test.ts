@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -13,7 +13,7 @@ const echo = async (_: string, init: RequestInit) => new Response(init.body, { h
 
 test('mutating the body and the options of a call does not change what is sent', () =>
   fc.assert(
-    fc.asyncProperty(fc.stringMatching(/^[a-z]{1,9}$/), fc.nat(3), (word, kind) =>
+    fc.property(fc.stringMatching(/^[a-z]{1,9}$/), fc.nat(3), (word, kind) =>
       inVirtualTime(
         async ({ start }) => {
           const service = start().dure.service('s')

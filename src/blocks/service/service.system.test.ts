@@ -220,7 +220,7 @@ test('an idempotent call is retried when the server resets a keep-alive connecti
   // Send POSTs until one hits a connection reset. Its outcome must be `unknown`, because the caller cannot know whether
   // the server read the request.
   const posting = async (): Promise<void> => {
-    for (const before = resets; resets === before; ) await call('POST')
+    for (const before = resets; resets === before;) await call('POST')
   }
   await expect(posting()).rejects.toMatchObject({ outcome: 'unknown' })
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, expectTypeOf, test, vi } from 'vitest'
 import * as z from 'zod'
 import { collect } from '../../proof/workloads/testing/collect.ts'
@@ -9,7 +9,7 @@ import type { DeliveredEvent } from './event.ts'
 
 test('mutating arguments or results does not change any event', () =>
   fc.assert(
-    fc.asyncProperty(documents, schemas, (document, schema) =>
+    fc.property(documents, schemas, (document, schema) =>
       inVirtualTime(async ({ start, sleep }) => {
         const { dure } = start()
         const key = (data: unknown): string => Object.keys(data as object).join()

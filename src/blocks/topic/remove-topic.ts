@@ -103,7 +103,7 @@ async function deleteIfAllowed(
 /** Deletes all rows in a key range, in batches, and returns whether there were any. */
 async function deleteRange(store: KeyValueStore, range: KeyRange, options: CallOptions): Promise<boolean> {
   const limit = limits.commitOperationsMax
-  for (let from = range.from; ; ) {
+  for (let from = range.from; ;) {
     const keys: Uint8Array[] = []
     for await (const { key } of store.range({ ...range, from }, { ...options, limit })) keys.push(key)
     if (keys.length > 0)

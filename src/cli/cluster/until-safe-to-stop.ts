@@ -24,7 +24,7 @@ interface Wait {
 export async function untilSafeToStop({ nodes, statuses, show, runtime, signal }: Wait): Promise<void> {
   const beganMs = runtime.clock.monotonicMs()
   let progressMs = beganMs
-  for (let before: readonly NodeStatus[] = []; ; ) {
+  for (let before: readonly NodeStatus[] = []; ;) {
     const found = await statuses()
     const problem = problemOf(nodes, found)
     if (problem === undefined) return

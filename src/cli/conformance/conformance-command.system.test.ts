@@ -1,4 +1,4 @@
-import { PassThrough, Writable } from 'node:stream'
+import { PassThrough } from 'node:stream'
 import { beforeEach, expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { cases as allCases } from '../../ports/key-value/conformance/cases.ts'
@@ -8,6 +8,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
 import { indexCommands, runCommandLine } from '../program.ts'
+import { Written } from '../testing/written.ts'
 import { formerCaseNames } from './former-case-names.ts'
 
 // Loads every command now, so that the first test does not spend its timeout on it.
@@ -20,14 +21,6 @@ beforeEach(() => {
   model = new ReferenceModel()
   connect = () => new ReferenceStore(model)
 })
-
-class Written extends Writable {
-  text = ''
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    this.text += chunk.toString()
-    done()
-  }
-}
 
 async function run(...args: readonly string[]) {
   const stdout = new Written()

@@ -7,6 +7,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
 import { indexCommands, runCommandLine } from '../program.ts'
+import { Written } from '../testing/written.ts'
 
 // Loads every command now, so that the first test does not spend its timeout on it.
 await indexCommands()
@@ -14,12 +15,6 @@ await indexCommands()
 const clock = new ManualClock()
 const model = new ReferenceModel(clock)
 const store = new ReferenceStore(model)
-
-class Written extends PassThrough {
-  get text(): string {
-    return this.read()?.toString() ?? ''
-  }
-}
 
 function run(...args: readonly string[]): Promise<number> {
   return runInto(new Written(), new Written(), ...args)
@@ -92,8 +87,9 @@ test('get prints several keys in the given order, and exits with 1 if one is mis
   const [stdout, stderr] = [new Written(), new Written()]
   expect(await runInto(stdout, stderr, 'get', 'second', 'first')).toBe(exitCodes.fine)
   expect(stdout.text).toBe('second\t2\nfirst\t1\n')
-  expect(await runInto(stdout, stderr, 'get', 'first', 'third', '--json')).toBe(exitCodes.no)
-  const lines = stdout.text.trim().split('\n')
+  const json = new Written()
+  expect(await runInto(json, stderr, 'get', 'first', 'third', '--json')).toBe(exitCodes.no)
+  const lines = json.text.trim().split('\n')
   expect(lines.map((line) => JSON.parse(line))).toMatchObject([
     { key: 'first', exists: true, value: 1 },
     { key: 'third', exists: false },

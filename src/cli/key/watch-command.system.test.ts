@@ -1,4 +1,4 @@
-import { PassThrough, Writable } from 'node:stream'
+import { PassThrough } from 'node:stream'
 import { beforeEach, expect, test } from 'vitest'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { utf8 } from '../../foundation/bytes.ts'
@@ -7,6 +7,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
 import { indexCommands, runCommandLine } from '../program.ts'
+import { Written } from '../testing/written.ts'
 
 // Loads every command now, so that the first test does not spend its timeout on it.
 await indexCommands()
@@ -20,14 +21,6 @@ beforeEach(() => {
   store = new ReferenceStore(model)
   interrupt = new AbortController()
 })
-
-class Written extends Writable {
-  text = ''
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    this.text += chunk.toString()
-    done()
-  }
-}
 
 /** Starts a command against its own model store. */
 function run(...args: readonly string[]) {

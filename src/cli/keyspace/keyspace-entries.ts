@@ -82,7 +82,7 @@ export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {
     for await (const row of scanRange(store, { from: prefix, to }, options)) yield entryOf(row, prefix)
     return
   }
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const rows: StoredRow[] = []
     for await (const row of store.range({ from, to }, { ...call, limit: PAGE_KEYS })) rows.push(row)
     const read = async ({ key, value }: StoredRow): Promise<Entry> => {

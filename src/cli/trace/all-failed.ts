@@ -7,7 +7,7 @@ const PAGE = 1_000
 /** Fetches all failed traces of a node, page by page, so that a long outage does not hide earlier ones. */
 export async function allFailed(node: NodeHttp): Promise<TracesJson> {
   const traces: TraceSummary[] = []
-  for (let toMs = Number.POSITIVE_INFINITY; ; ) {
+  for (let toMs = Number.POSITIVE_INFINITY; ;) {
     const range = Number.isFinite(toMs) && { to: String(toMs) }
     const page = await node.traces({ only: 'errors', limit: String(PAGE), ...range })
     traces.push(...page.traces)

@@ -1,9 +1,9 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SequenceWindow } from './sequence-window.ts'
 
-test('the low-water mark is the smallest number that was not given back', () => {
-  fc.assert(
+test('the low-water mark is the smallest number that was not given back', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 60 }), (choices) => {
       const window = new SequenceWindow()
       const taken = new Set<number>()

@@ -60,7 +60,7 @@ export async function* readPages(paging: Paging): AsyncGenerator<readonly types.
     return response
   }
   let count = Math.min(firstRows, limit.rowsMax(hasValues))
-  for (let last: types.Row | undefined; ; ) {
+  for (let last: types.Row | undefined; ;) {
     const { rows, isLast } = pageOf(await fetchRecorded(count, last), count, hasValues)
     yield rows
     if (isLast) return

@@ -68,7 +68,7 @@ export async function* readRange(scan: Scan, range: KeyRange): AsyncGenerator<St
       some.map((bucket) => advance(bucket, rowsOf(scan, bucket, range, 'keys'), valueBytesMax === 0)),
     )
   }
-  for (let count = 0; heads.length > 0; ) {
+  for (let count = 0; heads.length > 0;) {
     if (signal?.aborted) throw aborted(signal)
     const { bucket, row, rest } = heads.at(-1)!
     if (rest === undefined) {

@@ -84,7 +84,7 @@ export class EtcdSource implements RecordSource {
   async #syncChangeMarks(): Promise<void> {
     const options = { timeoutMs: this.#timeoutMs }
     const all = prefixRange(utf8(`${INDEX_KEYSPACE}\0`))
-    for (let from: Uint8Array | undefined = all.from; from !== undefined; ) {
+    for (let from: Uint8Array | undefined = all.from; from !== undefined;) {
       const rows: AsyncIterable<{ readonly key: Uint8Array }> = this.#store.range(
         { ...all, from },
         { ...options, limit: 1 },
@@ -133,7 +133,7 @@ export class EtcdSource implements RecordSource {
   }
 
   async *#pages({ from, end }: EtcdRange, revision: number): AsyncGenerator<readonly KeyValue[]> {
-    for (let [key, limit] = [from, 16]; ; ) {
+    for (let [key, limit] = [from, 16]; ;) {
       const response = await this.#request('KV/Range', encodeRange({ key, rangeEnd: end, limit, revision }))
       const { pairs } = decodeRange(response)
       yield pairs

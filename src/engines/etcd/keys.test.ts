@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareBytes, concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { type EtcdRange, Keys } from './keys.ts'
@@ -17,8 +17,8 @@ const bound = fc.oneof(key, fc.constant(new Uint8Array(0)))
 describe.each(['', 'tenant/', '\0', '\uffff'])('behind the prefix %j', (prefix) => {
   const keys = new Keys(prefix)
 
-  test('a range in etcd holds what the range of the caller holds, and nothing of the engine', () => {
-    fc.assert(
+  test('a range in etcd holds what the range of the caller holds, and nothing of the engine', async () => {
+    await fc.assert(
       fc.property(bound, fc.option(bound, { nil: undefined }), key, (from, to, one) => {
         const asked = compareBytes(one, from) >= 0 && (to === undefined || compareBytes(one, to) < 0)
         const outer = concatBytes([utf8(prefix), one])
@@ -36,8 +36,8 @@ describe.each(['', 'tenant/', '\0', '\uffff'])('behind the prefix %j', (prefix) 
     )
   })
 
-  test('a key comes back as it was, and those of the engine are refused', () => {
-    fc.assert(
+  test('a key comes back as it was, and those of the engine are refused', async () => {
+    await fc.assert(
       fc.property(key, (one) => {
         const outer = concatBytes([utf8(prefix), one])
         if (keys.isReserved(outer)) expect(() => keys.toEtcdKey(one)).toThrow('use another name')

@@ -57,7 +57,7 @@ export async function syncChangeMarks(
   const { from, end } = keys.toEtcdRange(index.keyspacePrefix, prefixEnd(index.keyspacePrefix))!
   let hasChanges = false
   // Later pages may include rows written after `revision`. That is harmless, because the next sync examines them again.
-  for (let key: Uint8Array | undefined = from; key !== undefined; ) {
+  for (let key: Uint8Array | undefined = from; key !== undefined;) {
     const request = { key, rangeEnd: end, limit: PAGE_KEYS, keysOnly: true, minModRevision: since + 1 }
     const page = await calls.run(options, async (call) => {
       const response = decodeRange(await rpc.request(call, '/etcdserverpb.KV/Range', encodeRange(request)))

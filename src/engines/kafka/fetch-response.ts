@@ -86,7 +86,7 @@ export function parseFetchResponse(driver: typeof Driver, version: number, reade
 }
 
 function* batchesOf<Batch>(bytes: Buffer, read: (batch: Buffer) => Batch): Iterable<Batch> {
-  for (let at = 0; at + HEAD_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEAD_BYTES <= bytes.length;) {
     const end = at + HEAD_BYTES + bytes.readUInt32BE(at + LENGTH_AT)
     // A broker cuts the last batch off at the size limit.
     if (end > bytes.length) return

@@ -59,7 +59,7 @@ async function advance(
   { written, untilMs }: { readonly written: LogPosition; readonly untilMs: number },
   fetch: FetchHeaders,
 ): Promise<void> {
-  for (let hasAdvanced = true; hasAdvanced && performance.now() < untilMs; ) {
+  for (let hasAdvanced = true; hasAdvanced && performance.now() < untilMs;) {
     const unfinished = [...scans].filter(([partition, { next }]) => next < written[partition]!)
     if (unfinished.length === 0) return
     const fetched = await fetch(new Map(unfinished.map(([partition, { next }]) => [partition, next])))

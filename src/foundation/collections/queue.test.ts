@@ -1,9 +1,9 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Queue } from './queue.ts'
 
-test('what went in first comes out first, whatever the order of calls', () => {
-  fc.assert(
+test('what went in first comes out first, whatever the order of calls', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 200 }), fc.nat({ max: 3_000 }), (steps, before) => {
       const queue = new Queue<number>()
       const plain: number[] = []

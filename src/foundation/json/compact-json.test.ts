@@ -1,9 +1,9 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { compactJson } from './compact-json.ts'
 
-test('it is what JSON.stringify writes without indentation', () => {
-  fc.assert(
+test('it is what JSON.stringify writes without indentation', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.constantFrom(1, 4, '\t'), (value, indent) => {
       expect(compactJson(JSON.stringify(value, null, indent))).toBe(JSON.stringify(value))
     }),

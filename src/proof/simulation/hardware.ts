@@ -102,7 +102,7 @@ function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boo
     const parsed = readSegmentHeader(bytes)
     if (parsed.kind !== 'valid') continue
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    for (let at = SECTOR_BYTES; ; ) {
+    for (let at = SECTOR_BYTES; ;) {
       const batch = readBatch(bytes, view, at)
       if (batch === undefined || batch.salt !== parsed.header.salt || batch.offsetBytes !== at) break
       found.push({ path, at, sizeBytes: BATCH_HEADER_BYTES + batch.body.length })

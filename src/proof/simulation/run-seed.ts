@@ -280,7 +280,7 @@ function* live(
   const hasNoLeases = () => cluster.alive.every(({ node }) => node!.groups[0]!.stateMachine.leaseCount === 0)
   const isSame = () =>
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
-  for (let extensions = 0; ; ) {
+  for (let extensions = 0; ;) {
     const { finalProgress } = load
     if (yield { world, until: isSame, withinMs: load.endWithinMs }) break
     if (load.finalProgress > finalProgress) continue

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { HybridClock } from './hybrid-clock.ts'
 import { LamportClock } from './lamport-clock.ts'
@@ -47,8 +47,8 @@ function play(steps: readonly { readonly node: number; readonly heard: number | 
   return events
 }
 
-test('causes come before effects on every clock, and the vector clock distinguishes concurrent events', () => {
-  fc.assert(
+test('causes come before effects on every clock, and the vector clock distinguishes concurrent events', async () => {
+  await fc.assert(
     fc.property(histories, (steps) => {
       const events = play(steps)
       for (const [later, effect] of events.entries()) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { AddWinsMap } from './add-wins-map.ts'
 import { GrowOnlySet } from './grow-only-set.ts'
@@ -116,15 +116,15 @@ const merged = (...maps: readonly AddWinsMap[]): MergeableState => {
 }
 
 describe('replicas', () => {
-  test('show what the definition of each type says', () => {
-    check((steps) => {
+  test('show what the definition of each type says', async () => {
+    await check((steps) => {
       const { replicas, known } = play(steps)
       for (const [i, replica] of replicas.entries()) expect(valuesOf(replica)).toEqual(expected(known[i]!))
     })
   })
 
-  test('merge in any order and grouping, and again without effect', () => {
-    check((steps) => {
+  test('merge in any order and grouping, and again without effect', async () => {
+    await check((steps) => {
       const [a, b, c] = play(steps).replicas as [AddWinsMap, AddWinsMap, AddWinsMap]
       const all = merged(a, b, c)
       expect(merged(c, b, a)).toEqual(all)
@@ -135,9 +135,9 @@ describe('replicas', () => {
     })
   })
 
-  test('that get each single change, in any order and twice, are equal to those that merge whole states', () => {
-    fc.assert(
-      fc.property(anySteps, fc.infiniteStream(fc.nat()), (steps, dice) => {
+  test('that get each single change, in any order and twice, are equal to those that merge whole states', async () => {
+    await fc.assert(
+      fc.property(anySteps, fc.iterator(fc.nat()), (steps, dice) => {
         const { replicas, deltas } = play(steps)
         const shuffled = [...deltas, ...deltas]
           .map((delta) => ({ delta, place: dice.next().value as number }))
@@ -150,8 +150,8 @@ describe('replicas', () => {
     )
   })
 
-  test('that miss changes get them with a whole state, and bring nothing back', () => {
-    check((steps) => {
+  test('that miss changes get them with a whole state, and bring nothing back', async () => {
+    await check((steps) => {
       const { replicas, deltas } = play(steps)
       const copy = new AddWinsMap('copy')
       for (const [i, delta] of deltas.entries()) if (i % 3 !== 0) copy.merge(delta)
@@ -161,9 +161,9 @@ describe('replicas', () => {
   })
 })
 
-test('grow-only sets merge in any order, and again without effect', () => {
+test('grow-only sets merge in any order, and again without effect', async () => {
   const items = fc.array(fc.oneof(fc.string(), fc.integer(), fc.boolean()))
-  fc.assert(
+  await fc.assert(
     fc.property(items, items, (left, right) => {
       const [one, other] = [new GrowOnlySet(left), new GrowOnlySet(right)]
       one.merge(other)

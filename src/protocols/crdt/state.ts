@@ -4,11 +4,7 @@ import type { SeenState } from './causal-context.ts'
 
 /** The CRDT types. Each state records its type. */
 export type MergeableType =
-  | 'counter'
-  | 'add-wins-set'
-  | 'last-writer-register'
-  | 'multi-value-register'
-  | 'add-wins-map'
+  'counter' | 'add-wins-set' | 'last-writer-register' | 'multi-value-register' | 'add-wins-map'
 
 /** A set element, or one step of a path. */
 export type Element = string | number | boolean

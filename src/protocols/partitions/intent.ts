@@ -32,8 +32,7 @@ export interface Intent extends TransactionRef {
 
 /** The stored outcome of a cross-partition transaction. A transaction that has no such record is still undecided. */
 export type TransactionRecord =
-  | { readonly state: 'aborted' }
-  | { readonly state: 'committed'; readonly parts: readonly LockedKeys[] }
+  { readonly state: 'aborted' } | { readonly state: 'committed'; readonly parts: readonly LockedKeys[] }
 
 /** The keys that a transaction has locked in one partition (Raft group), as Latin-1 strings. */
 export interface LockedKeys {

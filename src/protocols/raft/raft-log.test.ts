@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { logIndex, term } from '../../foundation/ids.ts'
 import type { Entry, EntryKind } from './entry.ts'
@@ -40,8 +40,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('reset' as const), ahead: fc.nat(5) }) },
 )
 
-test('the log is an array of entries after a base, whatever was handed out of it', () => {
-  fc.assert(
+test('the log is an array of entries after a base, whatever was handed out of it', async () => {
+  await fc.assert(
     fc.property(fc.nat(5_000), fc.array(step, { maxLength: 40 }), (start, steps) => {
       let base = { index: start, term: term(1) }
       let entries: Entry[] = []

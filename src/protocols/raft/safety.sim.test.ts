@@ -1,11 +1,11 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runSchedule } from './testing/schedule.ts'
 
 /** For a long run, set `DURE_RAFT_SCHEDULES=100000`. */
 const SCHEDULES = Number(process.env.DURE_RAFT_SCHEDULES ?? 1_500)
 
-test('the safety properties hold after every step of any schedule, and a healed cluster makes progress and agrees', () => {
+test('the safety properties hold after every step of any schedule, and a healed cluster makes progress and agrees', async () => {
   const seen = {
     elections: 0,
     committed: 0,
@@ -15,7 +15,7 @@ test('the safety properties hold after every step of any schedule, and a healed 
     reads: 0,
     crashes: 0,
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1 }), fc.integer({ min: 100, max: 800 }), (seed, steps) => {
       const report = runSchedule(seed, steps)
       for (const key of Object.keys(seen) as (keyof typeof seen)[]) seen[key] += report[key]

@@ -1,12 +1,12 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EventQueue, SimulationEvent } from './event-queue.ts'
 
 const nothing = (): void => {}
 
 describe('the event queue', () => {
-  test('gives events by time, then in the order they were scheduled, without the cancelled ones', () => {
-    fc.assert(
+  test('gives events by time, then in the order they were scheduled, without the cancelled ones', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(20), fc.nat(9))), (drawn) => {
         const queue = new EventQueue()
         const events = drawn.map(([time], i) => new SimulationEvent(time, i, 'timer', undefined, nothing))

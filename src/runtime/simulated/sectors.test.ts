@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../seeded-random.ts'
 import { SECTOR_BYTES, Sectors } from './sectors.ts'
@@ -60,8 +60,8 @@ function applyToSectors(sectors: Sectors, step: Step): void {
 const content = (sectors: Sectors): Buffer => Buffer.from(sectors.read(0, sectors.sizeBytes))
 
 describe('the sectors of a simulated file', () => {
-  test('read as any file does', () => {
-    fc.assert(
+  test('read as any file does', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), fc.nat(SIZE), fc.nat(SIZE), (steps, offset, length) => {
         const sectors = new Sectors()
         let model: Uint8Array = new Uint8Array(0)
@@ -76,8 +76,8 @@ describe('the sectors of a simulated file', () => {
     )
   })
 
-  test('after a crash hold what was synced, and each sector is as it was at some time since', () => {
-    fc.assert(
+  test('after a crash hold what was synced, and each sector is as it was at some time since', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), fc.nat(), (steps, seed) => {
         const sectors = new Sectors()
         let model: Uint8Array = new Uint8Array(0)

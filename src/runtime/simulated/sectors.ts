@@ -60,7 +60,7 @@ export class Sectors {
   read(offset: number, length: number): Uint8Array {
     const end = Math.min(offset + length, this.sizeBytes)
     const bytes = new Uint8Array(Math.max(0, end - offset))
-    for (let position = offset; position < end; ) {
+    for (let position = offset; position < end;) {
       const within = position % PAGE_BYTES
       const take = Math.min(PAGE_BYTES - within, end - position)
       const page = this.#pages[Math.floor(position / PAGE_BYTES)]
@@ -75,7 +75,7 @@ export class Sectors {
     if (bytes.length === 0) return
     const end = offset + bytes.length
     this.#remember(offset, end)
-    for (let position = offset; position < end; ) {
+    for (let position = offset; position < end;) {
       const within = position % PAGE_BYTES
       const take = Math.min(PAGE_BYTES - within, end - position)
       const part = bytes.subarray(position - offset, position - offset + take)
@@ -196,7 +196,7 @@ export class Sectors {
   }
 
   #zero(from: number, to: number): void {
-    for (let position = from; position < to; ) {
+    for (let position = from; position < to;) {
       const within = position % PAGE_BYTES
       const take = Math.min(PAGE_BYTES - within, to - position)
       this.#clear(Math.floor(position / PAGE_BYTES), within, take)

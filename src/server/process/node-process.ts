@@ -46,7 +46,7 @@ export async function runNodeProcess(args: readonly string[], page: ServePage): 
     const { nodeId, logLevel, endWithStdin, http, members } = given
     log = createLog({ level: logLevel, fields: { node: nodeId } })
     for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
-      process.on(event, (error) => die('bug', error))
+      process.on(event, (error: Error) => die('bug', error))
     }
     const ending = new Ending(log, endWithStdin)
     log.info('starting', { directory: given.directory, cluster: given.clusterId, pid: process.pid })

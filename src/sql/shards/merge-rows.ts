@@ -59,7 +59,7 @@ const sorted = (rows: readonly Row[], compare: Compare): readonly Row[] =>
 function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compare, limit: number): Row[] {
   const merged: Row[] = []
   const count = Math.min(limit, left.length + right.length)
-  for (let i = 0, j = 0; i + j < count; ) {
+  for (let i = 0, j = 0; i + j < count;) {
     const isLeft = j === right.length || (i < left.length && compare(left[i]!, right[j]!) <= 0)
     merged.push(isLeft ? left[i++]! : right[j++]!)
   }

@@ -119,7 +119,7 @@ export class ShardRouter {
   async queryAll<Result>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
   ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
-    for (let [version, untilMs] = [0, 0]; ; ) {
+    for (let [version, untilMs] = [0, 0]; ;) {
       const map = await this.#currentMap()
       // An added shard may have no tables yet. If it has received rows since this map, their source reports the move.
       const shards = this.#dialect.shards.filter((shard) => map.changedAt[shard] || map.slots.includes(shard))

@@ -58,7 +58,7 @@ export class SpanBatches {
     this.#flushes++
     const failedBefore = this.#failedAttempts
     this.#sending = this.#sending.then(async () => {
-      for (let left = this.#waiting.length; left > 0 && this.#failedAttempts === failedBefore; ) {
+      for (let left = this.#waiting.length; left > 0 && this.#failedAttempts === failedBefore;) {
         const count = await this.#sendBatch().catch((error: Error) => this.#failed(error.message))
         if (count === undefined) {
           this.#failedAttempts++

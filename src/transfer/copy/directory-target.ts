@@ -118,7 +118,7 @@ async function readBack(
     const groups = [...restoredPositions(header, nodes, node)].sort(([left], [right]) => left - right)
     for (const [group, { membership }] of groups) {
       const table = tables.open(group, membership)
-      for (let from: Uint8Array | undefined = Uint8Array.of(space.sequence); from !== undefined; ) {
+      for (let from: Uint8Array | undefined = Uint8Array.of(space.sequence); from !== undefined;) {
         const rows: Iterable<Row> = table.scan(from, userSpaceEnd)
         let count = 0
         from = undefined

@@ -30,7 +30,7 @@ export async function withSpool<Result>(use: (spool: FileHandle) => Promise<Resu
 
 /** Reads a file from its start, and leaves it open. */
 export async function* chunksOf(file: FileHandle, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     signal.throwIfAborted()
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position)
     if (bytesRead === 0) return

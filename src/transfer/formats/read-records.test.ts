@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { readRecords } from './read-records.ts'
 
@@ -15,7 +15,7 @@ async function read(text: string | Uint8Array, chunkBytes = 7): Promise<unknown[
 test('a list and lines give the same records, however they are cut', async () => {
   const object = fc.dictionary(fc.string(), fc.jsonValue())
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(object),
       fc.integer({ min: 1, max: 40 }),
       fc.boolean(),

@@ -92,7 +92,7 @@ test('the HTTP API lists each name once, and finds it with and without percent-e
   const call = callApi(dure)
   const listed = async (path: string): Promise<unknown[]> => {
     const items: unknown[] = []
-    for (let cursor: string | null = ''; cursor !== null; ) {
+    for (let cursor: string | null = ''; cursor !== null;) {
       const { body } = await call(`GET ${path}?limit=2${cursor && `&cursor=${encodeURIComponent(cursor)}`}`)
       items.push(...body.items)
       cursor = body.next

@@ -6,7 +6,7 @@ import {
   SignatureKind,
   SymbolFlags,
   type Type,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 import { entriesOf } from '../../support/project/read-names.ts'
 import { closeCompiler } from '../../support/project/read-project.ts'
 
@@ -26,7 +26,7 @@ export type RequiredMembers = Record<string, string[]>
 export function readRequired(root: string, settings: string): RequiredMembers {
   const api = new API({ cwd: root })
   try {
-    const [project] = api.updateSnapshot({ openProjects: [settings] }).getProjects()
+    const [project] = api.createSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     const exported = entriesOf(root).flatMap(([, source]) =>
       checker

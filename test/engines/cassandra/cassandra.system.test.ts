@@ -230,7 +230,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
     await using two = await client(newest(2))
     const counts = dure.keyspace<number>('counts')
     const count = async (): Promise<void> => {
-      for (let done = 0; done < 10; ) {
+      for (let done = 0; done < 10;) {
         const { value = 0, version } = await counts.get('n', call)
         if (value === 10) void cluster.kill(1)
         const { committed } = await counts.commit(

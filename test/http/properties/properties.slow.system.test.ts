@@ -1,7 +1,7 @@
 import { request as httpRequest } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
 import { apiRoutes } from '../../../src/server/api/blocks/routes.ts'
@@ -110,7 +110,7 @@ describe('every generated request gets a response that the OpenAPI document desc
       const isAsk = operation.operationId === 'askSagaRun'
       if (isAsk) await startRunToAsk()
       await fc.assert(
-        fc.asyncProperty(requestsOf(method, path, item, operation, known), async (request) => {
+        fc.property(requestsOf(method, path, item, operation, known), async (request) => {
           const answer = await send(request)
           if (operation.operationId === 'setFaults') await send({ method: 'DELETE', path: '/v1/faults' })
           checkAnswer(operation, request, answer)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Drawn, record, reference, sometimes } from '../harness/draw.ts'
 
 export const KINDS = ['job', 'batch', 'step', 'compensation', 'event', 'schedule'] as const

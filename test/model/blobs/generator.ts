@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { BlobPutOptions, BlobsOptions } from '../../../src/entries/index.ts'
 import { anySchema, type Drawn, HOUR_MS, ignore, options, record, variant } from '../harness/draw.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { CacheOptions } from '../../../src/blocks/cache/cache-options.ts'
 import type { CacheEntryOptions } from '../../../src/blocks/cache/entry-options.ts'
 import { anySchema, type Drawn, HOUR_MS, options, record, reference, variant } from '../harness/draw.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { GuardOptions } from '../../../src/blocks/service/resilience-policy.ts'
 import { type Drawn, ignore, options, record } from '../harness/draw.ts'
 

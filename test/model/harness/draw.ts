@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as z from 'zod'
 import type { StandardSchema } from '../../../src/blocks/keyspace/standard-schema.ts'
 

@@ -1,4 +1,4 @@
-import type fc from 'fast-check'
+import type * as fc from 'fast-check'
 import type { Process, World } from './world.ts'
 
 /** A block under test: what to draw, and the application that uses the block and checks its guarantees. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { record, sometimes } from './draw.ts'
 import type { Feature } from './feature.ts'
 import { type Outage, type Scenario, scenarios } from './scenario.ts'

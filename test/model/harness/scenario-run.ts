@@ -168,7 +168,7 @@ export class ScenarioRun {
 
   /** Divides a duration into the intervals between observations. They grow, so that skipping days is cheap. */
   *#stepsOf(durationMs: number): Generator<number> {
-    for (let passedMs = 0; passedMs < durationMs; ) {
+    for (let passedMs = 0; passedMs < durationMs;) {
       const isEarly = passedMs < 30_000 || !this.#environment.isVirtual
       const stepMs = Math.min(durationMs - passedMs, isEarly ? OBSERVE_EVERY_MS : passedMs)
       passedMs += stepMs

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DureCloseOptions } from '../../../src/app/close-options.ts'
 import { AROUNDS } from './around.ts'
 import { DAY_MS, type Drawn, HOUR_MS, record, sometimes, variant } from './draw.ts'

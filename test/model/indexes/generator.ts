@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { IndexDefinition } from '../../../src/blocks/keyspace/indexes/index-definition.ts'
 import { type Drawn, HOUR_MS, options, record, sometimes, variant } from '../harness/draw.ts'
 import type { Release } from '../harness/world.ts'

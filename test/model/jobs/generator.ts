@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { LimiterOptions } from '../../../src/blocks/limiter/limiter.ts'
 import type { Debounce } from '../../../src/blocks/queue/debounce.ts'
 import type { WorkOptions } from '../../../src/blocks/queue/job-handler.ts'

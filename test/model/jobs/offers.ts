@@ -1,7 +1,7 @@
 // The ordinary scenarios cause few offers. An offer needs a single job without a delay, and an idle worker without a rate limit,
 // a quota or batches, whose queue has had a job recently. These scenarios keep the queue in that state.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DureCloseOptions } from '../../../src/app/close-options.ts'
 import { APPLIED, defineGuarantees, verify } from '../../support/guarantee.ts'
 import { options, producer, record, reference, sometimes, variant } from '../harness/draw.ts'

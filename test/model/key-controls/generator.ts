@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { LimiterOptions } from '../../../src/blocks/limiter/limiter.ts'
 import type { PerKey } from '../../../src/blocks/queue/keys/key-limits.ts'
 import { type Drawn, options, producer, record, reference, sometimes, variant } from '../harness/draw.ts'

@@ -1,6 +1,6 @@
 // A scenario on a real store takes real time, so these have many operations and only short waits.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DureCloseOptions } from '../../../src/app/close-options.ts'
 import { record, sometimes, variant } from '../harness/draw.ts'
 import type { Scenario } from '../harness/scenario.ts'

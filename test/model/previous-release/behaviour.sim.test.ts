@@ -13,7 +13,7 @@ test.for(seeds)(
   `an application sees no difference in ${range} with seed %i`,
   { timeout: 1_800_000 },
   async (seed) => {
-    const scenario = pair.scenarioOf(seed)
+    const scenario = await pair.scenarioOf(seed)
     if ((await pair.differences(seed, scenario)).length === 0) return
     // One change shows in many seeds, and shrinking is slow, so only the first failure is shrunk.
     const shown = hasFailed ? scenario : await pair.shrink(seed, scenario)

@@ -53,8 +53,8 @@ export class ReleasePair {
   }
 
   /** The scenario of a seed, without what the older release lacks. */
-  scenarioOf(seed: number): Scenario {
-    const possible = without(scenarioOf(seed), this.#isLacked)
+  async scenarioOf(seed: number): Promise<Scenario> {
+    const possible = without(await scenarioOf(seed), this.#isLacked)
     return this.#intended.reduce((scenario, { avoid }) => avoid?.(scenario) ?? scenario, possible)
   }
 

@@ -45,7 +45,7 @@ async function search({
   shows,
 }: KnownBreak): Promise<{ seed: number; scenario: Scenario } | undefined> {
   for (let seed = known; seed < known + 10 * SEEDS_MAX; seed += 10) {
-    const scenario = pair.scenarioOf(seed)
+    const scenario = await pair.scenarioOf(seed)
     if ((await pair.differences(seed, scenario, shows)).length > 0) return { seed, scenario }
   }
   return undefined

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Policy } from '../harness/attempt-rules.ts'
 import { record, snooze, sometimes } from '../harness/draw.ts'
 import type { Feature } from '../harness/feature.ts'
@@ -69,8 +69,8 @@ const MIXES: readonly Record<string, Feature>[] = [
 export const featuresOf = (seed: number): Record<string, Feature> => MIXES[seed % MIXES.length]!
 
 /** A scenario of the model, with at most `OPERATIONS_MAX` operations. Its crashes happen at once, because releases differ in their numbers of requests. */
-export function scenarioOf(seed: number): Scenario {
-  const scenario = fc.sample(scenarios(featuresOf(seed)), { seed, numRuns: 1, unbiased: true })[0]!
+export async function scenarioOf(seed: number): Promise<Scenario> {
+  const scenario = (await fc.sample(fc.noBias(scenarios(featuresOf(seed))), { seed, numRuns: 1 }))[0]!
   const operations = scenario.operations
     .slice(0, OPERATIONS_MAX)
     .map((each) => ('afterRequests' in each ? { ...each, afterRequests: 0 } : each))

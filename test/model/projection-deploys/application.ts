@@ -24,8 +24,7 @@ export const projectionDeploys: Feature<Setup, Operation> = {
 const WAIT_MS = 300_000
 
 type Payment =
-  | { readonly type: 'paid'; readonly amount: number }
-  | { readonly type: 'charged'; readonly cents: number }
+  { readonly type: 'paid'; readonly amount: number } | { readonly type: 'charged'; readonly cents: number }
 
 /**
  * The deploy of the guide. `original` is its first step, which reads both formats and writes the old one. `changed` writes

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Drawn, record, variant } from '../harness/draw.ts'
 
 export const STREAMS = ['a', 'b'] as const

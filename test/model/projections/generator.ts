@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ProjectionSource } from '../../../src/blocks/projection/run-projection.ts'
 import { type Drawn, ignore, options, producer, record, sometimes, variant } from '../harness/draw.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Hono } from 'hono'
 import { type BlockRuntime, sleep } from '../../../src/blocks/core/block-context.ts'
 import { type Holder, holdHeaders } from '../../../src/blocks/reservation/hold-handler.ts'

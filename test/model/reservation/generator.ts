@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Reserving } from '../../../src/blocks/reservation/reservations.ts'
 import { type Drawn, options, record, variant } from '../harness/draw.ts'
 

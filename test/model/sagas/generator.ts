@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RetrySagasOptions } from '../../../src/blocks/saga/retry-many.ts'
 import type { SagaOptions, SagaWorkOptions, StartOptions } from '../../../src/blocks/saga/saga.ts'
 import type { RetrySagaOptions, SendOptions } from '../../../src/blocks/saga/saga-run.ts'

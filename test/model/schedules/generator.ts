@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ScheduleOptions } from '../../../src/blocks/schedule/schedule.ts'
 import type {
   PutScheduleOptions,

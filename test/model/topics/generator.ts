@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
 import type { SubscribeOptions } from '../../../src/blocks/topic/subscribe-options.ts'
 import type { TopicOptions } from '../../../src/blocks/topic/topic-options.ts'

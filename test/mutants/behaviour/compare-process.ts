@@ -10,4 +10,4 @@ const { previousRelease } = await import('../../support/releases/release.ts')
 
 const seed = Number(process.argv[3])
 const pair = await ReleasePair.load(`${previousRelease}..today`, intendedChanges)
-for (const { fact } of await pair.differences(seed, pair.scenarioOf(seed))) console.log(fact)
+for (const { fact } of await pair.differences(seed, await pair.scenarioOf(seed))) console.log(fact)

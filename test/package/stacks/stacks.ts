@@ -27,7 +27,7 @@ export interface Stack {
   readonly isQuick?: boolean
 }
 
-const NODE_TYPES = '@types/node@24.19.5'
+const NODE_TYPES = '@types/node@26.6.13'
 
 const web = (name: string, version: string, ...more: readonly string[]): Stack => ({
   name,

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import { eq } from 'drizzle-orm'
 import { int, mysqlTable, varchar } from 'drizzle-orm/mysql-core'
 import { drizzle } from 'drizzle-orm/mysql2'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Kysely, MysqlDialect } from 'kysely'
 import mysql2, { type Pool, type PoolOptions, type RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
@@ -276,7 +276,7 @@ describe.runIf(tested.isInstalled())(`${tested.name} with shards`, { timeout: 18
     const combine = { n: 'sum', total: 'sum', whole: 'sum', least: 'min', most: 'max' } as const
     const totals =
       'count(*) as n, sum(amount) as total, sum(big) as whole, min(at) as least, max(big) as most'
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), row), { maxLength: 30, size: 'max' }),
       fc.nat(12),
       fc.constantFrom('asc', 'desc'),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import pg, { type Pool } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Dure } from '../../../src/app/dure.ts'
@@ -314,7 +314,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     })
     const combine = { count: 'sum', sum: 'sum', min: 'min', max: 'max' } as const
     const totals = 'count(*), sum(amount), min(day), max(ratio)'
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(row, { maxLength: 30, size: 'max' }),
       fc.nat(12),
       fc.constantFrom('asc', 'desc'),

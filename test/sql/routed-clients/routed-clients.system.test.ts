@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../../src/app/dure.ts'
@@ -46,23 +46,21 @@ const COMPOUND = [
 /** Statements in groups. Those of one group are sent without waiting for each other. */
 type Script = readonly (readonly string[])[]
 
-function scriptOf(seed: number, forms: readonly string[]): Script {
+async function scriptOf(seed: number, forms: readonly string[]): Promise<Script> {
   const statement = fc
     .tuple(
       fc.constantFrom('', '', '/* commit; */ ', '-- begin\n'),
       fc.constantFrom(...forms),
       fc.constantFrom('', '', ';', ' /* tag */'),
-      fc.infiniteStream(fc.nat(5)),
+      fc.iterator(fc.nat(5)),
     )
     .map(
-      ([before, form, after, numbers]) => before + form.replaceAll('#', () => numbers.next().value) + after,
+      ([before, form, after, numbers]) =>
+        before + form.replaceAll('#', () => `${numbers.next().value}`) + after,
     )
   const groups = fc.array(fc.array(statement, { minLength: 1, maxLength: 4 }), { minLength: 4, maxLength: 8 })
-  const [body, end] = fc.sample(fc.tuple(groups, fc.constantFrom('commit', 'rollback')), {
-    seed,
-    numRuns: 1,
-    unbiased: true,
-  })[0]!
+  const scripts = fc.noBias(fc.tuple(groups, fc.constantFrom('commit', 'rollback')))
+  const [body, end] = (await fc.sample(scripts, { seed, numRuns: 1 }))[0]!
   return [...body.slice(0, -1), [...body.at(-1)!, end]]
 }
 
@@ -129,8 +127,11 @@ for (const dialect of dialects) {
 
     test.for(seeds)('equals the driver with seed %i', async (seed) => {
       const forms = [...STATEMENTS, ...dialect.statements]
-      await compare(pools.sharded, scriptOf(seed, dialect.splitsQueries ? [...forms, ...COMPOUND] : forms))
-      await compare(pools.replicated, scriptOf(seed, [...forms, ...COMPOUND]))
+      await compare(
+        pools.sharded,
+        await scriptOf(seed, dialect.splitsQueries ? [...forms, ...COMPOUND] : forms),
+      )
+      await compare(pools.replicated, await scriptOf(seed, [...forms, ...COMPOUND]))
     })
 
     test.for(

@@ -1,5 +1,5 @@
-import { isIdentifier, isMethodDeclaration, isMethodSignatureDeclaration } from 'typescript/unstable/ast'
-import { type Checker, type Symbol as Named, SymbolFlags } from 'typescript/unstable/sync'
+import { isIdentifier, isMethodDeclaration, isMethodSignatureDeclaration } from 'typescript/ast'
+import { type Checker, type Symbol as Named, SymbolFlags } from 'typescript/sync'
 
 /** A public property or method of a type. */
 export interface Member {

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { API, type Checker, type Symbol as Named, SignatureKind, SymbolFlags } from 'typescript/unstable/sync'
+import { API, type Checker, type Symbol as Named, SignatureKind, SymbolFlags } from 'typescript/sync'
 import { entriesOf } from './read-names.ts'
 import { closeCompiler } from './read-project.ts'
 
@@ -23,7 +23,7 @@ export function readExports<Item>(root: string, read: (exported: Export) => read
   const api = new API({ cwd: root })
   try {
     const settings = join(root, 'test/compatibility/surface/tsconfig.json')
-    const [project] = api.updateSnapshot({ openProjects: [settings] }).getProjects()
+    const [project] = api.createSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     return entriesOf(root).flatMap(([entry, source]) => {
       const module = checker.getSymbolAtLocation(program.getSourceFile(source)!)!

@@ -8,7 +8,7 @@ import {
   SignatureKind,
   SymbolFlags,
   type Type,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 import { closeCompiler } from './read-project.ts'
 
 /**
@@ -33,7 +33,7 @@ export class NameReader implements Disposable {
   constructor(root: string, settings: string) {
     this.#root = root
     this.#api = new API({ cwd: root })
-    this.#project = this.#api.updateSnapshot({ openProjects: [settings] }).getProjects()[0]!
+    this.#project = this.#api.createSnapshot({ openProjects: [settings] }).getProjects()[0]!
     this.#queries = queriesOf(this.#project.checker, join(root, 'src/'))
   }
 

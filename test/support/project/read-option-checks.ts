@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
-import type { CallExpression, Node, ParameterDeclaration } from 'typescript/unstable/ast'
-import * as is from 'typescript/unstable/ast/is'
-import { type Symbol as Named, type Project, SymbolFlags } from 'typescript/unstable/sync'
+import type { CallExpression, Node, ParameterDeclaration } from 'typescript/ast'
+import * as is from 'typescript/ast/is'
+import { type Symbol as Named, type Project, SymbolFlags } from 'typescript/sync'
 import { withProject, withVirtualProject } from './read-project.ts'
 
 /** One way in which the source reaches `checkNames`, directly or through helpers such as `checkOptionNames`. */
@@ -49,12 +49,12 @@ export const readVirtualOptionChecks = (files: Readonly<Record<string, string>>)
   )
 
 function evaluateChecks(
-  { program, checker, rootFiles }: Project,
+  { program, checker }: Project,
   root: string,
   read: (path: string) => string,
 ): OptionCheck[] {
   // Each syntax tree and each symbol costs a round trip to the compiler's process.
-  const texts = new Map(rootFiles.map((path) => [path, read(path)]))
+  const texts = new Map(program.getRootFileNames().map((path) => [path, read(path)]))
   const declarations = new Map<Node, Node | undefined>()
   const callsByHelper = new Map<Node, CallExpression[]>()
 

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
 import { dirname, join } from 'node:path/posix'
-import { type Node, SyntaxKind, type SourceFile as Tree } from 'typescript/unstable/ast'
-import * as is from 'typescript/unstable/ast/is'
-import { createVirtualFileSystem } from 'typescript/unstable/fs'
-import { API, type Project } from 'typescript/unstable/sync'
+import { type Node, SyntaxKind, type SourceFile as Tree } from 'typescript/ast'
+import * as is from 'typescript/ast/is'
+import { createFileSystem } from 'typescript/fs'
+import { API, type Project } from 'typescript/sync'
 import { cachedFacts } from './cached-facts.ts'
 import type { Export, Import, Mention, SourceFile } from './source-file.ts'
 
@@ -13,8 +13,6 @@ import type { Export, Import, Mention, SourceFile } from './source-file.ts'
  * ```ts
  * const files = readProject('/path/to/checkout')
  * ```
- *
- * The compiler's interface is marked unstable, so its version is pinned.
  */
 export const readProject = (root: string): SourceFile[] =>
   withProject(root, 'tsconfig.json', (project) =>
@@ -27,8 +25,8 @@ export const readVirtualProject = (files: Readonly<Record<string, string>>): Sou
     pathsOf(project, root).map((path) => readFile(project, root, path)),
   )
 
-const pathsOf = ({ rootFiles }: Project, root: string): string[] =>
-  rootFiles.map((file) => file.slice(root.length + 1))
+const pathsOf = ({ program }: Project, root: string): string[] =>
+  program.getRootFileNames().map((file) => file.slice(root.length + 1))
 
 const readFile = ({ program }: Project, root: string, path: string): SourceFile =>
   facts(program.getSourceFile(`${root}/${path}`)!, path)
@@ -38,7 +36,7 @@ type Reader<Result> = (project: Project, root: string) => Result
 
 /** `settings` is the path of a tsconfig.json, from `root`. */
 export const withProject = <Result>(root: string, settings: string, reader: Reader<Result>): Result =>
-  read(new API({ cwd: root }), root, settings, reader)
+  read(root, settings, reader)
 
 export function withVirtualProject<Result>(
   files: Readonly<Record<string, string>>,
@@ -46,14 +44,24 @@ export function withVirtualProject<Result>(
 ): Result {
   const root = '/project'
   const settings = JSON.stringify({ compilerOptions: { noLib: true, types: [] }, include: ['**/*'] })
-  const absolute = Object.entries(files).map(([path, text]) => [`${root}/${path}`, text])
-  const fs = createVirtualFileSystem({ ...Object.fromEntries(absolute), [`${root}/tsconfig.json`]: settings })
-  return read(new API({ cwd: root, fs }), root, 'tsconfig.json', reader)
+  const entries = Object.entries({ ...files, 'tsconfig.json': settings })
+  return read(
+    root,
+    'tsconfig.json',
+    reader,
+    createFileSystem(entries.map(([path, text]) => [`${root}/${path}`, text])),
+  )
 }
 
-function read<Result>(api: API, root: string, settings: string, reader: Reader<Result>): Result {
+function read<Result>(
+  root: string,
+  settings: string,
+  reader: Reader<Result>,
+  fileSystem?: ReturnType<typeof createFileSystem>,
+): Result {
+  const api = new API({ cwd: root })
   try {
-    const [project] = api.updateSnapshot({ openProjects: [join(root, settings)] }).getProjects()
+    const [project] = api.createSnapshot({ openProjects: [join(root, settings)], fileSystem }).getProjects()
     if (project === undefined) throw new Error(`no ${settings} was found in ${root}`)
     return reader(project, root)
   } finally {

@@ -84,7 +84,7 @@ export class TcpDoor implements AsyncDisposable {
     this.#sockets.add(client).add(server)
     client.setNoDelay(true)
     server.setNoDelay(true)
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       const held = this.#held.find(({ to }) => to === server)
       if (held === undefined && this.#swallowsFrom?.(chunk) === true) {
         this.#isSwallowing = true

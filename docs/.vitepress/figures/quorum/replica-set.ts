@@ -7,8 +7,7 @@ import { WriteRound } from '../../../../src/protocols/quorum/write-round.ts'
 
 /** A request of the last call to one replica, with the version that was read or written. */
 export type Exchange =
-  | { readonly type: 'found' | 'stored' | 'repaired'; readonly version: number }
-  | { readonly type: 'lost' }
+  { readonly type: 'found' | 'stored' | 'repaired'; readonly version: number } | { readonly type: 'lost' }
 
 export interface Replica {
   readonly id: NodeId

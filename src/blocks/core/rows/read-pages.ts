@@ -22,7 +22,7 @@ export async function* readPages(
   { from: first, to }: KeyRange,
   options: RangeOptions & { readonly limit: number },
 ): AsyncGenerator<StoredRow[]> {
-  for (let from = first; ; ) {
+  for (let from = first; ;) {
     const page = await readPage(store, { from, to }, options)
     if (page.length > 0) yield page
     if (page.length < options.limit) return

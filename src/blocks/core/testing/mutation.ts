@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
 /** Generates arbitrary objects that survive a JSON round trip unchanged. */

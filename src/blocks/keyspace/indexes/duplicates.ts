@@ -53,7 +53,7 @@ export class Duplicates {
   async list({ readOnly = false } = {}): Promise<string[][]> {
     const found: string[][] = []
     const prefix = this.#entry(DUPLICATE)
-    for (let range = prefixRange(prefix); ; ) {
+    for (let range = prefixRange(prefix); ;) {
       const page = await this.#call.range(range, { limit: limits.commitOperationsMax })
       const holders = await Promise.all(page.map(({ key }) => this.#holders(restOf(key, prefix))))
       found.push(...holders.filter((keys) => keys.length > 1))
@@ -88,7 +88,7 @@ export class Duplicates {
   async #holders(value: Binary): Promise<string[]> {
     const prefix = this.#entry(value)
     const holders: string[] = []
-    for (let range = prefixRange(prefix); ; ) {
+    for (let range = prefixRange(prefix); ;) {
       const entries = await this.#call.range(range, { limit: KEYS_MAX })
       if (holders.length + entries.length < 2) return []
       const keys = entries.map(({ key }) => restOf(key, prefix))

@@ -162,7 +162,7 @@ export class WritePlanner {
    */
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
-    for (let catalog = await this.#catalog(); ; ) {
+    for (let catalog = await this.#catalog(); ;) {
       if (this.#unenforceable(catalog) !== undefined) {
         catalog = await this.#restoreEnforcement()
         continue

@@ -76,7 +76,7 @@ export class Repair {
   /** Retries skipped rows until a whole batch stays skipped, which bounds the cost of rows that no process can index. */
   async #firstSkippedRows({ name }: DeclaredIndex, left: Set<Binary>): Promise<void> {
     const prefix = this.#space.layout.entry(slotOf(name, SKIPPED))
-    for (let tried: Binary[] = []; ; ) {
+    for (let tried: Binary[] = []; ;) {
       const entries = await this.#call.range(prefixRange(prefix), { limit: BATCH_ROWS })
       const keys = entries.map(({ key }) => restOf(key, prefix))
       const untried = keys.filter((key) => !tried.includes(key))
@@ -132,7 +132,7 @@ export class Repair {
    */
   async *keysUnder(prefix: Uint8Array, after?: Binary): AsyncIterable<Binary[]> {
     const { to } = prefixRange(prefix)
-    for (let last = after; ; ) {
+    for (let last = after; ;) {
       const from = last === undefined ? prefix : bytesOf(`${toBinary(prefix)}${last}\0`)
       const rows = await this.#call.range({ from, to }, { limit: PAGE_ROWS, valueBytesMax: 0 })
       const keys = rows.map(({ key }) => restOf(key, prefix))

@@ -1,11 +1,11 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { parseCondition } from '../../../ports/key-value/search/condition.ts'
 import { condition } from './condition-template.ts'
 
-test('any text stays one literal', () => {
+test('any text stays one literal', async () => {
   const piece = fc.constantFrom(...['"', "'", '\\', ' or a != 1', ')', '\n', '\u2028', '\ud800', '\0', '차'])
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: piece }), fc.string({ unit: piece }), (a, b) => {
       const matches = parseCondition(condition`a=${a} and c = "\"" and b = ${b}`)
       expect(matches({ a, b, c: '"' })).toBe(true)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { z } from 'zod'
 import type { Dure } from '../../../app/dure.ts'
@@ -124,20 +124,20 @@ test.each(seeds.flatMap((seed) => Object.keys(LAYOUTS).map((layout) => [layout, 
   'nodes and client give the same pages in a keyspace with %s (seed %i)',
   (layout, seed) => {
     const cluster = new DrivenCluster(seed, { nodeCount: 3 })
-    const sample = <Value>(arbitrary: fc.Arbitrary<Value>, numRuns: number): Value[] =>
+    const sample = <Value>(arbitrary: fc.Arbitrary<Value>, numRuns: number): Promise<Value[]> =>
       fc.sample(arbitrary, { seed: seed * 100 + layout.charCodeAt(0), numRuns })
     return cluster.play(async () => {
       // A client of one node, so that its requests are also forwarded.
       const dure = cluster.open(1 + (seed % 3))
       const settings = LAYOUTS[layout as keyof typeof LAYOUTS]
       if (settings !== undefined) await dure.createKeyspace('items', settings)
-      const rows = new Map(sample(fc.tuple(key, stored), 90))
+      const rows = new Map(await sample(fc.tuple(key, stored), 90))
       await Promise.all([...rows].map(([key, json]) => dure.store.put(encodeKey('items', key), utf8(json))))
       await cluster.sleep(2_000)
-      const sliceSizes = sample(fc.constantFrom(2, 9, 30, 1_000), 97)
+      const sliceSizes = await sample(fc.constantFrom(2, 9, 30, 1_000), 97)
       let slices = 0
       using recorded = recordSearches(() => sliceSizes[slices++ % sliceSizes.length]!)
-      for (const options of sample(query, 20)) {
+      for (const options of await sample(query, 20)) {
         const pages = await pagesOf(dure.keyspace('items'), options)
         const about = JSON.stringify(options)
         expect(pages, about).toEqual(await pagesOf(inClient(dure, 'items'), options))

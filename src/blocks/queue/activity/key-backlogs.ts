@@ -45,7 +45,7 @@ export async function readKeyBacklogs(
   const all = partRange(queue, 'group')
   const counted: Counted[] = []
   let rows = 0
-  for (let from: Uint8Array | undefined = all.from; from !== undefined && rows < ROWS_MAX; ) {
+  for (let from: Uint8Array | undefined = all.from; from !== undefined && rows < ROWS_MAX;) {
     const scan = { ...options, valueBytesMax: 0, limit: ROWS_MAX - rows, pageSize: JOBS_PER_KEY_MAX }
     const range: KeyRange = { from, to: all.to }
     from = undefined

@@ -158,7 +158,7 @@ export class JobScanner {
     // known priorities.
     if (this.isFullScanDue || this.#heads.size === 0) {
       const { from: first, to } = partRange(this.#queue, this.#kind)
-      for (let from: Uint8Array | undefined = first; from !== undefined; )
+      for (let from: Uint8Array | undefined = first; from !== undefined;)
         from = await this.#scanRange(from, to, scan)
       const endMs = runtime.clock.monotonicMs()
       this.#fullScanAtMs = endMs + Math.max(FULL_SCAN_INTERVAL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))

@@ -213,7 +213,7 @@ export class KeyScheduler {
       comparisons: unit.comparisons,
       operations: operationsOf(queue, unit, { session: '', worker: '' }),
     }))
-    for (let at = 0; at < units.length; ) {
+    for (let at = 0; at < units.length;) {
       const batch = units.slice(at, at + countThatFits(sized.slice(at), PRECONDITIONS_MAX))
       commits.push(this.#commit(writer.begin(session), batch, limits, onClaimed))
       at += batch.length

@@ -203,7 +203,7 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
   let readsSlots = false
   /** Rows with this key prefix are skipped, because no further job of that section or priority can start. */
   let skipped: string | undefined
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const [to, limit] = readsSlots
       ? [afterSlots, 2 * CONCURRENCY_MAX]
       : [prefixEnd(prefix), pageRows + group.dismissed.length]

@@ -202,7 +202,7 @@ async function resolveRows(resolution: Resolution, rows: readonly StoredRow[]): 
     return changes.filter((change): change is Change => !(change instanceof DureError))
   }
   let count = 0
-  for (let left = await plan(rows); left.length > 0; ) {
+  for (let left = await plan(rows); left.length > 0;) {
     const batch = left.splice(0, Math.min(countThatFits(left), countWithDistinctKeys(left)))
     const comparisons = batch.flatMap(({ row: { key, version }, comparisons }) => [
       { key, version },

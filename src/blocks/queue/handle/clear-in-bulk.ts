@@ -27,7 +27,7 @@ export async function clearInBulk(target: QueueRef, reason: string, options?: Ca
   const idOffset = jobKey(queue, { id: '', priority: 0, dueAt: 0 }).length
   const outcomePrefix = rowKey(queue, 'end')
   let total = 0
-  for (let range = partRange(queue, 'job'); ; ) {
+  for (let range = partRange(queue, 'job'); ;) {
     const sample = await readPage(context.store, range, { ...options, ...SAMPLE })
     const found = await Promise.all(sample.map((row) => templateOf(target, row, reason, options)))
     const templates = [

@@ -92,7 +92,7 @@ async function cancelAll(
   options?: CallOptions,
 ): Promise<number> {
   let count = 0
-  for (let keys = all; keys.length > 0; ) {
+  for (let keys = all; keys.length > 0;) {
     const stored = await getMany(target.context.store, keys, options)
     const rows = stored.flatMap(({ value, version }, at) =>
       value ? [{ key: keys[at]!, value, version }] : [],

@@ -303,7 +303,7 @@ test('jobs are listed by state and key, page by page', () =>
       'done',
     ])
     const ids: string[] = []
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page = await all(queue.list({ limit: 300, after }))
       if (page.length === 0) break
       ids.push(...page.map(({ id }) => id))

@@ -276,7 +276,7 @@ async function* pagesOfRows(
   seek?: (last: StoredRow) => Uint8Array | undefined,
 ): AsyncGenerator<StoredRow[]> {
   const options = { ...call, limit: KEYS_PER_PAGE, pageSize: KEYS_PER_PAGE }
-  for (let from = first; ; ) {
+  for (let from = first; ;) {
     const rows: StoredRow[] = []
     // A store need not truncate the values, so only a copy of their start is kept.
     for await (const row of store.range({ from, to }, options))

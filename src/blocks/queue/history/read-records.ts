@@ -96,7 +96,7 @@ export async function* newestRecords(
   { states, after }: { readonly states: readonly EndState[]; readonly after?: string | undefined },
   options: RangeOptions & { readonly limit: number },
 ): AsyncGenerator<readonly StoredRow[]> {
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const reads = states.map((state) => {
       const { from, to } = stateRange(queue, state)
       const end = last === undefined ? to : rowKey(queue, 'archive', `${state}/${orderOf(last)}`)

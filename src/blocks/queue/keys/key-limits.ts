@@ -196,7 +196,7 @@ function limitsWriter(
 async function wakeKeys({ store }: BlockContext, queue: string): Promise<void> {
   const limit = limits.commitOperationsMax
   const { from: prefix, to } = partRange(queue, 'group')
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const blocked = new Set<string>()
     let last: string | undefined
     for await (const { key } of store.range({ from, to }, { limit, valueBytesMax: 0 })) {

@@ -92,7 +92,7 @@ export class JobHandover {
    */
   async transfer(offers: readonly Offer[], lease: StoredLease): Promise<Offer[]> {
     const commits: Promise<Offer[]>[] = []
-    for (let remaining = offers; remaining.length > 0; ) {
+    for (let remaining = offers; remaining.length > 0;) {
       const id = this.#context.runtime.random.id().toString(36)
       const holder = { worker: REMOTE_WORKER, session: text(sessionKey(id)) }
       const relabelled = remaining.map((offer) => ({

@@ -103,7 +103,7 @@ test('pause, expiry, debounce and the rate limit apply', () =>
     await sleep(1)
     await queue.addMany(['a', 'b', 'c', 'd', 'e'])
     const startMs = runtime.clock.monotonicMs()
-    for (let count = 0; count < 5; )
+    for (let count = 0; count < 5;)
       count += (await remote.claim({ max: 5, waitMs: 100, perSecond: 1 })).length
     expect(runtime.clock.monotonicMs() - startMs).toBeGreaterThanOrEqual(3_000)
   }))

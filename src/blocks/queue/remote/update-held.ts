@@ -67,7 +67,7 @@ export async function updateHeld(
     return conflicts
   }
   try {
-    for (let open = [...tickets.keys()]; open.length > 0; ) open = await pass(open)
+    for (let open = [...tickets.keys()]; open.length > 0;) open = await pass(open)
   } catch (error) {
     if (!hasWritten || !(error instanceof DureError) || error.outcome === 'unknown') throw error
     const message = `only some of the jobs were updated, so repeat the call: ${error.message}`

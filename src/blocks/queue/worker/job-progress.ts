@@ -82,7 +82,7 @@ export class ProgressWriter {
   }
 
   async #writeLater(first: Uint8Array): Promise<void> {
-    for (let written = first; ; ) {
+    for (let written = first; ;) {
       await pause(this.#context.runtime, WRITE_INTERVAL_MS, this.#ended.signal)
       if (this.latest === written || this.#ended.signal.aborted || this.#isLost) break
       written = this.latest!

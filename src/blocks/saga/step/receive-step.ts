@@ -82,7 +82,7 @@ export async function awaitMessage(
   }
   const isLate = (): boolean => record.untilMs! <= scheduler.nowMs()
   // The call keeps its place while its commit conflicts with new messages.
-  for (let hasPlace = false; record.end === undefined; ) {
+  for (let hasPlace = false; record.end === undefined;) {
     if (!(hasPlace && (next() || isLate()))) await scheduler.until(call, record, 'message', eventTime)
     scheduler.stopIfRecalled(call)
     await scheduler.mayBegin(call)

@@ -148,7 +148,7 @@ export class Journal {
         ? { record: readRun(stored, `the saga ${saga}/${id}`), version: stored.version }
         : undefined
     }
-    for (let run = await readState(); run !== undefined; ) {
+    for (let run = await readState(); run !== undefined;) {
       const journal = new Journal(context, claimed, run, emptyInbox(saga, id))
       await journal.#readRows(call)
       if (run.record.hasStaleSteps) journal.steps.clear()

@@ -204,7 +204,7 @@ async function existingJobs({ store }: BlockContext, plans: readonly Plan[]): Pr
 /** Combines the writes into as few commits as possible. */
 function commitsOf(writes: readonly Write[]): Write[] {
   const commits: Write[] = []
-  for (let rest = writes; rest.length > 0; ) {
+  for (let rest = writes; rest.length > 0;) {
     let compared = 0
     const batch = rest
       .slice(0, countThatFits(rest))

@@ -2,7 +2,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
 import express from 'express'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { fastify } from 'fastify'
 import { Hono } from 'hono'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -128,7 +128,7 @@ test('a handler may reuse its buffer, and the caller may change the options, wit
     }),
   )
   let keys = 0
-  const property = fc.asyncProperty(fc.array(fc.uint8Array({ minLength: 1 })), async (given) => {
+  const property = fc.property(fc.array(fc.uint8Array({ minLength: 1 })), async (given) => {
     chunks = given.map((chunk) => chunk.slice())
     const headers = { 'idempotency-key': `k${++keys}` }
     for (const caller of ['bob', 'carol']) {

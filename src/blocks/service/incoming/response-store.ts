@@ -194,7 +194,7 @@ export class ResponseStore {
     const { sharedKey, ownKey } = rowKeysOf(request)
     const keys = ownKey === undefined ? [sharedKey] : [sharedKey, ownKey]
     const unused: ClaimTarget = { key: sharedKey, comparisons: keys.map((key) => ({ key, version: absent })) }
-    for (let target = unused; ; ) {
+    for (let target = unused; ;) {
       const claim = await this.#commit(request, id, target, inDoubt)
       if (claim !== undefined) return { kind: 'new', claim }
       const row = await this.#readRow(request)

@@ -20,7 +20,7 @@ class Simulated {
   run(workers: number, forMs: number, wanted = 500): number {
     this.#free = Array.from({ length: workers }, (_, i) => this.#free[i] ?? this.#nowMs)
     this.lowest = this.limit.current
-    for (const untilMs = this.#nowMs + forMs; this.#nowMs < untilMs; ) {
+    for (const untilMs = this.#nowMs + forMs; this.#nowMs < untilMs;) {
       while (this.#inFlight.length < Math.min(this.limit.current, wanted)) this.#startCall()
       this.#inFlight.sort((one, other) => one.endMs - other.endMs)
       const { startMs, endMs } = this.#inFlight[0]!

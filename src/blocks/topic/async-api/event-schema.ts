@@ -74,7 +74,7 @@ async function write(context: BlockContext, topic: string, registration: Registr
   const task = new BackgroundTask(context, { where: `topic ${topic}`, action: 'store its schema' })
   registration.isWriting = true
   try {
-    for (let written: string | undefined; written !== registration.value; ) {
+    for (let written: string | undefined; written !== registration.value;) {
       const value = registration.value!
       await task.retry(undefined, async () => {
         const found = await store.get(schemaKey(topic))

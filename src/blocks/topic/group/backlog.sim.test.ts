@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { text } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
@@ -137,7 +137,7 @@ describe.each([1, 3])('with %i partitions', (partitions) => {
     'whichever keys fail and members die, each event is confirmed once and in order',
     () =>
       fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(fc.tuple(fc.nat(11), fc.integer({ min: 1, max: 30 }), fc.nat(9)), {
             minLength: 10,
             maxLength: 25,

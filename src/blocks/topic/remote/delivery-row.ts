@@ -34,9 +34,7 @@ export interface OpenDelivery {
 
 /** The stored value of a delivery row, as JSON. */
 export type DeliveryRecord =
-  | OpenDelivery
-  | { readonly state: 'acked' }
-  | { readonly state: 'failed'; readonly failure: RemoteFailure }
+  OpenDelivery | { readonly state: 'acked' } | { readonly state: 'failed'; readonly failure: RemoteFailure }
 
 export const openDelivery = (
   leaseMs: number,

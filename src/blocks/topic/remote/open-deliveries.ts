@@ -23,9 +23,7 @@ const RESCAN_MS = 5_000
  * reason, such as an expired lease.
  */
 export type DeliveryOutcome =
-  | Exclude<DeliveryRecord, OpenDelivery>
-  | { readonly state: 'unaccepted' }
-  | undefined
+  Exclude<DeliveryRecord, OpenDelivery> | { readonly state: 'unaccepted' } | undefined
 
 /**
  * The response to a long poll that waits on another server. It is written in the same commit as the delivery rows of
@@ -127,7 +125,7 @@ export class OpenDeliveries {
       where: this.#rows.where,
       action: 'forward events to a poll of another server',
     })
-    for (let error = cause; !signal.aborted && !hasCode(error, 'closed'); ) {
+    for (let error = cause; !signal.aborted && !hasCode(error, 'closed');) {
       await pause(runtime, task.failed(error), signal)
       try {
         await store.commit({ comparisons: [row], operations: [{ kind: 'delete', key: row.key }] })

@@ -38,7 +38,7 @@ export async function rowsOfCommit(
   }
 
   const rows: StoredRow[] = []
-  for (let range = all; ; ) {
+  for (let range = all; ;) {
     const page = await readPage(store, range, { ...options, reverse: true, limit: PAGE_ROWS })
     rows.push(...page.filter(({ version }) => version === commit))
     const oldest = page[PAGE_ROWS - 1]

@@ -86,7 +86,7 @@ export class ResumingSeeder implements TableSeeder {
    */
   async #removeStale(rows: readonly Row[], to: Uint8Array | undefined): Promise<Set<Row>> {
     const kept = new Set<Row>()
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const stale: RowChange[] = []
       for (const { key, value } of this.#table.scan(this.#from, to)) {
         while (at < rows.length && compareBytes(rows[at]!.key, key) < 0) at++

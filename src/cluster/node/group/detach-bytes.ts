@@ -57,7 +57,7 @@ function own<Item>(
   slab: Slab | undefined,
 ): readonly Item[] {
   let owned: Item[] | undefined
-  for (let first = 0; first < items.length; ) {
+  for (let first = 0; first < items.length;) {
     const { buffer } = dataOf(items[first]!)
     let sizeBytes = 0
     let end = first

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../../foundation/ids.ts'
@@ -104,7 +104,7 @@ test.for([
   expect(result.kind).toBe('elsewhere')
 })
 
-test('claims select and move the same rows as the reference model', () => {
+test('claims select and move the same rows as the reference model', async () => {
   const anySuffix = fc.constantFrom('', 'a', 'b', 'b\0', 'c', 'x'.repeat(1_022))
   const anyKey = fc.tuple(fc.constantFrom('p/', 'q/'), anySuffix).map((parts) => parts.join(''))
   const anyPut = fc
@@ -132,7 +132,7 @@ test('claims select and move the same rows as the reference model', () => {
     minLength: 10,
     maxLength: 40,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(anySteps, (steps) => {
       const [machine, model] = [new Machine(), new ReferenceModel()]
       for (const command of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../../foundation/ids.ts'
@@ -105,9 +105,9 @@ const anyStep = fc.record({
   ),
 })
 
-test('a node that flushes, crashes and applies the tail again has the results, rows, feed and next expiry of one that never did', () => {
+test('a node that flushes, crashes and applies the tail again has the results, rows, feed and next expiry of one that never did', async () => {
   const seen = new Map<string, number>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyStep, { minLength: 20, maxLength: 80 }), (steps) => {
       const steady = new Machine(bounds)
       const shaken = new Machine(bounds)

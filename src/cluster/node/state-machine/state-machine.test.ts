@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
@@ -180,13 +180,13 @@ test('a client that does not acknowledge responses is refused before its session
   expect(freed.kind).toBe('comparison-failed')
 })
 
-test('malformed bytes of a known kind of command change nothing and stop no node', () => {
+test('malformed bytes of a known kind of command change nothing and stop no node', async () => {
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1')] }))
   const rows = machine.rows()
   const kinds = fc.integer({ min: OPEN_SESSION, max: SET_WALL_CLOCK })
   let refused = 0
-  fc.assert(
+  await fc.assert(
     fc.property(kinds, fc.uint8Array({ maxLength: 5 }), (kind, rest) => {
       // At most five bytes follow the kind, so the command is too short to hold its six-byte timestamp.
       const answer = machine.apply(Uint8Array.of(COMMAND_FORMAT, kind, ...rest))
@@ -198,9 +198,9 @@ test('malformed bytes of a known kind of command change nothing and stop no node
   expect(machine.rows()).toEqual(rows)
 })
 
-test('arbitrary bytes either produce a result or are reported as a command of a newer version', () => {
+test('arbitrary bytes either produce a result or are reported as a command of a newer version', async () => {
   const machine = new Machine()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat({ max: SET_WALL_CLOCK + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
       const bytes = Uint8Array.of(COMMAND_FORMAT, kind, ...rest)
       let answer: string
@@ -300,8 +300,8 @@ const commands = fc.oneof(
     .map((idempotencyKey) => commit({ idempotencyKey, operations: [put('a', idempotencyKey)] })),
 )
 
-test('a node that crashes and replays the tail of its log returns the same results as one that never crashed', () => {
-  fc.assert(
+test('a node that crashes and replays the tail of its log returns the same results as one that never crashed', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(commands, fc.constantFrom('go on', 'flush', 'crash')), { maxLength: 40 }),
       (steps) => {

@@ -88,7 +88,7 @@ export class ExtentReader {
       if (byIndex !== undefined) for (const entry of entries) byIndex.set(entry.index, entry)
     })
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const batch = readBatch(bytes, view, at)
       const offsetBytes = extent.startBytes + at
       if (batch?.segment !== extent.segment || batch.offsetBytes !== offsetBytes)

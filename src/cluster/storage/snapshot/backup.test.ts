@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareBytes, concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -74,8 +74,8 @@ const chunksArbitrary = fc
     })
   })
 
-test('what was written comes back, in whatever pieces it is read', () => {
-  fc.assert(
+test('what was written comes back, in whatever pieces it is read', async () => {
+  await fc.assert(
     fc.property(chunksArbitrary, fc.integer({ min: 1, max: 500 }), (chunks, pieceBytes) => {
       const { rows, found } = read(write(chunks), pieceBytes)
       expect(rows.map(({ key, value }) => [[...key], [...value]])).toEqual(
@@ -89,8 +89,8 @@ test('what was written comes back, in whatever pieces it is read', () => {
 })
 
 describe('a backup that is not as it was written is refused', () => {
-  test('with any one byte changed in any way', () => {
-    fc.assert(
+  test('with any one byte changed in any way', async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: small.length - 1 }), fc.integer({ min: 1, max: 255 }), (at, change) => {
         const bytes = small.slice()
         bytes[at]! ^= change
@@ -116,8 +116,8 @@ describe('a backup that is not as it was written is refused', () => {
     }
   })
 
-  test('with a part removed, doubled or moved, though each part is whole', () => {
-    fc.assert(
+  test('with a part removed, doubled or moved, though each part is whole', async () => {
+    await fc.assert(
       fc.property(chunksArbitrary, fc.nat(), fc.nat(), (chunks, first, second) => {
         const writer = new BackupWriter(createHash('sha256'))
         const parts = [writer.header(header)]

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -11,16 +11,16 @@ const rows = fc.array(
   },
 )
 
-test('a chunk gives back the rows it was made of', () => {
-  fc.assert(
+test('a chunk gives back the rows it was made of', async () => {
+  await fc.assert(
     fc.property(rows, (some) => {
       expect(decodeChunk(encodeChunk(some))).toEqual(some)
     }),
   )
 })
 
-test('any changed or missing byte is detected', () => {
-  fc.assert(
+test('any changed or missing byte is detected', async () => {
+  await fc.assert(
     fc.property(rows, fc.nat(), fc.integer({ min: 1, max: 255 }), (some, place, change) => {
       const bytes = encodeChunk(some)
       expect(() => decodeChunk(bytes.slice(0, place % bytes.length))).toThrow(DureError)
@@ -30,8 +30,8 @@ test('any changed or missing byte is detected', () => {
   )
 })
 
-test('lengths that make no sense are refused, even under a right checksum', () => {
-  fc.assert(
+test('lengths that make no sense are refused, even under a right checksum', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 4, maxLength: 60 }), (rest) => {
       const bytes = new Uint8Array(4 + rest.length)
       bytes.set(rest, 4)

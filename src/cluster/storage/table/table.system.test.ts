@@ -1,6 +1,6 @@
 // Long because it is the whole contract of a table, and each case runs both in memory and on LMDB.
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
@@ -451,7 +451,7 @@ describe.each([
       },
     )
     await fc.assert(
-      fc.asyncProperty(fc.array(command, { maxLength: 30 }), async (commands) => {
+      fc.property(fc.array(command, { maxLength: 30 }), async (commands) => {
         const host = machine()
         await playAgainstModel(host, commands)
         machines.splice(machines.indexOf(host), 1)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { anyBytes, anyNumber, anyString } from '../testing/command-arbitraries.ts'
 import { ByteReader } from './byte-reader.ts'
@@ -7,8 +7,8 @@ import { ByteWriter, varintSizeBytes } from './byte-writer.ts'
 const read = (bytes: readonly number[]) => new ByteReader(Uint8Array.from(bytes), 'test')
 
 describe('numbers', () => {
-  it('come back as they were and take the size they say', () => {
-    fc.assert(
+  it('come back as they were and take the size they say', async () => {
+    await fc.assert(
       fc.property(anyNumber, (number) => {
         const writer = new ByteWriter(1)
         writer.varint(number)
@@ -40,8 +40,8 @@ describe('numbers', () => {
 })
 
 describe('byte strings', () => {
-  it('come back whether they were copied or only remembered until the end', () => {
-    fc.assert(
+  it('come back whether they were copied or only remembered until the end', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyBytes, { maxLength: 8 }),
         fc.constantFrom(1, 30, 5_000, 10_000),
@@ -90,8 +90,8 @@ describe('a message that was taken', () => {
 })
 
 describe('text', () => {
-  it('comes back, also beyond ASCII and with a byte order mark', () => {
-    fc.assert(
+  it('comes back, also beyond ASCII and with a byte order mark', async () => {
+    await fc.assert(
       fc.property(anyString, (text) => {
         const writer = new ByteWriter(4)
         writer.text(text)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -31,8 +31,8 @@ const commit = (changes: Partial<CommitCommand>): CommitCommand => ({
 })
 
 describe('a command', () => {
-  it('survives encoding and decoding', () => {
-    fc.assert(
+  it('survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyCommand, (command) => {
         expect(decodeCommand(encodeCommand(command))).toEqual(command)
       }),
@@ -105,8 +105,8 @@ describe('a command', () => {
     }
   })
 
-  it('with mutated bytes causes a protocol error, or decodes to a command that encodes to those bytes', () => {
-    fc.assert(
+  it('with mutated bytes causes a protocol error, or decodes to a command that encodes to those bytes', async () => {
+    await fc.assert(
       fc.property(
         anyCommand.chain((command) => anyMutation(encodeCommand(command))),
         (bytes) => {
@@ -115,7 +115,7 @@ describe('a command', () => {
       ),
       { numRuns: 2_000 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         expectProtocolErrorOrSame(bytes, (malformed) => encodeCommand(decodeCommand(malformed)))
       }),
@@ -250,8 +250,8 @@ describe('the limits of a command', () => {
     checkCommand(append, 4)
   })
 
-  it('are the same for a command and for its encoding', () => {
-    fc.assert(
+  it('are the same for a command and for its encoding', async () => {
+    await fc.assert(
       fc.property(anyCommand, (command) => {
         const messageOf = (check: () => void) => errorOf(check)?.message
         expect(messageOf(() => checkCommand(encodeCommand(command), PROTOCOL_VERSION_MAX))).toBe(
@@ -262,8 +262,8 @@ describe('the limits of a command', () => {
     )
   })
 
-  it('never accept bytes that cannot be decoded', () => {
-    fc.assert(
+  it('never accept bytes that cannot be decoded', async () => {
+    await fc.assert(
       fc.property(
         anyCommand.chain((command) => anyMutation(encodeCommand(command))),
         (bytes) => {
@@ -301,8 +301,8 @@ describe('a result', () => {
     expect(hex(encodeCommandResult(result))).toBe(bytes)
   })
 
-  it('survives encoding and decoding', () => {
-    fc.assert(
+  it('survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyCommandResult, (result) => {
         expect(decodeCommandResult(encodeCommandResult(result))).toEqual(result)
       }),
@@ -310,8 +310,8 @@ describe('a result', () => {
     )
   })
 
-  it('with mutated bytes causes a protocol error, or decodes to a result that encodes to those bytes', () => {
-    fc.assert(
+  it('with mutated bytes causes a protocol error, or decodes to a result that encodes to those bytes', async () => {
+    await fc.assert(
       fc.property(
         anyCommandResult.chain((result) => anyMutation(encodeCommandResult(result))),
         (bytes) => {

@@ -165,8 +165,7 @@ export type CommandOperation = RowOperation | AppendOperation
 
 /** A put or delete. Unlike an append, it carries its complete key. */
 export type RowOperation =
-  | ({ readonly kind: 'put' } & CommandValue)
-  | { readonly kind: 'delete'; readonly key: Uint8Array }
+  ({ readonly kind: 'put' } & CommandValue) | { readonly kind: 'delete'; readonly key: Uint8Array }
 
 /**
  * A put under an auto-incremented key. Applying it reserves `count` sequence numbers, and stores the value under `key`

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
@@ -312,8 +312,8 @@ function read(message: Uint8Array): Envelope[] {
 }
 
 describe('envelopes', () => {
-  it('are decoded in the order in which they were encoded, across several messages', () => {
-    fc.assert(
+  it('are decoded in the order in which they were encoded, across several messages', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.array(anyEnvelope, { minLength: 1, maxLength: 6 }), { maxLength: 4 }),
         (scheduler) => {
@@ -349,11 +349,11 @@ describe('envelopes', () => {
     expect(read(write([request(12.25), request(-3)]))).toEqual([request(13), request(0)])
   })
 
-  it('that are corrupted cause a protocol error, and never another error', () => {
+  it('that are corrupted cause a protocol error, and never another error', async () => {
     const real = fc
       .array(anyEnvelope, { minLength: 1, maxLength: 4 })
       .chain((envelopes) => anyMutation(write(envelopes)))
-    fc.assert(fc.property(real, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
+    await fc.assert(fc.property(real, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
     const kinds = fc.constantFrom(
       0,
       1,
@@ -394,8 +394,8 @@ describe('envelopes', () => {
     const random = fc
       .tuple(kinds, fc.uint8Array({ maxLength: 60 }))
       .map(([kind, rest]) => Uint8Array.of(1, kind, ...rest))
-    fc.assert(fc.property(random, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), expectProtocolErrorOrEnvelopes))
+    await fc.assert(fc.property(random, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), expectProtocolErrorOrEnvelopes))
   })
 
   it('that ask for zero acknowledgements are decoded as ordinary commands', () => {

@@ -272,15 +272,7 @@ export interface ReplicaRequest {
  * - `time`: returns the node's wall-clock time in a row's version.
  */
 export type ReplicaAction =
-  | 'write'
-  | 'read'
-  | 'scan'
-  | 'time'
-  | 'sums'
-  | 'exchange'
-  | 'standing'
-  | 'forget'
-  | 'gossip'
+  'write' | 'read' | 'scan' | 'time' | 'sums' | 'exchange' | 'standing' | 'forget' | 'gossip'
 
 /**
  * A membership change, answered by `done` once it is in effect. Each change is idempotent.

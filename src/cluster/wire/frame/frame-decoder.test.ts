@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { concatBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -39,8 +39,8 @@ const payloads = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 8 })
 const cuts = fc.array(fc.nat(), { maxLength: 12 })
 
 describe('frames in a stream', () => {
-  test('come out as they went in, wherever the stream is cut', () => {
-    fc.assert(
+  test('come out as they went in, wherever the stream is cut', async () => {
+    await fc.assert(
       fc.property(payloads, cuts, (sent, places) => {
         const found = decode(chunksOf(concatBytes(sent.map(framed)), places))
         expect(found.error).toBeUndefined()
@@ -93,8 +93,8 @@ describe('frames in a stream', () => {
 })
 
 describe('a damaged stream', () => {
-  test('never passes a payload that was not sent, and never throws', () => {
-    fc.assert(
+  test('never passes a payload that was not sent, and never throws', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 60 }), { minLength: 1, maxLength: 5 }),
         cuts,
@@ -114,8 +114,8 @@ describe('a damaged stream', () => {
     )
   })
 
-  test('of any bytes ends in an error or waits for more', () => {
-    fc.assert(
+  test('of any bytes ends in an error or waits for more', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), cuts, (bytes, places) => {
         const { payloads: found, error } = decode(chunksOf(bytes, places))
         expect(error === undefined || error instanceof DureError).toBe(true)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -39,8 +39,8 @@ const refusal = fc.record({
 const greeting: fc.Arbitrary<Greeting> = fc.oneof(hello, refusal)
 
 describe('a greeting', () => {
-  test('is read as it was written, and is small', () => {
-    fc.assert(
+  test('is read as it was written, and is small', async () => {
+    await fc.assert(
       fc.property(greeting, (sent) => {
         const bytes = encodeGreeting(sent)
         expect(bytes.length).toBeLessThanOrEqual(GREETING_BYTES_MAX)
@@ -49,8 +49,8 @@ describe('a greeting', () => {
     )
   })
 
-  test('may be longer in a later version', () => {
-    fc.assert(
+  test('may be longer in a later version', async () => {
+    await fc.assert(
       fc.property(greeting, fc.uint8Array({ maxLength: 20 }), (sent, more) => {
         expect(decodeGreeting(Buffer.concat([encodeGreeting(sent), more]))).toEqual(sent)
       }),
@@ -62,13 +62,13 @@ describe('a greeting', () => {
     expect(() => encodeGreeting({ ...long, clusterId: 'x'.repeat(65) })).toThrow(/at most 64/)
   })
 
-  test('of any bytes, or cut anywhere, is an error and never throws', () => {
-    fc.assert(
+  test('of any bytes, or cut anywhere, is an error and never throws', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         expect(decodeGreeting(bytes)).toBeInstanceOf(DureError)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(greeting, fc.nat(), (sent, cut) => {
         const bytes = encodeGreeting(sent)
         const end = cut % bytes.length
@@ -80,8 +80,8 @@ describe('a greeting', () => {
     )
   })
 
-  test('with any byte changed is a greeting or an error', () => {
-    fc.assert(
+  test('with any byte changed is a greeting or an error', async () => {
+    await fc.assert(
       fc.property(greeting, fc.nat(), fc.integer({ min: 1, max: 255 }), (sent, where, change) => {
         const bytes = encodeGreeting(sent)
         bytes[where % bytes.length]! ^= change

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type LeaseId, leaseId, type SessionId, sessionId } from '../../../foundation/ids.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import type { Version } from '../../../ports/key-value/version.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { BOX_HEIGHT, connectionKey, layOutServices, type ServiceBox } from './service-layout.ts'
 
@@ -23,7 +23,7 @@ test('callers are left of their callees, in whatever order the calls are listed'
 const distance = ([x, y]: readonly number[], box: ServiceBox): number =>
   Math.max(Math.abs(x! - box.x) - box.width / 2, Math.abs(y! - box.y) - BOX_HEIGHT / 2)
 
-test('with cycles and self-calls, each arrow joins its two boxes and enters none, and its label has its own place', () => {
+test('with cycles and self-calls, each arrow joins its two boxes and enters none, and its label has its own place', async () => {
   const service = fc.nat(7).map((number) => `service ${number}`)
   const graphs = fc.uniqueArray(fc.record({ from: service, to: service }), {
     selector: connectionKey,
@@ -31,7 +31,7 @@ test('with cycles and self-calls, each arrow joins its two boxes and enters none
     maxLength: 16,
     size: 'max',
   })
-  fc.assert(
+  await fc.assert(
     fc.property(graphs, (connections) => {
       const { boxes, arrows, width, height } = layOutServices(connections)
       const boxOf = (name: string) => boxes.find((box) => box.name === name)!

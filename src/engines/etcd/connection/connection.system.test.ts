@@ -10,7 +10,7 @@ async function call(
   answer: (stream: ServerHttp2Stream, body: Buffer, headers: IncomingHttpHeaders) => void,
 ): Promise<CallResult> {
   const server: Http2Server = createServer()
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     const chunks: Buffer[] = []
     stream.on('error', () => {})
     stream.on('data', (chunk: Buffer) => chunks.push(chunk))
@@ -89,7 +89,7 @@ test('a call on a closed connection is not sent', async () => {
 test('a connection that has used up its streams refuses new calls, and lets open calls finish', async () => {
   const server = createServer()
   const waiting: ServerHttp2Stream[] = []
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     waiting.push(stream)
     if (waiting.length < 2) return
     for (const each of waiting) {

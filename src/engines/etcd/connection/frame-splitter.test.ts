@@ -1,11 +1,11 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { MessageWriter, PREFIX_BYTES } from '../wire/message-writer.ts'
 import { FrameSplitter } from './frame-splitter.ts'
 
-test('messages come out whole and in order, however they are cut on the way', () => {
+test('messages come out whole and in order, however they are cut on the way', async () => {
   const content = fc.uint8Array({ maxLength: 300 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(content),
       fc.array(fc.integer({ min: 1, max: 70 }), { minLength: 1 }),

@@ -54,7 +54,7 @@ export class FakeEtcd implements AsyncDisposable {
       fake.#sessions.add(session)
       session.on('close', () => fake.#sessions.delete(session))
     })
-    fake.#server.on('stream', (stream, headers) => {
+    fake.#server.on('stream', (stream: ServerHttp2Stream, headers) => {
       stream.on('error', () => {})
       if (headers[':path'] === '/etcdserverpb.Watch/Watch') {
         fake.#watch(stream, String(headers.token))

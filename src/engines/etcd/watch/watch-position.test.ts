@@ -1,16 +1,16 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { hasExactProgress } from './exact-progress.ts'
 import { cursorOf, positionOf } from './watch-position.ts'
 
-test('a place comes back from its cursor, which is plain text', () => {
+test('a place comes back from its cursor, which is plain text', async () => {
   const places = fc.record({
     history: fc.nat({ max: 2 ** 32 - 1 }),
     revision: fc.maxSafeNat(),
     key: fc.option(fc.uint8Array({ minLength: 1, maxLength: 20 }), { nil: undefined }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(places, (place) => {
       const cursor = cursorOf(place)
       expect(cursor).toMatch(/^[\w-]+$/)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FieldReader } from '../../../foundation/field-reader.ts'
 import {
@@ -59,9 +59,9 @@ test('the other requests of the engine', () => {
   expect(hex(encodeWatchProgress())).toBe(spaceless('00 00000002 1a00'))
 })
 
-test('what a writer wrote a reader reads, of any length and depth', () => {
+test('what a writer wrote a reader reads, of any length and depth', async () => {
   const value = fc.oneof(fc.nat({ max: 2 ** 31 - 1 }), fc.maxSafeNat())
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(value, fc.uint8Array({ maxLength: 400 }))), fc.nat(100), (fields, hint) => {
       const writer = new MessageWriter(hint)
       for (const [number, content] of fields.toReversed()) {

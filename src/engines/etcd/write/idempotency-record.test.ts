@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { type IdempotencyRecord, readRecord, writeRecord } from './idempotency-record.ts'
@@ -14,8 +14,8 @@ const plain = ({ committed, refusals }: IdempotencyRecord) => ({
   refusals: refusals.map(({ fingerprint, found }) => ({ fingerprint: [...fingerprint], found })),
 })
 
-test('a record comes back from its bytes', () => {
-  fc.assert(
+test('a record comes back from its bytes', async () => {
+  await fc.assert(
     fc.property(
       fc.option(anyFingerprint, { nil: undefined }),
       fc.array(anyRefusal, { minLength: 1, maxLength: 5 }),

@@ -122,7 +122,7 @@ export class CopySession {
         select *, sum(${size}) over (order by key) - ${size} as bytes_before
         from (select * from ${this.schema}.${table} where key > $1 and ${where} order by key limit ${PAGE_ROWS}) as page
       ) as summed where bytes_before < ${PAGE_BYTES} order by key`
-    for (let after: unknown = Buffer.alloc(0); ; ) {
+    for (let after: unknown = Buffer.alloc(0); ;) {
       const rows = await this.query(text, [after])
       if (rows.length === 0) return
       yield rows

@@ -41,7 +41,7 @@ export async function migrateStore(store: StoreAccess, change: (client: Client) 
 /** Waits as long as a mover is at work. An outage, or a mover that has died, fails at the usual timeout. */
 async function waitUntilOpen(store: StoreAccess): Promise<void> {
   const { calls, connections, schema, home } = store
-  for (let wasOpen = false; ; ) {
+  for (let wasOpen = false; ;) {
     try {
       await calls.run(undefined, (call) => connections.query(call, { text: `select "${schema}".leads()` }))
       return

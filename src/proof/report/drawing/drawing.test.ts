@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { BOX_HEIGHT, BOX_WIDTH, layOutCycle } from './cycle-layout.ts'
 import { drawCycle } from './draw-cycle.ts'
@@ -14,11 +14,11 @@ describe('a space-time drawing', () => {
     role: 'part',
   })
 
-  test('keeps the order of events, and every text has room in its bar', () => {
+  test('keeps the order of events, and every text has room in its bar', async () => {
     const bars = fc.array(
       fc.record({ wait: fc.nat(5), takes: fc.integer({ min: 1, max: 40 }), text: fc.string() }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(bars, (drawn) => {
         const operations = drawn.map(({ wait, takes, text }, i) =>
           operation(String(i % 3), text, 1_000 * i + wait, 1_000 * i + wait + 997 * takes),

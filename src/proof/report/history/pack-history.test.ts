@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { inflateRawSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { HistoryEvent, HistoryValue } from '../../verify/history/event.ts'
 import { outcomeNames, type PackedHistory, rowOfEvent, unpackColumns } from '../view/packed-history.ts'
@@ -31,8 +31,8 @@ function unpacked(packed: PackedHistory) {
   }))
 }
 
-test('operations come out of the page as they went in', () => {
-  fc.assert(
+test('operations come out of the page as they went in', async () => {
+  await fc.assert(
     fc.property(arbitraryEvents(), (events) => {
       const operations = reportOperations(events)
       expect(unpacked(packHistory({ ...plain, operations }))).toEqual(

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { escapeHtml, html } from './html.ts'
 import { linkEvents } from './link-events.ts'
@@ -10,8 +10,8 @@ test('what is filled in is text, and what html made stays as it is', () => {
   )
 })
 
-test('no text can begin a tag or end an attribute', () => {
-  fc.assert(
+test('no text can begin a tag or end an attribute', async () => {
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       const escaped = escapeHtml(text)
       expect(escaped).not.toMatch(/[<>"']/)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   decades,
@@ -19,7 +19,7 @@ import { OK, type PackedHistory, unpackColumns } from './packed-history.ts'
 describe('time', () => {
   const whole = { from: 0, to: 1_000_000 }
 
-  test('what is shown stays within the run, however it is moved and zoomed', () => {
+  test('what is shown stays within the run, however it is moved and zoomed', async () => {
     const act = fc.oneof(
       fc.record({
         zoom: fc.double({ min: 0.01, max: 100, noNaN: true }),
@@ -27,7 +27,7 @@ describe('time', () => {
       }),
       fc.record({ by: fc.integer({ min: -2_000_000, max: 2_000_000 }) }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act), (acts) => {
         let range = whole
         for (const each of acts) {
@@ -75,9 +75,9 @@ describe('time', () => {
   })
 })
 
-test('processes that follow each other share a lane, in which no two operations overlap', () => {
+test('processes that follow each other share a lane, in which no two operations overlap', async () => {
   const call = fc.record({ process: fc.integer({ min: 0, max: 9 }), wait: fc.nat(50), takes: fc.nat(50) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(call, { maxLength: 60 }), (calls) => {
       const freeAt = new Map<number, number>()
       const made = calls

@@ -19,8 +19,7 @@ export const ELECTION_MS_MAX: number = 2 * ELECTION_MS
 /** An entry with its data as a string, because messages are sent as JSON. */
 type Told = Omit<Entry, 'data'> & { readonly data: string }
 export type SentByRaft =
-  | Exclude<Message, AppendRequest>
-  | (Omit<AppendRequest, 'entries'> & { readonly entries: readonly Told[] })
+  Exclude<Message, AppendRequest> | (Omit<AppendRequest, 'entries'> & { readonly entries: readonly Told[] })
 
 export interface RaftStanding extends LeadershipView {
   readonly role: Role

@@ -185,7 +185,7 @@ test('a list with the limit 1 skips a thousand tombstones in each request', () =
     put(cluster, ONE, 'zoe', 'new')
     cluster.run(4_000)
     const asked = vi.spyOn(Peers.prototype, 'ask').mockClear()
-    for (let from = utf8('features\0'); ; ) {
+    for (let from = utf8('features\0'); ;) {
       const page = ask(cluster, ONE, {
         kind: 'range',
         from,

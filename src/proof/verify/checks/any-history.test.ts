@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent } from '../history/event.ts'
 import { HistoryError } from '../history/history-error.ts'
@@ -77,8 +77,8 @@ function expectSense(check: () => CheckResult): void {
 
 describe('a history of any values', () => {
   for (const [check, functions] of all)
-    it(`gets a verdict of ${check.name}, or an error that names the event`, () => {
-      fc.assert(
+    it(`gets a verdict of ${check.name}, or an error that names the event`, async () => {
+      await fc.assert(
         fc.property(histories(functions), (history) => {
           expectSense(() => check(history))
           expectSense(() => checkIndependent(history, check, {}))

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { historyFormats } from './format/history-format.ts'
 import { HistoryError } from './history-error.ts'
@@ -96,10 +96,10 @@ const damages: fc.Arbitrary<readonly Damage[]> = fc.array(
 describe('a damaged history', () => {
   const texts = samples()
 
-  it('is either parsed or refused with a HistoryError that says what was found and expected', () => {
+  it('is either parsed or refused with a HistoryError that says what was found and expected', async () => {
     const formats = [undefined, ...historyFormats.map(({ name }) => name)]
     let refused = 0
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...texts),
         damages,

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent } from './event.ts'
 import { type HistoryFormat, historyFormats } from './format/history-format.ts'
@@ -22,8 +22,8 @@ function textOf(history: RecordedHistory, format: HistoryFormat): string {
 }
 
 describe.each(formats)('a history written as %s', (format) => {
-  it('reads back as the same, whatever it holds', () => {
-    fc.assert(
+  it('reads back as the same, whatever it holds', async () => {
+    await fc.assert(
       fc.property(arbitraryHistories(), (history) => {
         const text = textOf(history, format)
         expect(content(parseHistory(text))).toEqual(history)
@@ -32,8 +32,8 @@ describe.each(formats)('a history written as %s', (format) => {
     )
   })
 
-  it('reads back as the same when bytes and text are cut anywhere', () => {
-    fc.assert(
+  it('reads back as the same when bytes and text are cut anywhere', async () => {
+    await fc.assert(
       fc.property(arbitraryHistories(), fc.integer({ min: 1, max: 7 }), (history, length) => {
         const bytes = new TextEncoder().encode(textOf(history, format))
         const chunks = Array.from({ length: Math.ceil(bytes.length / length) }, (_, at) =>
@@ -133,9 +133,9 @@ describe('a history written in the form of another tool', () => {
     expect(written.get('jepsen-log')).toBe(50)
   })
 
-  it('reads back as the same, or is refused, naming the event, whatever it holds', () => {
+  it('reads back as the same, or is refused, naming the event, whatever it holds', async () => {
     let kept = 0
-    fc.assert(
+    await fc.assert(
       fc.property(
         arbitraryHistories(),
         fc.constantFrom(...historyFormats),

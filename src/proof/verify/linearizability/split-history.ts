@@ -21,7 +21,7 @@ export function partsOf<Input, Output>(
   const rootOf = (key: string): string => {
     let root = key
     for (let parent = parents.get(root); parent !== undefined; parent = parents.get(root)) root = parent
-    for (let at = key; at !== root; ) {
+    for (let at = key; at !== root;) {
       const next = parents.get(at)!
       parents.set(at, root)
       at = next

@@ -11,10 +11,7 @@ import { type Accepts, comesBefore, subsets, without } from './exhaustive-search
  */
 
 export type SessionGuarantee =
-  | 'read-your-writes'
-  | 'monotonic-reads'
-  | 'monotonic-writes'
-  | 'writes-follow-reads'
+  'read-your-writes' | 'monotonic-reads' | 'monotonic-writes' | 'writes-follow-reads'
 
 /** One step of a transaction. */
 interface StepRef {

@@ -5,10 +5,7 @@ import type { HistoryValue } from '../history/event.ts'
  * its return.
  */
 export type StoreIsolation =
-  | 'serializable'
-  | 'snapshot-isolation'
-  | 'parallel-snapshot-isolation'
-  | 'read-committed'
+  'serializable' | 'snapshot-isolation' | 'parallel-snapshot-isolation' | 'read-committed'
 
 /**
  * The defects that a store can have:

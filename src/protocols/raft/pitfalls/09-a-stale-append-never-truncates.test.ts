@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Solo } from '../testing/solo.ts'
 
@@ -10,12 +10,12 @@ test('an append that was overtaken by a later one takes nothing away', () => {
   expect(solo.terms).toEqual([1, 1, 1, 1])
 })
 
-test('appends of one leader in any order, any number of times, only ever add', () => {
+test('appends of one leader in any order, any number of times, only ever add', async () => {
   const log = [1, 1, 2, 3, 3, 5]
   const request = fc
     .tuple(fc.nat({ max: log.length }), fc.nat({ max: log.length }))
     .map(([from, length]) => ({ from, terms: log.slice(from, from + length) }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 20 }), (requests) => {
       const solo = new Solo({ term: 5 })
       let last = 0

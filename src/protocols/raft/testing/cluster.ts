@@ -201,7 +201,7 @@ export class Cluster {
 
   /** Advances time in steps. After each step, delivers messages and completes disk writes until the cluster is idle. */
   run(forMs: number, loses?: (message: Message) => boolean): void {
-    for (const end = this.nowMs + forMs; this.nowMs < end; ) {
+    for (const end = this.nowMs + forMs; this.nowMs < end;) {
       this.advance(10)
       this.settle(loses)
     }

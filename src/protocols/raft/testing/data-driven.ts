@@ -17,7 +17,7 @@ export interface DataDrivenCase {
 export function parseDataDriven(content: string): readonly DataDrivenCase[] {
   const lines = content.split('\n')
   const cases: DataDrivenCase[] = []
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     let comment = ''
     while (at < lines.length && (lines[at] === '' || lines[at]!.startsWith('#')))
       comment += `${lines[at++]}\n`

@@ -107,7 +107,7 @@ test('a page does bounded work, seeks past jobs in other states, and truncates d
   await mails.add('x'.repeat(5_000), { priority: -1 })
   const pagesOf = async (query: string) => {
     const pages: { data_preview: string }[][] = []
-    for (let cursor = ''; ; ) {
+    for (let cursor = ''; ;) {
       const { items, next } = (await call(`GET ${JOBS}?limit=500&${query}${cursor}`)).body
       pages.push(items)
       if (next === null) return pages

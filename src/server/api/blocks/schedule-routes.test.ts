@@ -25,7 +25,7 @@ test('a stored schedule is put, paused, run, listed and deleted', async () => {
   await call('PUT /v1/queues/mails/schedules/b', { every_ms: 60_000, data: 2 })
   await call('PUT /v1/queues/sms/schedules/a', { cron: '* * * * *', data: 3 })
   const all: unknown[] = []
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const { body } = await call(`GET /v1/schedules?limit=1${cursor && `&cursor=${cursor}`}`)
     all.push(...body.items)
     cursor = body.next

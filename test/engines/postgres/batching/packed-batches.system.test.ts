@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Operation } from '../../../../src/ports/key-value/key-value-store.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
@@ -22,7 +22,7 @@ test.runIf(requirePostgres())(
     const from = await store.cursor()
     const changes: [key: number, version: number, value: string | undefined][] = []
     const rows = new Map<number, (typeof changes)[number]>()
-    for (const runs of fc.sample(batches, { seed: 1, numRuns: 20 })) {
+    for (const runs of await fc.sample(batches, { seed: 1, numRuns: 20 })) {
       const commits = runs.flat()
       const valueAt = (at: number) => (at % 29 === 28 ? undefined : 'v'.repeat(at % 4))
       const operationOf = (key: Buffer, value: string | undefined): Operation =>

@@ -100,7 +100,7 @@ describe.runIf(requirePostgres())('databases with failing replicas', { timeout: 
     await using db = open({ replicas: [servers.urls[1]!], lagMs: 1_500 })
     const written = async () =>
       (await ask(servers.urls[0]!, 'select pg_current_wal_insert_lsn()::text as at'))[0]!.at
-    for (let isQuiet = false; !isQuiet; ) {
+    for (let isQuiet = false; !isQuiet;) {
       await ask(servers.urls[1]!, 'select pg_wal_replay_resume()')
       await expect.poll(async () => (await db.status())[1]!.leftOut).toBe(undefined)
       const before = await written()

@@ -41,7 +41,7 @@ export class Lockstep implements Disposable {
     const result = work()
     let hasEnded = false
     void Promise.allSettled([result]).then(() => (hasEnded = true))
-    for (let quietMs = 0; !hasEnded || quietMs < QUIET_MS; ) {
+    for (let quietMs = 0; !hasEnded || quietMs < QUIET_MS;) {
       const stepMs = quietMs === 0 ? 1 : IDLE_STEP_MS
       quietMs += stepMs
       vi.advanceTimersByTime(stepMs)

@@ -45,7 +45,7 @@ async function runClient(client: string): Promise<never> {
   const random = new SeededRandom(Number(seed), client)
   const tx = new pg.Client(url)
   await tx.connect()
-  for (let number = 0; ; ) {
+  for (let number = 0; ;) {
     await tx.query('begin')
     for (let left = random.integer(1, 3); left > 0; left--) {
       const shared = random.next() < 0.2 ? `key-${random.integer(0, 30)}` : null

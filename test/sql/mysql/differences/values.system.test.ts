@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { testedMysql } from '../../../support/servers/tested-server.ts'
 import { type Database, newDure, type ShardServer, type Shop, startMariadb } from '../../shard-servers.ts'
@@ -69,7 +69,7 @@ describe.runIf(testedMysql.isInstalled())('values in a move on MySQL', { timeout
   }
 
   test('JSON keeps the digits and the type of every value', async () => {
-    const values = [...SCALARS, ...fc.sample(documents, { numRuns: 500, seed: 1 })]
+    const values = [...SCALARS, ...(await fc.sample(documents, { numRuns: 500, seed: 1 }))]
     await fill(
       'id int primary key, doc json',
       values.map((value, id) => `${id}, json_extract(json_array(${value}), '$[0]')`),

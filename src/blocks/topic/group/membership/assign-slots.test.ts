@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { assignSlots } from './assign-slots.ts'
 
@@ -15,9 +15,9 @@ test('as few slots as possible move when members join and leave', () => {
   expect(show(assignSlots(8, ['b', 'c'], three))).toBe('bcccbbbc')
 })
 
-test('every slot has an owner among the members, and slot counts differ by at most one', () => {
+test('every slot has an owner among the members, and slot counts differ by at most one', async () => {
   const names = fc.uniqueArray(fc.constantFrom(...'abcdefghijklmnopqrst'), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(names, fc.array(fc.constantFrom(...'abcdefgxyz'), { maxLength: 16 }), (members, before) => {
       const owners = new Map(before.map((owner, slot) => [slot, owner]))
       const shares = assignSlots(16, members, owners)

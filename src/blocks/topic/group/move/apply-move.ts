@@ -89,7 +89,7 @@ async function setDeadLettersAside(
 ): Promise<void> {
   const setAside = async (row: StoredRow, isReplay: boolean): Promise<void> => {
     const letter = decodeDeadLetter(row)
-    for (let { event } = letter; ; ) {
+    for (let { event } = letter; ;) {
       event = { ...event, offset: event.offset + SET_ASIDE }
       const keys = [rows.deadLetter(event), rows.replay(slotOf(event.key), event)] as const
       if ((await Promise.all(keys.map((key) => store.get(key, call)))).some(({ exists }) => exists)) continue

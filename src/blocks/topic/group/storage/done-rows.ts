@@ -33,7 +33,7 @@ export class DoneRows {
    */
   static async end(store: KeyValueStore, rows: GroupRows, slot: number): Promise<LogPosition> {
     let end: LogPosition = []
-    for (let range = rows.doneIn(slot), isFound = true; isFound; ) {
+    for (let range = rows.doneIn(slot), isFound = true; isFound;) {
       isFound = false
       for await (const { key } of store.range(range, { reverse: true, limit: 1 })) {
         const event = offsetOfKey(key)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { LogClock } from './log-clock.ts'
 
@@ -25,13 +25,13 @@ test('is never behind what was applied, and never goes back', () => {
   expect(clock.read(30, 100)).toBe(520)
 })
 
-test('log time advances no faster than real time, across any leader changes', () => {
+test('log time advances no faster than real time, across any leader changes', async () => {
   const anyTurn = fc.tuple(
     fc.nat({ max: 2 }),
     fc.constantFrom('lead', 'stamp', 'stamp'),
     fc.nat({ max: 1_500 }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyTurn, { maxLength: 100 }), (scheduler) => {
       // Give the three nodes' monotonic clocks different origins, as on real machines.
       const origins = [0, 77_000, 5]

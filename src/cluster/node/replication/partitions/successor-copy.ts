@@ -160,7 +160,7 @@ export class SuccessorCopy {
  */
 function takeSome(rows: Iterator<RowChange>, isKept: (key: Uint8Array) => boolean) {
   const some: RowChange[] = []
-  for (let left = STEP_BYTES; left > 0; ) {
+  for (let left = STEP_BYTES; left > 0;) {
     const next = rows.next()
     if (next.done === true) return { some, isAll: true }
     const { key, value } = next.value

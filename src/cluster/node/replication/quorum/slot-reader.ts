@@ -60,7 +60,7 @@ export class SlotReader {
   #collect(): void {
     const sums = this.#table.sumsOf(this.#keyspace)
     const first = this.#nextSlot
-    for (let count = 0; count < STEP_KEYS_MAX && this.#nextSlot < this.#slots.length; )
+    for (let count = 0; count < STEP_KEYS_MAX && this.#nextSlot < this.#slots.length;)
       count += sums.countOf(this.#slots[this.#nextSlot++]!)
     // Each step sorts its own keys, so the last one only has to merge them.
     for (const name of this.#table

@@ -50,7 +50,7 @@ export class TrackedKeyspaces {
   load(): void {
     this.#candidates.clear()
     const end = userRowKey(prefixEnd(indexRows)!)
-    for (let from = indexRows; ; ) {
+    for (let from = indexRows; ;) {
       const [row] = this.#table.scan(userRowKey(from), end)
       if (row === undefined) return
       const key = row.key.subarray(1)

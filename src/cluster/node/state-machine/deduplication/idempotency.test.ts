@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
@@ -77,8 +77,8 @@ test('more than 100,000 requests in an hour find room', () => {
 
 const anyWrite = fc.record({ value: fc.constantFrom('x', 'y'), version: fc.nat(6), remove: fc.boolean() })
 
-test('of all requests under one key one happens at most, and each has one answer', () => {
-  fc.assert(
+test('of all requests under one key one happens at most, and each has one answer', async () => {
+  await fc.assert(
     fc.property(fc.array(anyWrite, { maxLength: 30 }), (writes) => {
       const machine = machineOf(3)
       const answers = new Map<string, CommandResult>()

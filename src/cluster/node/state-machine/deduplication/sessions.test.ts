@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { sessionId } from '../../../../foundation/ids.ts'
 import { commit, endSession, Machine, openSession, put } from '../testing/machine.ts'
@@ -64,8 +64,8 @@ const steps = fc.array(
   { maxLength: 60 },
 )
 
-test('opening a session evicts exactly the sessions that were idle for too long', () => {
-  fc.assert(
+test('opening a session evicts exactly the sessions that were idle for too long', async () => {
+  await fc.assert(
     fc.property(steps, (taken) => {
       const idleMsMax = 100
       const sessions = new Sessions(idleMsMax)

@@ -1,15 +1,15 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { leaseId } from '../../../../foundation/ids.ts'
 import { type Lease, LeaseHeap } from './lease-heap.ts'
 
-test('leases come in the order in which they expire, the older of equals first, however they were queued, kept and removed', () => {
+test('leases come in the order in which they expire, the older of equals first, however they were queued, kept and removed', async () => {
   const anyStep = fc.tuple(
     fc.constantFrom('grant', 'grant', 'keep', 'end'),
     fc.nat({ max: 30 }),
     fc.nat({ max: 5 }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60 }), fc.boolean(), (steps, backwards) => {
       const heap = new LeaseHeap()
       let leases: Lease[] = []

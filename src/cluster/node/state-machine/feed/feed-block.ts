@@ -169,7 +169,7 @@ export class FeedBlock {
     writer.byte(REFERENCES)
     writer.varint(this.#sizeBytes)
     let next = 0
-    for (let i = 0; i < this.count; ) {
+    for (let i = 0; i < this.count;) {
       const index = this.#indexes[i]!
       writer.varint(index - next)
       const extra = this.#extraAt(i)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, test, vi } from 'vitest'
 import { skipWithout } from '../../../../../test/support/system-features.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
@@ -296,7 +296,7 @@ test('scans that jump over tombstones return every live row, through puts, delet
       else live.add(number)
     }
   }
-  for (const [step, [action, first, second]] of fc.sample(anyStep, 4_000).entries()) {
+  for (const [step, [action, first, second]] of (await fc.sample(anyStep, { numRuns: 4_000 })).entries()) {
     if (action < 4) change(first, 1, utf8('v'))
     else if (action === 4) change(first, second % 40, utf8('v'))
     else if (action < 8) change(first, second % 80, undefined)
@@ -358,7 +358,8 @@ test('repeated scans of overlapping, mostly empty ranges return every live row',
   const table = store.open(group, membership)
   const live = new Set<string>()
   const anyKey = fc.constantFrom(...'abcdefgh')
-  for (const [step, [action, from, to]] of fc.sample(fc.tuple(fc.nat(39), anyKey, anyKey), 8_000).entries()) {
+  const steps = await fc.sample(fc.tuple(fc.nat(39), anyKey, anyKey), { numRuns: 8_000 })
+  for (const [step, [action, from, to]] of steps.entries()) {
     if (action < 2) {
       const keys = action === 0 ? [from] : [...live]
       const value = action === 0 ? utf8('v') : undefined

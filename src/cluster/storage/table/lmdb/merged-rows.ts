@@ -43,7 +43,7 @@ export function* rowsSkippingTombstones(
     runFrom = runLast = undefined
     runCost = 0
   }
-  for (start ??= from; start !== undefined && (to === undefined || compareBytes(start, to) < 0); ) {
+  for (start ??= from; start !== undefined && (to === undefined || compareBytes(start, to) < 0);) {
     const changes = merge(overlays, stored, { from: start, to, reverse: false }, true)
     start = undefined
     for (const { key, value } of changes) {

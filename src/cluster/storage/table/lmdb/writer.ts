@@ -23,7 +23,7 @@ export class Writer {
     const exitGate = addExitGate()
     this.#worker = startWriterThread({ directory, exitGate, isTerminable: !isMainThread })
     this.#worker.on('message', (response: WriterResponse) => this.#answered(response))
-    this.#worker.on('error', (error) => {
+    this.#worker.on('error', (error: Error) => {
       removeExitGate(exitGate)
       this.#fail(error)
     })

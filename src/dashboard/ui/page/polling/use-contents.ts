@@ -17,8 +17,7 @@ export interface PolledContents<Item> {
 }
 
 type ContentsResult<Kind extends ContentsKind> =
-  | { readonly pages: readonly ContentsPage<Kind>[] }
-  | Past<Kind>
+  { readonly pages: readonly ContentsPage<Kind>[] } | Past<Kind>
 
 interface Past<Kind extends ContentsKind> {
   readonly list: PastList<Contents[Kind]> | null

@@ -32,11 +32,7 @@ export interface FencedMutualExclusionStatistics {
 }
 
 type Name =
-  | 'duplicate-token'
-  | 'stale-token-accepted'
-  | 'token-not-growing'
-  | 'ungranted-token'
-  | 'overlapping-holds'
+  'duplicate-token' | 'stale-token-accepted' | 'token-not-growing' | 'ungranted-token' | 'overlapping-holds'
 
 /** An operation, with the fencing token that it acquired or used. */
 interface Tokened {

@@ -9,10 +9,7 @@
  * - `writes-follow-reads`: a write gets a newer version than any that the session read earlier.
  */
 export type SessionGuarantee =
-  | 'read-your-writes'
-  | 'monotonic-reads'
-  | 'monotonic-writes'
-  | 'writes-follow-reads'
+  'read-your-writes' | 'monotonic-reads' | 'monotonic-writes' | 'writes-follow-reads'
 
 export const sessionGuarantees: readonly SessionGuarantee[] = [
   'read-your-writes',

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HistoryValue } from '../event.ts'
 import { HistoryError } from '../history-error.ts'
@@ -33,8 +33,8 @@ function withMaps(value: unknown): HistoryValue {
 }
 
 describe('the reader of JSON', () => {
-  it('reads what JSON.parse reads, wherever the text is cut', () => {
-    fc.assert(
+  it('reads what JSON.parse reads, wherever the text is cut', async () => {
+    await fc.assert(
       fc.property(fc.json(), fc.nat(), (text, place) => {
         const value = JSON.parse(text)
         // Skip inputs with `__proto__`, which is not an ordinary object key.

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { HistoryEvent, HistoryValue } from '../event.ts'
 import type { RecordedHistory } from '../recorded-history.ts'
 

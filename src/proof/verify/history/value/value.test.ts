@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HistoryValue } from '../event.ts'
 import { historyValues } from '../testing/arbitrary-history.ts'
@@ -8,8 +8,8 @@ import { elementsOf, entriesOf } from './parts-of.ts'
 import { valueKey } from './value-key.ts'
 
 describe('values of a history', () => {
-  it('are equal if and only if valueKey gives them the same key', () => {
-    fc.assert(
+  it('are equal if and only if valueKey gives them the same key', async () => {
+    await fc.assert(
       fc.property(historyValues(), historyValues(), (left, right) => {
         expect(equalValues(left, right)).toBe(valueKey(left) === valueKey(right))
         expect(equalValues(left, structuredClone(left))).toBe(true)

@@ -81,7 +81,7 @@ export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint
     order[count++] = node
     next[chain] = node + 1
     enqueue(chain)
-    for (let woken = waiting[node]!; woken !== -1; ) {
+    for (let woken = waiting[node]!; woken !== -1;) {
       const following = waitingNext[woken]!
       enqueue(woken)
       woken = following

@@ -57,7 +57,7 @@ export class FailedConfigurations {
     if (this.#count === 0) return false
     const hash = hashOf(nextReturn, state, bitsHash)
     let looks = 0
-    for (let entry = this.#heads[hash & (this.#heads.length - 1)]!; entry !== 0; ) {
+    for (let entry = this.#heads[hash & (this.#heads.length - 1)]!; entry !== 0;) {
       const entries = this.#blocks[(entry - 1) >> BLOCK_SHIFT]!
       const at = ((entry - 1) & BLOCK_MASK) * this.#entryLength
       if (

@@ -207,7 +207,7 @@ export class Search {
     const model = this.#model
     const { required, calledBefore } = this.#schedule
     const forces = this.#pruning?.forces
-    for (let place = this.#next[this.#required]!; this.#nextReturn < this.#required; ) {
+    for (let place = this.#next[this.#required]!; this.#nextReturn < this.#required;) {
       if (place >= calledBefore[this.#nextReturn]!) return
       const operation = required[place]!
       if (model.observes[operation] === 1) {

@@ -275,7 +275,7 @@ export class VersionedSearch<State> implements PartSearch {
     const firstReturnEntry = this.#firstReturnEntry()
     addKeys(reach, this.#model.touches(firstReturnEntry >> 1))
     const firstReturn = this.#time(firstReturnEntry)
-    for (let grown = this.#model.keys > 1; grown; ) {
+    for (let grown = this.#model.keys > 1; grown;) {
       grown = false
       const join = (operation: number): void => {
         const keys = this.#model.touches(operation)

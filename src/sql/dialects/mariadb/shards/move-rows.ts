@@ -75,7 +75,7 @@ export async function stageAndDeleteRows(
       // With a limit above the size of the table, MariaDB may scan it, and wait for the locks of rows that stay.
       const limit = Math.min(digest.count + 1, BATCH_ROWS_MAX, Math.ceil(BATCH_BYTES / rowBytesMax))
       let deleted = NO_ROWS
-      for (let isLast = false; !isLast && deleted.count <= digest.count; ) {
+      for (let isLast = false; !isLast && deleted.count <= digest.count;) {
         const rows = (await takeRows(rowsOf, limit)) ?? refuseChangedRows(table.name, moving)
         isLast = rows.length < limit
         for (const part of partsOf(table, rows)) {

@@ -33,7 +33,7 @@ export async function* pagesOf(
 
 /** Lists the keys in one pass, which skips through the key's index where an ID has many rows. */
 async function* listIntegerKeys(runSql: RunSql, { name, key }: KeyedTable): AsyncIterable<readonly string[]> {
-  for (let after = `${key} is not null`; ; ) {
+  for (let after = `${key} is not null`; ;) {
     const keys = await readKeys(
       runSql,
       `select distinct ${key} as dure_id from ${quoted(name)} where ${after} order by ${key} limit ${LISTED_ROWS}`,
@@ -49,7 +49,7 @@ async function* listTextKeys(runSql: RunSql, table: KeyedTable): AsyncIterable<r
   const { name, key, literalOf } = table
   const from = `${exactOf(table)} as dure_id from ${quoted(name)}`
   const list = async (query: string) => (await readKeys(runSql, query)).all
-  for (let after = `${key} is not null`; ; ) {
+  for (let after = `${key} is not null`; ;) {
     const [last] = await runSql(
       `select ${from} where ${after} order by ${key} limit 1 offset ${LISTED_ROWS - 1}`,
     )

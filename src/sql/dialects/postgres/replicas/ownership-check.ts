@@ -37,7 +37,7 @@ export async function readWithOwnershipCheck(
   statement: Statement,
   onMove?: (servers: PostgresServers) => void,
 ): Promise<QueryResult> {
-  for (let servers = first; ; ) {
+  for (let servers = first; ;) {
     try {
       const result = await servers.query(statement, ownership.afterRead)
       ownership.onRead?.(statement, result)

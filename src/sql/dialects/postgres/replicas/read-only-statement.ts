@@ -87,7 +87,7 @@ function* withoutTrailingSemicolons(tokens: Iterable<SqlToken>): Iterable<SqlTok
 }
 
 function* tokenize(text: string): Iterable<SqlToken> {
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     if (text.startsWith('/*', at)) {
       at = endOfComment(text, at)
       if (at < 0) return yield { word: '', end: text.length }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { utf8 } from '../../../../../foundation/bytes.ts'
 import type { RowChange } from '../../table.ts'
@@ -62,8 +62,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('next overlay' as const) }) },
 )
 
-test('an overlay is a map that can be frozen, whatever is written over what', () => {
-  fc.assert(
+test('an overlay is a map that can be frozen, whatever is written over what', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const pool = new ChunkPool()
       let overlay = new Overlay(pool)

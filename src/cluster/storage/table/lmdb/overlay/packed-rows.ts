@@ -28,7 +28,7 @@ export function unpack(
 ): void {
   const bytes = new Uint8Array(memory)
   const words = new Int32Array(memory)
-  for (let at = 0; at < sizeBytes; ) {
+  for (let at = 0; at < sizeBytes;) {
     const word = at / WORD_BYTES
     const room = words[word]!
     if (room > 0) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareBytes, utf8 } from '../../../../../foundation/bytes.ts'
 import { type RowAddress, RowArena } from './row-arena.ts'
@@ -54,8 +54,8 @@ const key = fc
   )
 
 describe('rows in order', () => {
-  test('are those of a sorted array, the newest of each key, however often they are read', () => {
-    fc.assert(
+  test('are those of a sorted array, the newest of each key, however often they are read', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(key, fc.nat(9)), { maxLength: 400 }), key, (steps, from) => {
         const { rows, order, add } = begin()
         const newest = new Map<string, { readonly key: Uint8Array; readonly address: RowAddress }>()

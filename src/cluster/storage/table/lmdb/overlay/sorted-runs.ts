@@ -195,7 +195,7 @@ interface Head {
 }
 
 function sink(heap: Head[], from: number, isBefore: (left: Head, right: Head) => boolean): void {
-  for (let i = from; ; ) {
+  for (let i = from; ;) {
     let child = 2 * i + 1
     if (child >= heap.length) return
     if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++
@@ -252,7 +252,7 @@ function sortByKey(rows: RowArena, run: Int32Array, skip: number): void {
   const before = run.slice()
   for (let i = 0; i < length; i++) run[i] = before[numbers[i]! % SORTED_ROWS_MAX]!
   // Ties are broken by the next five bytes, unless the keys have ended and are therefore equal.
-  for (let first = 0; first < length; ) {
+  for (let first = 0; first < length;) {
     const piece = Math.floor(numbers[first]! / SORTED_ROWS_MAX)
     let end = first + 1
     while (end < length && Math.floor(numbers[end]! / SORTED_ROWS_MAX) === piece) end++
