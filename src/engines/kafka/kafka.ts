@@ -24,12 +24,22 @@ export function kafka(options: KafkaOptions): EventEngine {
 
 async function load(): Promise<KafkaPackage> {
   try {
-    return await import('@platformatic/kafka')
+    return { ...(await import('@platformatic/kafka')), ...(await loadCodecs()) }
   } catch (cause) {
     throw driverError(
       '@platformatic/kafka',
       cause,
       'topics on Kafka need a package that is not installed: npm install @platformatic/kafka, on Node 22.22 or later',
     )
+  }
+}
+
+/** From version 2.20, the codecs in the client's main entry print a deprecation warning. */
+async function loadCodecs(): Promise<Partial<KafkaPackage>> {
+  try {
+    return await import('@platformatic/kafka/apis')
+  } catch {
+    // Earlier versions have only the main entry. The error for that differs between Node and bundlers.
+    return {}
   }
 }

@@ -1,4 +1,5 @@
 import * as driver from '@platformatic/kafka'
+import * as codecs from '@platformatic/kafka/apis'
 import { groupBy } from '../../../foundation/collections/group-by.ts'
 import type { KafkaPackage } from '../connections.ts'
 import { IS_CONTROL, IS_TRANSACTIONAL } from '../records.ts'
@@ -129,7 +130,7 @@ export class FakeKafka {
       offsetForLeaderEpochV4: this.#epochEnds.bind(this),
       describeConfigsV4: () => ({ results: [{ errorCode: 0, configs: [] }] }),
     }
-    const real = { ...driver }
+    const real = { ...driver, ...codecs }
     const apis = Object.entries(handlers).map(([name, handle]) => {
       const { key, version } = real[name as keyof typeof handlers].api
       const respond = (...args: unknown[]) =>

@@ -56,7 +56,7 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
   }
 
   test.concurrent('a leader change fails no publish and duplicates no event', async ({ expect }) => {
-    const { alterPartitionReassignmentsV0 } = await import('@platformatic/kafka')
+    const { alterPartitionReassignmentsV0 } = await import('@platformatic/kafka/apis')
     await createOn('moving', 1, 1)
     await using kafka = await connect()
     const topic = kafka.dure.topic<number>('moving', { key: String })

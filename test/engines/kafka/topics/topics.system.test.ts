@@ -1,4 +1,6 @@
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { KafkaServer } from '../../../../bench/contenders/kafka/kafka-server.ts'
 import { runInProcess } from '../../../../src/cli/testing/run-in-process.ts'
@@ -32,6 +34,16 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
 
   const cases = logCases.map((each, i) => [each.name, each, `topic-${i}`] as const)
   test.each(cases)('%s', { timeout: 60_000 }, (_, { run }, topic) => run(log, topic))
+
+  // In a new process, because the client warns only once.
+  test('a program prints no deprecation warning of the client', { timeout: 60_000 }, async () => {
+    const program = `
+      import { kafka } from '${new URL('../../../../src/entries/kafka.ts', import.meta.url)}'
+      await using log = await kafka({ brokers: ['127.0.0.1:${server.port}'] }).open()
+      await log.extent('quiet')`
+    const { stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program])
+    expect(stderr).not.toContain('DeprecationWarning')
+  })
 
   describeBacklogs(() => server.port)
 
