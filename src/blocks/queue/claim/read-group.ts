@@ -74,7 +74,7 @@ export interface Group {
   /** A due job that a quota or the circuit breaker holds back. */
   heldBack?: StoredJob
   /** The write that frees the slot of a waiting retry, which kept it under a limit of 1 that has been raised since. */
-  slotRelease?: Requeue
+  slotRelease?: Requeue | undefined
   readonly malformed: MalformedRow[]
   /** The writes for due jobs that have expired, or are postponed, and for a mark that is no longer needed. */
   readonly dismissed: Requeue[]
@@ -135,6 +135,8 @@ export async function readGroup(context: BlockContext, query: GroupQuery): Promi
     sizeBytes += job.sizeBytes
     group.startable.push(job)
   }
+  // Until a job needs that slot, the retry keeps it, and so still goes first if the limit returns to 1.
+  if (group.next?.needsSlot !== true) group.slotRelease = undefined
   if (concurrency === 1 && (group.next !== undefined || group.delayed.length > 0))
     await startOldest(query, group)
   return group

@@ -241,6 +241,20 @@ test.for(['setLimits', 'perKey'])('a waiting retry frees its slot when %s raises
   }),
 )
 
+test('a waiting retry still goes first if the limit was raised and restored before any job overtook it', () =>
+  inVirtualTime(async (processes) => {
+    const { queue } = setUp(processes, { concurrency: 1 })
+    const starts = await workWithOneFailure(processes, { concurrency: 1 }, 1)
+    await queue.add(['acme', 0])
+    for (const concurrency of [3, 1]) {
+      await processes.sleep(1_000)
+      await queue.key('acme').setLimits({ concurrency })
+    }
+    await queue.add(['acme', 1])
+    await processes.sleep(90_000)
+    expect(starts).toEqual([0, 0, 1])
+  }))
+
 test("a waiting retry keeps its slot if a new worker does not know the key's own limit of 1", () =>
   inVirtualTime(async (processes) => {
     const { queue, work, startsOf } = setUp(processes, { concurrency: 5 })
