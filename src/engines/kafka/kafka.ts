@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module'
 import { driverError } from '../../foundation/driver-error.ts'
 import type { EventEngine } from '../../ports/event-log/event-engine.ts'
 import type { KafkaPackage } from './connections.ts'
@@ -24,7 +25,7 @@ export function kafka(options: KafkaOptions): EventEngine {
 
 async function load(): Promise<KafkaPackage> {
   try {
-    return { ...(await import('@platformatic/kafka')), ...(await loadCodecs()) }
+    return { ...(await import('@platformatic/kafka')), ...loadCodecs() }
   } catch (cause) {
     throw driverError(
       '@platformatic/kafka',
@@ -34,12 +35,15 @@ async function load(): Promise<KafkaPackage> {
   }
 }
 
-/** From version 2.20, the codecs in the client's main entry print a deprecation warning. */
-async function loadCodecs(): Promise<Partial<KafkaPackage>> {
+/**
+ * From version 2.20, the codecs in the client's main entry print a deprecation warning. Bundlers must not see this
+ * import, because some fail on an entry that the installed version lacks.
+ */
+function loadCodecs(): Partial<KafkaPackage> {
   try {
-    return await import('@platformatic/kafka/apis')
+    return createRequire(import.meta.url)('@platformatic/kafka/apis')
   } catch {
-    // Earlier versions have only the main entry. The error for that differs between Node and bundlers.
+    // Earlier versions have only the main entry, whose codecs work in every version.
     return {}
   }
 }
