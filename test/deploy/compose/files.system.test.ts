@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import * as yaml from 'js-yaml'
 import { expect, test } from 'vitest'
 import { parseNodeArguments } from '../../../src/server/process/node-arguments.ts'
 import { isInContext, ROOT, readContainerfile, trackedFiles } from './build-context.ts'
@@ -22,7 +22,8 @@ interface Compose {
   readonly volumes: Readonly<Record<string, null>>
 }
 
-const { load } = createRequire(import.meta.url)('js-yaml') as { load(text: string): Compose }
+const load = (text: string) =>
+  yaml.load(text, { schema: yaml.CORE_SCHEMA.withTags(yaml.mergeTag) }) as Compose
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const compose = load(read('compose.yaml'))
 const files = trackedFiles()

@@ -1,8 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
-
-const { loadAll } = createRequire(import.meta.url)('js-yaml') as { loadAll(text: string): unknown[] }
+import { loadAll } from 'js-yaml'
 
 export const ROOT = join(import.meta.dirname, '../../..')
 export const MANIFESTS = join(ROOT, 'deploy/kubernetes')

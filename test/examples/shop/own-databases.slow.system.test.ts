@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import * as yaml from 'js-yaml'
 import { afterAll, beforeAll, describe, expect, onTestFailed, test, vi } from 'vitest'
 import { KafkaServer } from '../../../bench/contenders/kafka/kafka-server.ts'
 import { ServerProcess } from '../../../bench/contenders/server-process.ts'
@@ -30,7 +30,8 @@ const { eventually } = waitingWith({ timeoutMs: 180_000, intervalMs: 250 })
 /** Stands for the containers' names. It differs from the default where the system has more loopback addresses. */
 const HOST = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1'
 
-const { load } = createRequire(import.meta.url)('js-yaml') as { load(text: string): Compose }
+const load = (text: string) =>
+  yaml.load(text, { schema: yaml.CORE_SCHEMA.withTags(yaml.mergeTag) }) as Compose
 const compose = load(readFileSync(join(EXAMPLES, 'shop/compose.yaml'), 'utf8'))
 const kafka = requireKafka()
 const run = (program: string, ...args: string[]) =>
