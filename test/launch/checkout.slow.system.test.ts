@@ -121,6 +121,8 @@ test.runIf(isLong)(
       output: { file, codeSplitting: false },
     })
     expect(await printed(file)).toBe('linked')
+    // A further entry of the Kafka client would be bundled, or fail the build if the installed version lacks it.
+    expect((await readFile(file, 'utf8')).includes('node_modules/@platformatic/kafka/')).toBe(false)
   },
 )
 
