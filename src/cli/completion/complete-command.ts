@@ -20,6 +20,8 @@ const pathArguments = ['file', 'directory', 'backup']
  */
 export function addCompleteCommand(program: Command): void {
   const root = describe(program)
+  // A command's own option hides a global one of the same name.
+  root.optionLookupMode = 'local'
   const all = [root, ...root.commands.values()]
   for (const command of all) {
     // Global options are also accepted after the command name.
