@@ -84,7 +84,7 @@ class HiddenTypes {
     }
     const properties = this.#checker
       .getPropertiesOfType(type)
-      .filter((property) => this.#isOurs(property) && !property.name.startsWith('__'))
+      .filter((property) => this.#isOurs(property) && !/^(#|__)/.test(property.name))
     const types = this.#checker.getTypeOfSymbol(properties)
     for (const [i, { name }] of properties.entries()) if (types[i]) this.#visit(types[i], `${place}.${name}`)
   }

@@ -173,7 +173,7 @@ function queriesOf(checker: Checker, sources: string) {
     propertiesOf: cached((type: Type) => {
       const properties = checker
         .getPropertiesOfType(type)
-        .filter((property) => isOurs(property) && !property.name.startsWith('__'))
+        .filter((property) => isOurs(property) && !/^(#|__)/.test(property.name))
       const types = checker.getTypeOfSymbol(properties)
       return properties.map(({ name }, i) => [name, types[i]!] as const)
     }),
