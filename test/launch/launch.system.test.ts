@@ -1,19 +1,33 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
-const RUN = join(root, 'bin/run.js')
 
 /** The Node versions to test: the one running this test, and the system's if it is too old to run Dure directly. */
 const nodes = [process.execPath, ...['/usr/bin/node', '/usr/local/bin/node'].filter(existsSync)]
 
 const directory = temporaryDirectory('launch')
+
+/** An old Node installs Node 24, which in the real checkout would then run every npm script instead of a newer Node. */
+const copy = join(directory, 'copy')
+const RUN = join(copy, 'bin/run.js')
+const COPIED = ['bin', 'src', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json']
+
+beforeAll(async () => {
+  for (const name of [...COPIED, 'tools/node/package.json', 'tools/node/package-lock.json'])
+    cpSync(join(root, name), join(copy, name), { recursive: true })
+  mkdirSync(join(copy, 'node_modules'))
+  for (const name of readdirSync(join(root, 'node_modules')).filter((each) => each !== '.bin'))
+    symlinkSync(join(root, 'node_modules', name), join(copy, 'node_modules', name), 'junction')
+  // Installs and builds, so that no test spends its timeout on that.
+  for (const node of nodes) await execute(node, [join(copy, 'bin/dure.js'), '--version'])
+}, 300_000)
 
 const script = (name: string, text: string): string => {
   const path = join(directory, name)
@@ -22,7 +36,7 @@ const script = (name: string, text: string): string => {
 }
 
 describe.each(nodes)('started by %s', (node) => {
-  test('a script runs under Node 24, with its arguments, in the directory of its caller', async () => {
+  test('a script runs under Node 24 or later, with its arguments, in the directory of its caller', async () => {
     const path = script(
       'say.ts',
       `const said: unknown = [process.versions.node, process.argv.slice(2), process.cwd()]
@@ -53,7 +67,7 @@ console.log('up')`,
   })
 
   test('the command runs in a checkout', async () => {
-    const { stdout } = await execute(node, [join(root, 'bin/dure.js'), '--version'])
+    const { stdout } = await execute(node, [join(copy, 'bin/dure.js'), '--version'])
     expect(stdout).toMatch(/^\d+\.\d+\.\d+\n$/)
   })
 })
