@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { addLatency } from '../core/testing/store-latency.ts'
 
 test('a saga receives each message once, whether it was sent early, while the saga runs or while it waits', () =>
   inVirtualTime(async ({ start, eventually }) => {
@@ -38,6 +39,31 @@ test('a saga receives each message once, whether it was sent early, while the sa
     expect(await run.result()).toEqual([1, 2, 3, 4])
     await expect(run.send('late', 5)).rejects.toThrow(/is not running/)
   }))
+
+test.for(['before', 'after'])(
+  'a run gets a message that arrives while it is read, if its worker starts %s it',
+  async (when) => {
+    for (let sendAtMs = 0; sendAtMs < 300; sendAtMs += 4)
+      await inVirtualTime(async ({ start, sleep, runtime }) => {
+        // The wait is short enough to be spent in memory, so no suspension compares the inbox.
+        const define = ({ dure } = start()) =>
+          dure.saga('trip', (steps) => steps.receive('go', { waitMs: 30_000 }))
+        const worker = start()
+        addLatency(worker.store, { runtime, sleep }, 20)
+        if (when === 'before')
+          await define(worker)
+            .work()
+            .then(() => sleep(1_000))
+        const run = await define().start(undefined, { id: 'o-1' })
+        if (when === 'after') void define(worker).work()
+        await sleep(sendAtMs)
+        const sentAtMs = runtime.clock.wallMs()
+        await run.send('go', 1)
+        await run.result()
+        expect(runtime.clock.wallMs() - sentAtMs, `sent after ${sendAtMs} ms`).toBeLessThan(5_000)
+      })
+  },
+)
 
 test('a message that the schema rejects is discarded, and a missed deadline is an error', () =>
   inVirtualTime(async ({ start, eventually }) => {

@@ -62,6 +62,8 @@ export class SagaRunner {
   readonly #journals = new JournalCache()
   /** The journals of the claimed sagas, by id. */
   readonly #open = new Map<string, Journal>()
+  /** The sagas that are being resumed, by id, with the last change of the inbox that no execution was told of. */
+  readonly #resuming = new Map<string, { missed?: { readonly reported: Version | undefined } | undefined }>()
   /** The executions whose compensations may still be needed. */
   readonly #executions = new WeakMap<Journal, Execution[]>()
   #isStopped = false
@@ -97,10 +99,22 @@ export class SagaRunner {
     this.#ended.wake()
   }
 
-  /** Aborts a compensation of this saga, if the saga is to be stopped. After an error, the compensation runs to its end. */
-  checkStop(id: string, reported?: Version): void {
-    const journal = this.#open.get(id)
-    if (!this.running.has(id)) void Promise.allSettled([journal?.readInbox(reported)])
+  /** The ids of the sagas that this runner has, including those whose journals it is still reading. */
+  get ids(): Iterable<string> {
+    return this.#resuming.keys()
+  }
+
+  /** Tells a saga that its inbox may have changed. A saga that has no execution yet is told once it has one. */
+  onMessage(id: string, reported?: Version): void {
+    const execution = this.running.get(id)
+    if (execution !== undefined) {
+      void execution.onMessage(reported)
+      return
+    }
+    const resuming = this.#resuming.get(id)
+    if (resuming !== undefined) resuming.missed = { reported }
+    // This aborts a compensation if the saga is to be stopped. After an error, the compensation runs to its end.
+    void Promise.allSettled([this.#open.get(id)?.readInbox(reported)])
   }
 
   /** Suspends the runs that wait in memory, and lets no other wait there. */
@@ -120,6 +134,8 @@ export class SagaRunner {
    */
   async resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
     let journal = known
+    const resuming = {}
+    this.#resuming.set(claimed.id, resuming)
     try {
       // A message that was committed while no worker ran must be in the inbox before a deadline is checked.
       if (known === undefined)
@@ -142,6 +158,7 @@ export class SagaRunner {
       this.#stuck.report(claimed.id, errorText(error), error)
     } finally {
       if (this.#open.get(claimed.id) === journal) this.#open.delete(claimed.id)
+      if (this.#resuming.get(claimed.id) === resuming) this.#resuming.delete(claimed.id)
     }
   }
 
@@ -291,7 +308,14 @@ export class SagaRunner {
     if (this.#isStopped) execution.stop()
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () => resident?.isWaiting === true)
     try {
-      return await this.#code.execute(execution, journal)
+      const outcome = this.#code.execute(execution, journal)
+      const resuming = this.#resuming.get(id)
+      // Only a suspension compares the inbox, so a run that stays in memory would not find that message.
+      if (resuming?.missed !== undefined) {
+        void execution.onMessage(resuming.missed.reported)
+        resuming.missed = undefined
+      }
+      return await outcome
     } finally {
       stopWatching()
       if (this.running.get(id) === execution) this.running.delete(id)
