@@ -77,6 +77,13 @@ groups:
           summary: "Replicas have diverged ({{ $labels.instance }})"
           description: No majority agrees on the correct data. Back up each node before you change anything.
       - alert: DureNodeBehind
+        expr: dure_raft_commit_index - dure_raft_applied_index > 10000
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} is {{ $value }} entries behind"
+          description: It applies entries more slowly than it receives them. Check its disk and CPU.
+      - alert: DureReplicaBehind
         # A node that is behind may be hard to scrape, so any node's report counts.
         expr: max by (node, keyspace, unit, cluster) (dure_replica_behind)
         for: 2m

@@ -8,6 +8,7 @@ import { openApiDocument } from '../../../src/server/http/openapi/document.ts'
 import { usage } from '../../../src/server/process/node-arguments.ts'
 import { NameReader } from '../../support/project/read-names.ts'
 import { releases } from '../../support/releases/release.ts'
+import { readAlerts } from './read-alerts.ts'
 import { readCommandLine, readNodeOptions, takesTheSame } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
 import { readRoutes } from './read-routes.ts'
@@ -48,8 +49,8 @@ describe.for(releases)('release %s', (commit) => {
   /** Written by `write-surface.ts` and never edited. Everything that it lists must keep working. */
   const released = (name: string): string[] =>
     readFileSync(join(import.meta.dirname, `testdata/${commit}/${name}.txt`), 'utf8')
-      .trimEnd()
       .split('\n')
+      .filter((line) => line !== '')
 
   // This makes thousands of sequential compiler queries, which is slow on a busy machine.
   test('every name that it exported is there, with its methods, options and choices', {
@@ -82,6 +83,10 @@ describe.for(releases)('release %s', (commit) => {
       (line) => isNeed(line) && routes.has(line.split(' needs ')[0]!),
     )
     expect(needed).toEqual([])
+  })
+
+  test('every alert still exists, with the labels by which it can be routed', () => {
+    expect(gone(released('alerts'), readAlerts(root))).toEqual([])
   })
 
   test('commands end with the same exit codes', () => {

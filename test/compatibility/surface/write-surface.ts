@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { entriesOf, NameReader } from '../../support/project/read-names.ts'
 import { checkOut } from '../../support/releases/check-out.ts'
+import { readAlerts } from './read-alerts.ts'
 import { readCommandLine, readNodeOptions } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
 import { readRoutes } from './read-routes.ts'
@@ -36,6 +37,7 @@ const names = reader.read().filter((name) => !INTERNAL_ARGUMENT.test(name))
 write('names', names)
 write('command-line', [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)])
 write('routes', readRoutes(JSON.parse(readFileSync(join(release, 'docs/openapi.json'), 'utf8'))))
+write('alerts', readAlerts(release))
 write(
   'exit-codes',
   readExitCodes(exitCodes, names, (code) => exitCodeOf(new DureError(code, 'asked'))),
