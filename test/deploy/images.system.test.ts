@@ -7,9 +7,10 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { contextOf, ROOT, readContainerfile, trackedFiles } from './compose/build-context.ts'
 
 /** Runs the `RUN` step that contains `word` beside the files. `npm` and `chown` only record their arguments. */
-function runStep(containerfile: string, word: string, files: readonly string[] = []) {
+function runStep(containerfile: string, word: string, files: readonly string[] = [], version?: string) {
   const directory = temporaryDirectory('image')
   for (const name of files) writeFileSync(join(directory, name), '')
+  if (version !== undefined) writeFileSync(join(directory, 'package.json'), JSON.stringify({ version }))
   const { text } = readContainerfile(join(ROOT, containerfile)).find(
     ({ name, text }) => name === 'RUN' && text.includes(word),
   )!
@@ -36,7 +37,18 @@ describe.runIf(systemHas('posix'))('the build steps', () => {
     })
   })
 
-  test.each(fromTarball)('%s refuses several tarballs, and names them', (path) => {
+  test.each(['0.9.0', '0.10.0'])(
+    "the node's image holds %s if that is the version of the checkout",
+    (version) => {
+      const tarballs = ['dure-0.10.0.tgz', 'dure-0.9.0.tgz']
+      const { status, calls, directory } = runStep('deploy/Containerfile', 'npm install', tarballs, version)
+      expect([status, calls]).toEqual([0, `npm install --omit=dev ./dure-${version}.tgz\n`])
+      // npm would take the checkout's file for that of the image.
+      expect(existsSync(join(directory, 'package.json'))).toBe(false)
+    },
+  )
+
+  test.each(fromTarball)('%s refuses several tarballs if no version chooses one, and names them', (path) => {
     expect(runStep(path, 'npm install', ['dure-0.10.0.tgz', 'dure-0.9.0.tgz'])).toMatchObject({
       status: 1,
       stderr: expect.stringContaining('found dure-0.10.0.tgz dure-0.9.0.tgz: delete them'),
