@@ -2,6 +2,7 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withKeyBytes } from '../../ports/event-log/event-key.ts'
 import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
+import { forwardableHeaders } from '../../ports/event-log/headers.ts'
 import { PartitionUnavailableError } from '../../ports/event-log/partition-unavailable-error.ts'
 import {
   after,
@@ -466,7 +467,7 @@ export class Projector<Data, Access> {
   }
 
   async #decode(event: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
-    const { id, key, timeMs, headers } = event
+    const { id, key, timeMs } = event
     const data = await this.#options.source.read(event.data)
     const decoded = {
       id,
@@ -474,7 +475,7 @@ export class Projector<Data, Access> {
       cursor: positionToText(position),
       publishedAtMs: timeMs,
       data,
-      ...(headers && { headers }),
+      ...forwardableHeaders(event),
     }
     return withKeyBytes(decoded, event)
   }

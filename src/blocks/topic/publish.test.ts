@@ -143,20 +143,25 @@ test('invalid headers are refused, and a decoder that fails is retried', () =>
     await eventually(async () => [...seen], [null, 5])
   }))
 
-test('reserved headers are left out, so that those of a Kafka record can be forwarded', () =>
+test('a reserved header is refused, also in a transaction', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
-    const topic = dure.topic<number>('orders', { key: () => '서울' })
-    await topic.publish(1, { headers: { traceparent: 'a', tenant: 'acme' } })
-    expect(logger.entries).toEqual([])
-    const headers = { ce_id: 'a', ce_type: 'b', 'content-type': 'text/csv', tenant: 'acme' }
-    await topic.publish(2, { headers })
-    await dure.transact((tx) => tx.publish(topic, 3, { headers }))
-    const events = await collect(topic.read({ follow: false }))
-    expect(events.map((event) => event.headers)).toEqual(Array(3).fill({ tenant: 'acme' }))
-    expect(events[0]!.keyBytes).toEqual(new TextEncoder().encode('서울'))
-    expect(logger.entries).toMatchObject([{ event: 'header-reserved' }])
+    const { dure } = start()
+    const topic = dure.topic<number>('orders')
+    for (const name of ['ce_id', 'content-type', 'traceparent']) {
+      const headers = { [name]: 'a', tenant: 'acme' }
+      const refusal = { code: 'invalid', message: expect.stringContaining(`"${name}" is set by Dure`) }
+      await expect(topic.publish(1, { headers })).rejects.toMatchObject(refusal)
+      await expect(dure.transact((tx) => tx.publish(topic, 1, { headers }))).rejects.toMatchObject(refusal)
+    }
+    expect(await collect(topic.read({ follow: false }))).toEqual([])
+  }))
+
+test('keyBytes is the UTF-8 of the key', () =>
+  inVirtualTime(async ({ start }) => {
+    const topic = start().dure.topic<number>('orders', { key: () => '서울' })
+    await topic.publish(1)
+    const [event] = await collect(topic.read({ follow: false }))
+    expect(event!.keyBytes).toEqual(new TextEncoder().encode('서울'))
   }))
 
 test('forwarding a header that was not UTF-8 warns once', () =>

@@ -8,6 +8,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import { withKeyBytes } from '../../ports/event-log/event-key.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
+import { forwardableHeaders } from '../../ports/event-log/headers.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, later, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
@@ -317,7 +318,7 @@ export class Topic<Data, SchemaInput = never> {
       next = later(next, batch.start)
       for (const event of batch.events) {
         next = after(next, event)
-        const { id, key, timeMs, headers } = event
+        const { id, key, timeMs } = event
         let data: Data
         try {
           const decoding = this.#codec.read(event.data)
@@ -332,7 +333,7 @@ export class Topic<Data, SchemaInput = never> {
           data,
           cursor: positionToText(next),
           publishedAtMs: timeMs,
-          ...(headers && { headers }),
+          ...forwardableHeaders(event),
         }
         yield withKeyBytes(published, event)
       }

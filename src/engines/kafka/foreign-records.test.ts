@@ -83,3 +83,39 @@ test('the next member continues a failing binary key in order, and repeats no ot
   expect(seen).toEqual([0, 2, 3])
   expect(await within(2_000, topic.groups())).toMatchObject([{ events: 0 }])
 })
+
+test('the headers of a record can be forwarded from a read, a projection, a group, a dead letter and its replay', async () => {
+  const { kafka, start } = deployment()
+  const { dure, topic, logger } = start()
+  const given = { traceparent: 'a', ce_id: 'b', 'content-type': 'text/csv', tenant: 'acme' }
+  const headers = new Map(
+    Object.entries(given).map(([name, value]) => [Buffer.from(name), Buffer.from(value)]),
+  )
+  kafka.partitions[0]!.records.push({ topic: 'orders', value: Buffer.from('1'), headers })
+  const received: Pick<PublishedEvent<number>, 'headers'>[] = await within(
+    1_000,
+    all(topic.read({ follow: false })),
+  )
+  const handle = (event: PublishedEvent<number>): void => void received.push(event)
+  const projection = await within(1_000, dure.projection('all', { from: topic, version: 1, handle }).run())
+  const fail = (event: PublishedEvent<number>): Promise<void> => {
+    handle(event)
+    return Promise.reject(new Error('not yet'))
+  }
+  const group = await within(1_000, topic.subscribe('group', fail, { attempts: 1 }))
+  await elapse(2_000)
+  const [letter] = await within(100, all(topic.deadLetters('group')))
+  received.push(letter!)
+  await within(100, letter!.replay())
+  await elapse(5_000)
+  await within(5_000, Promise.all([group.close(), projection.close()]))
+  expect(received.map(({ headers }) => headers)).toEqual(Array(5).fill(given))
+
+  for (const { headers } of received) await within(1_000, topic.publish(2, { headers }))
+  await expect(topic.publish(3, { headers: { ...letter!.headers } })).rejects.toThrow(
+    'pass event.headers itself',
+  )
+  const [, ...forwarded] = await within(1_000, all(topic.read({ follow: false })))
+  expect(forwarded.map(({ headers }) => headers)).toEqual(Array(5).fill({ tenant: 'acme' }))
+  expect(logger.entries.filter(({ event }) => event === 'header-reserved')).toHaveLength(1)
+})

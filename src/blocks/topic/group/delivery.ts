@@ -6,6 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { counted } from '../../../foundation/text/counted.ts'
 import { withKeyBytes } from '../../../ports/event-log/event-key.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
+import { forwardableHeaders } from '../../../ports/event-log/headers.ts'
 import { after, positionToText } from '../../../ports/event-log/position.ts'
 import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
@@ -396,7 +397,7 @@ export class Delivery<Data> {
       data,
       cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
-      ...(event.headers && { headers: event.headers }),
+      ...forwardableHeaders(event),
       attempt: this.#attempts.number,
       isLastAttempt: this.#options.policy.isLast(this.#attempts.counts, this.#attempts.startedAtMs),
     })

@@ -1,5 +1,6 @@
 import { text } from '../../../../foundation/bytes.ts'
 import { withKeyBytes } from '../../../../ports/event-log/event-key.ts'
+import { forwardableHeaders } from '../../../../ports/event-log/headers.ts'
 import type {
   CallOptions,
   KeyValueStore,
@@ -73,7 +74,7 @@ export async function toDeadEvent<Data>(
 ): Promise<DeadEvent<Data>> {
   const deadLetter = decodeDeadLetter(row)
   const { event, attempts, firstError, error, errorDetails, failedAt, corruption, isTruncated } = deadLetter
-  const { id, key, timeMs, headers } = event
+  const { id, key, timeMs } = event
   const { key: rowKey, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
@@ -88,7 +89,7 @@ export async function toDeadEvent<Data>(
     // If the data cannot be decoded, the dead letter's `error` says why.
     data: isTruncated ? (text(event.data) as Data) : await readDeadLetterData(event.data, read),
     ...(isTruncated && { isTruncated }),
-    ...(headers && { headers }),
+    ...forwardableHeaders(event),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
     async replay({ data: replacement, ...options } = {}) {
