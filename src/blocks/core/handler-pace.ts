@@ -39,6 +39,8 @@ export class HandlerPace {
   #pauseTimer: Timer | undefined
   #second = { endMs: Number.NEGATIVE_INFINITY, startedCount: 0, hasHeadStart: false }
   #restsUntilMs = Number.NEGATIVE_INFINITY
+  /** When the last wait ended. Earlier blocks cause no further one. */
+  #waitedUntilMs = Number.NEGATIVE_INFINITY
   /** Set after a long block, until it turns out that the handlers were not its cause. */
   #spacing:
     | {
@@ -82,25 +84,35 @@ export class HandlerPace {
   #admits(watch: PileUpWatch): boolean {
     if (this.#isPaused) return false
     const waitMs = this.#waitMs(watch)
-    if (waitMs > 0) this.#pauseTimer = this.#runtime.timer(Math.ceil(waitMs), this.#resume)
+    if (waitMs > 0) this.#pauseTimer = this.#runtime.timer(Math.ceil(waitMs), this.#onWaited)
     this.#isPaused = waitMs > 0 || this.#runtime.deferIfBusy?.(this.#resume) === true
     this.#areLate = this.#isPaused || (this.#areLate && this.#waiting.length > 0)
     return !this.#isPaused
   }
 
-  #waitMs({ blockedMs, runningCount }: PileUpWatch): number {
+  #waitMs(watch: PileUpWatch): number {
+    const nowMs = this.#runtime.clock.monotonicMs()
     // The overdue probe has yet to report.
+    const blockedMs = Math.min(watch.blockedMs, nowMs - this.#waitedUntilMs)
     if (blockedMs > this.#noiseMs) return this.#restAfter(blockedMs)
     const spacing = this.#spacing
-    const isSpaced = spacing !== undefined && runningCount >= spacing.window
+    const isSpaced = spacing !== undefined && watch.runningCount >= spacing.window
     const spacedUntilMs = isSpaced
       ? spacing.startedAtMs + this.#iterationMs / spacing.window
       : Number.NEGATIVE_INFINITY
-    return Math.max(this.#restsUntilMs, spacedUntilMs) - this.#runtime.clock.monotonicMs()
+    return Math.max(this.#restsUntilMs, spacedUntilMs) - nowMs
   }
 
   #restAfter(blockedMs: number): number {
     return Math.min(this.#noiseMs, blockedMs * REST_SHARE)
+  }
+
+  /** A block during the wait does not prolong it, because code that computes in chunks would then starve all handlers. */
+  readonly #onWaited = (): void => {
+    this.#waitedUntilMs = this.#runtime.clock.monotonicMs()
+    this.#restsUntilMs = Number.NEGATIVE_INFINITY
+    if (this.#spacing !== undefined) this.#spacing.startedAtMs = Number.NEGATIVE_INFINITY
+    this.#resume()
   }
 
   readonly #resume = (): void => {

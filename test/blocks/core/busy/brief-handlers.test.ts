@@ -71,6 +71,34 @@ describe.for(KINDS)('twenty handlers of the kind %s that compute for 0.7 s', (ki
     }))
 })
 
+describe.for(KINDS)('trivial handlers of the kind %s', (kind) => {
+  test.for([400, 1_000, 3_000])('keep starting while a job computes in chunks of %i ms', (chunkMs) =>
+    withProcesses(async (processes) => {
+      const { add, start, calls } = workersOf(processes, kind, (id, _claim, { dure, process }) => {
+        if (id !== 'first') return
+        const reports = dure.queue('reports')
+        return Promise.all([
+          reports.add(1),
+          reports.work(async () => {
+            for (let count = 0; count < 100; count++) {
+              process.compute(chunkMs)
+              await process.sleep(1)
+            }
+          }),
+        ])
+      })
+      await add('first')
+      await start()
+      for (const id of ids('a')) {
+        await processes.sleep(chunkMs)
+        await add(id)
+      }
+      await processes.sleep(5 * chunkMs)
+      expect(calls.map(({ id }) => id).sort()).toEqual([...ids('a'), 'first'].sort())
+    }),
+  )
+})
+
 test('scheduled runs that resume together are not taken while they compute for three leases', () =>
   withProcesses(async ({ start, sleep }) => {
     const names = [...ids('a'), ...ids('b')]
