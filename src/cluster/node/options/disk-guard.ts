@@ -11,7 +11,7 @@ import type { CommandOperation } from '../../wire/command/command.ts'
 /** The space that new data leaves for the log, for a flush, and for the pages that deletes rewrite. */
 const RESERVE_BYTES_MAX = 128 << 20
 /** Blobs are refused earlier, so that one upload does not stop all other writes. */
-const BLOB_RESERVE_MIB = 256
+export const BLOB_RESERVE_MIB = 256
 const MEASURE_INTERVAL_MS = 100
 
 /** A small disk reserves a quarter of its size instead. */
