@@ -84,7 +84,7 @@ export class HandlerPace {
   #admits(watch: PileUpWatch): boolean {
     if (this.#isPaused) return false
     const waitMs = this.#waitMs(watch)
-    if (waitMs > 0) this.#pauseTimer = this.#runtime.timer(Math.ceil(waitMs), this.#onWaited)
+    if (waitMs > 0) this.#wait(Math.ceil(waitMs))
     this.#isPaused = waitMs > 0 || this.#runtime.deferIfBusy?.(this.#resume) === true
     this.#areLate = this.#isPaused || (this.#areLate && this.#waiting.length > 0)
     return !this.#isPaused
@@ -108,11 +108,18 @@ export class HandlerPace {
   }
 
   /** A block during the wait does not prolong it, because code that computes in chunks would then starve all handlers. */
-  readonly #onWaited = (): void => {
-    this.#waitedUntilMs = this.#runtime.clock.monotonicMs()
-    this.#restsUntilMs = Number.NEGATIVE_INFINITY
-    if (this.#spacing !== undefined) this.#spacing.startedAtMs = Number.NEGATIVE_INFINITY
-    this.#resume()
+  #wait(waitMs: number): void {
+    const dueMs = this.#runtime.clock.monotonicMs() + waitMs
+    this.#pauseTimer = this.#runtime.timer(waitMs, () => {
+      const nowMs = this.#runtime.clock.monotonicMs()
+      this.#waitedUntilMs = nowMs
+      this.#restsUntilMs = Number.NEGATIVE_INFINITY
+      if (this.#spacing !== undefined) this.#spacing.startedAtMs = Number.NEGATIVE_INFINITY
+      // A head start would only measure that code, and begin the next wait.
+      if (nowMs - dueMs > this.#noiseMs)
+        this.#second = { endMs: nowMs + 1_000, startedCount: 0, hasHeadStart: true }
+      this.#resume()
+    })
   }
 
   readonly #resume = (): void => {
