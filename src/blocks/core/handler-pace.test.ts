@@ -33,7 +33,7 @@ function eventLoop() {
 }
 
 test.for([300, 550, 1_000])(
-  'a burst starts within three chunks of %i ms that other code computes',
+  'a burst starts within four chunks of %i ms that other code computes',
   async (chunkMs) => {
     const { pace, sleep, iterate } = eventLoop()
     void pace.run(() => sleep(60_000))
@@ -44,20 +44,28 @@ test.for([300, 550, 1_000])(
       return sleep(50)
     }
     for (let count = 0; count < 20; count++) void pace.run(handler)
-    for (let count = 0; count < 3; count++) await iterate(chunkMs)
+    for (let count = 0; count < 4; count++) await iterate(chunkMs)
     expect(startedCount).toBe(20)
   },
 )
 
-test('handlers that compute for a second after a quick call get their head starts one by one', async () => {
-  const { pace, sleep, compute, iterate } = eventLoop()
-  const computedAmong: number[] = []
-  const handler = async () => {
-    await sleep(2)
-    computedAmong.push(pace.watch!.runningCount)
-    compute(1_000)
-  }
-  for (let count = 0; count < 20; count++) void pace.run(handler)
-  while (computedAmong.length < 15) await iterate(1)
-  expect(computedAmong).toEqual(Array(15).fill(1))
-})
+test.for([60_000, 3_000, 500])(
+  'handlers that compute after a quick call get a head start each, with another block every %i ms',
+  async (everyMs) => {
+    const { pace, sleep, compute, iterate } = eventLoop()
+    const blockLater = (): void =>
+      void sleep(everyMs)
+        .then(() => compute(400))
+        .then(blockLater)
+    blockLater()
+    const computedAmong: number[] = []
+    const handler = async () => {
+      await sleep(2)
+      computedAmong.push(pace.watch!.runningCount)
+      compute(1_000)
+    }
+    for (let count = 0; count < 20; count++) void pace.run(handler)
+    while (computedAmong.length < 15) await iterate(1)
+    expect(computedAmong).toEqual(Array(15).fill(1))
+  },
+)

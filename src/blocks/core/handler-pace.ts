@@ -41,6 +41,7 @@ export class HandlerPace {
   #restsUntilMs = Number.NEGATIVE_INFINITY
   /** When the last wait ended. Earlier blocks cause no further one. */
   #waitedUntilMs = Number.NEGATIVE_INFINITY
+  #wasWaitBlocked = false
   /** Set after a long block, until it turns out that the handlers were not its cause. */
   #spacing:
     | {
@@ -107,17 +108,22 @@ export class HandlerPace {
     return Math.min(this.#noiseMs, blockedMs * REST_SHARE)
   }
 
-  /** A block during the wait does not prolong it, because code that computes in chunks would then starve all handlers. */
+  /**
+   * A wait that other code has blocked is repeated once. If that one is blocked too, the code computes in chunks, and
+   * further waits would starve the handlers.
+   */
   #wait(waitMs: number): void {
     const dueMs = this.#runtime.clock.monotonicMs() + waitMs
     this.#pauseTimer = this.#runtime.timer(waitMs, () => {
       const nowMs = this.#runtime.clock.monotonicMs()
+      const wasBlocked = this.#wasWaitBlocked
+      this.#wasWaitBlocked = nowMs - dueMs > this.#noiseMs
+      if (this.#wasWaitBlocked && !wasBlocked) return this.#wait(Math.ceil(this.#restAfter(nowMs - dueMs)))
       this.#waitedUntilMs = nowMs
       this.#restsUntilMs = Number.NEGATIVE_INFINITY
       if (this.#spacing !== undefined) this.#spacing.startedAtMs = Number.NEGATIVE_INFINITY
       // A head start would only measure that code, and begin the next wait.
-      if (nowMs - dueMs > this.#noiseMs)
-        this.#second = { endMs: nowMs + 1_000, startedCount: 0, hasHeadStart: true }
+      if (this.#wasWaitBlocked) this.#second = { endMs: nowMs + 1_000, startedCount: 0, hasHeadStart: true }
       this.#resume()
     })
   }
