@@ -50,8 +50,9 @@ describe.runIf(systemHas('posix')).concurrent('dure maelstrom test', () => {
     const { code, stdout, stderr, store } = await maelstrom(
       [
         ...options,
+        // A stall of a busy machine can leave a shorter run without a fault or enough calls, and so without a verdict.
         '--time-limit',
-        '2',
+        '8',
         '--nemesis',
         'kill,pause',
         '--nemesis-interval',
