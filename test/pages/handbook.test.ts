@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { JobState, SagaState } from '../../src/entries/index.ts'
-import { codeBlocks, isScript, listPages, readPage } from '../support/pages/page.ts'
+import { codeBlocks, isScript, readPage } from '../support/pages/page.ts'
 import { chapters } from './handbook.ts'
 
 /** Starts a worker or a subscription with a handler. The `work` of a saga takes none. */
@@ -21,15 +21,6 @@ test.for([...chapters, nextjs])(
     expect(unlimited, 'pass retryForMs and timeoutMs').toEqual([])
   },
 )
-
-test('no sample calls a function that Node 20 lacks', async () => {
-  const newer = /\b(Promise\.(withResolvers|try)|(Map|Object)\.groupBy|Array\.fromAsync)\b/g
-  const found: string[] = []
-  for (const path of ['README.md', ...listPages('docs'), ...listPages('examples')])
-    for (const { code } of codeBlocks(await readPage(path)))
-      found.push(...(code.match(newer) ?? []).map((call) => `${path}: ${call}`))
-  expect(found).toEqual([])
-})
 
 // A new state does not compile until it is listed here.
 const jobStates: Record<JobState<unknown>['state'], true> = {

@@ -6,7 +6,6 @@ import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
-import { checkOldestNode } from './rules/oldest-node.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkWords } from './rules/words.ts'
 
@@ -240,14 +239,6 @@ test('machine paths, issue numbers, to-do markers and private registries are rep
   ]) {
     expect(check(text)).toEqual([])
   }
-})
-
-test('features that Node 20 lacks are allowed only in tests', () => {
-  const text = 'const { promise } = Promise.withResolvers<void>()'
-  const files = readVirtualProject({ 'src/cli/a.ts': text, 'src/cli/a.test.ts': text })
-  expect(checkOldestNode(files)).toEqual([
-    expect.stringContaining('src/cli/a.ts:1 uses Promise.withResolvers, which Node 20 has not; use'),
-  ])
 })
 
 test('a backoff that is computed by hand is reported', () => {

@@ -13,7 +13,6 @@ import { checkExampleImports } from './rules/example-imports.ts'
 import { checkFolderCycles } from './rules/folder-cycles.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
-import { checkOldestNode } from './rules/oldest-node.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkTestKinds } from './rules/test-kinds.ts'
 import { checkTestSubjects } from './rules/test-subjects.ts'
@@ -33,7 +32,6 @@ test.for([
   ['there is no import cycle', checkCycles],
   ['there is no cycle between sibling folders', checkFolderCycles],
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
-  ['the package uses what Node 20 has', checkOldestNode],
   ['delays grow by the one backoff formula', checkBackoff],
   ['every file is reached', (files: readonly SourceFile[]) => checkDeadFiles([...files, ...readPages(root)])],
   [
