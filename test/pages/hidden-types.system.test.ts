@@ -12,8 +12,6 @@ const ourOwn = [
   'View',
   // Only the runtime of `testDure` receives it.
   'SpanDescriptor',
-  // An alias for its type argument.
-  'NotInferred',
   // Internal parts of the simulator, behind its exported types.
 
   'Incarnation',
