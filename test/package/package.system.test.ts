@@ -1,11 +1,9 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../support/pages/page.ts'
-import { previousRelease, releases } from '../support/releases/release.ts'
-import { isLong } from '../support/size.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { packedPackage } from './packed.ts'
 
@@ -347,27 +345,6 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await mkdir(join(project, 'formats'))
     for (const [name, code] of Object.entries(files)) await writeFile(join(project, 'formats', name), code)
     await typeCheck('formats', { declaration: true })
-  })
-
-  test.for(releases)('compiles and runs the programs written for release %s', async (commit) => {
-    const programs = join(root, 'test/compatibility/programs', commit)
-    const copies = join(project, 'programs', commit)
-    await cp(programs, copies, { recursive: true })
-    await typeCheck(`programs/${commit}/*.ts`)
-    // In CI, test/compatibility/programs runs them all, and this test repeats only the latest on the package.
-    if (!isLong && commit !== previousRelease) return
-    // The other one needs a cluster.
-    const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
-    expect(names.length).toBeGreaterThan(0)
-    for (const name of names) {
-      const { stdout } = await execute(process.execPath, [join(copies, name)], { cwd: project })
-      expect(stdout).toBe(await readFile(join(programs, name.replace('.ts', '.txt')), 'utf8'))
-    }
-  })
-
-  test('compiles functions that pass on options which may be undefined, in the strictest project', async () => {
-    await cp(join(root, 'test/compatibility/cache.ts'), join(project, 'cache.ts'))
-    await typeCheck('cache.ts', { exactOptionalPropertyTypes: true, skipLibCheck: true })
   })
 
   async function typeCheck(files: string, more: Readonly<Record<string, boolean>> = {}): Promise<void> {

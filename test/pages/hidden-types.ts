@@ -7,7 +7,7 @@ import {
   SymbolFlags,
   type Type,
 } from 'typescript/sync'
-import { entriesOf } from '../support/project/read-names.ts'
+import { entriesOf } from '../support/project/entries.ts'
 import { closeCompiler } from '../support/project/read-project.ts'
 
 /**
@@ -17,7 +17,7 @@ import { closeCompiler } from '../support/project/read-project.ts'
 export function readHiddenTypes(root: string): string[] {
   const api = new API({ cwd: root })
   try {
-    const settings = join(root, 'test/compatibility/surface/tsconfig.json')
+    const settings = join(root, 'test/support/project/entries.tsconfig.json')
     const [project] = api.createSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     const exported = entriesOf(root).flatMap(([, source]) =>

@@ -6,7 +6,7 @@ export interface Feature<Setup = unknown, Operation = unknown> {
   readonly setup: fc.Arbitrary<Setup>
   readonly operation: fc.Arbitrary<Operation>
   /**
-   * The options that earlier releases lack, by the end of the path of the objects that get them, such as `jobs.work`. A path
+   * The options that are drawn last, by the end of the path of the objects that get them, such as `jobs.work`. A path
    * consists of the names of the feature and its fields, and of the kinds of operations.
    */
   readonly recent?: Readonly<Record<string, fc.Arbitrary<object>>>
@@ -31,8 +31,6 @@ export interface Application<Operation = unknown> {
   /** Does what work still needs from an operator, and returns the unfinished work. Repeated until there is none. */
   finish(): Promise<readonly string[]>
   check(): Promise<void>
-  /** The final states, by name, for the comparison of releases. They must not contain generated ids, times or messages. */
-  finalStates?(): Promise<Record<string, unknown>>
   /** Deletes what Dure keeps until the user deletes it. */
   cleanUp(): Promise<void>
 }

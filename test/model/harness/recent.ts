@@ -11,7 +11,7 @@ const outage = record<Outage>({
 })
 
 /**
- * Adds to a scenario what earlier releases cannot run: the `recent` options of its features, and outages of the store.
+ * Adds to a scenario the `recent` options of its features, and outages of the store.
  * They are drawn last, so they do not change the rest of a seed's scenario.
  */
 export function recentScenarios(features: Readonly<Record<string, Feature>>): fc.Arbitrary<Scenario> {

@@ -8,7 +8,7 @@ import { aroundOf } from './around.ts'
 import { DAY_MS, HOUR_MS } from './draw.ts'
 import type { Application, Feature } from './feature.ts'
 import type { Disturbance, Scenario } from './scenario.ts'
-import { type Comparison, type Process, type Release, World } from './world.ts'
+import { type Process, type Release, World } from './world.ts'
 
 const RUNS_INSIDE_AROUND = new Guarantee('harness', 'every handler runs inside around')
 const CLOSES_WHEN_IDLE = new Guarantee('harness', 'a close with whenIdle leaves no due work, or warns')
@@ -34,19 +34,15 @@ export class ScenarioRun {
   #isStopped = false
   #cursor: string | undefined
 
-  constructor(
-    environment: Environment,
-    features: Readonly<Record<string, Feature>>,
-    comparison?: Comparison,
-  ) {
-    this.world = new World(environment, comparison)
+  constructor(environment: Environment, features: Readonly<Record<string, Feature>>) {
+    this.world = new World(environment)
     this.#environment = environment
     this.#features = features
   }
 
   async run(scenario: Scenario): Promise<void> {
     const { world } = this
-    await this.play(scenario)
+    await this.#play(scenario)
     if (world.around && world.calls.length > 0) RUNS_INSIDE_AROUND.applied()
     if (world.unwrapped.length > 0) throw new Violation(RUNS_INSIDE_AROUND, world.unwrapped.join(', '))
     await this.#each((application) => application.check())
@@ -54,7 +50,7 @@ export class ScenarioRun {
   }
 
   /** Applies the operations, and lets all work end. */
-  async play({ workers, setups, operations, around }: Scenario): Promise<void> {
+  async #play({ workers, setups, operations, around }: Scenario): Promise<void> {
     const { world } = this
     world.around = around && aroundOf(around)
     world.observer = (await world.spawn('observer')).dure
@@ -67,13 +63,9 @@ export class ScenarioRun {
       this.#isStopped = false
       if ('kind' in operation) await this.#disturb(operation)
       else await this.#environment.complete(this.#applications.get(operation[0])!.apply(operation[1]))
-      await this.#advance(Math.min(world.comparison?.pauseMs() ?? 0, this.#waitMsMax))
+      await this.#advance(0)
     }
     await this.#finish()
-  }
-
-  async finalStates(): Promise<Record<string, unknown>> {
-    return Object.assign({}, ...(await this.#each(async (application) => application.finalStates?.())))
   }
 
   get #waitMsMax(): number {

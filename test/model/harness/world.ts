@@ -43,19 +43,9 @@ export interface Call {
   abortCode?: string
 }
 
-/** How a scenario runs when releases are compared. */
-export interface Comparison {
-  /** The class of the release under test. */
-  readonly Dure: typeof Dure
-  /** The time that passes after an operation. */
-  pauseMs(): number
-}
-
 /** The processes of one scenario, and the faults that have happened to them. */
 export class World {
   readonly environment: Environment
-  /** If it is set, applications may use only the public API, because the rows may be those of another release. */
-  readonly comparison: Comparison | undefined
   readonly workers: Process[] = []
   /** They never crash, so the outcome of each operation is known. */
   readonly producers: Dure[] = []
@@ -88,9 +78,8 @@ export class World {
   readonly #allOffsetsMs = [0]
   readonly #startMs = Date.now()
 
-  constructor(environment: Environment, comparison?: Comparison) {
+  constructor(environment: Environment) {
     this.environment = environment
-    this.comparison = comparison
   }
 
   /** The largest difference between two clocks so far. */
@@ -138,7 +127,7 @@ export class World {
     }
     const log = (_fields: unknown, message: string): void => void this.log(`${name} logs: ${message}`)
     const fetch: BlockRuntime['fetch'] = (...request) => this.fetch!(runtime, ...request)
-    const dure = new (this.comparison?.Dure ?? Dure)(
+    const dure = new Dure(
       store,
       { ...runtime, clock, fetch },
       { logger: { warn: log, error: log }, around: this.around },

@@ -11,7 +11,6 @@ import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import { pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { follow, isPending, readEffects } from '../harness/handler.ts'
-import { InvalidData } from '../harness/invalid-data.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Add, optionsAt, optionsOfMany, validOptions } from './add-options.ts'
 import { attemptGuarantees, timedAttemptGuarantees } from './attempt-guarantees.ts'
@@ -48,7 +47,6 @@ const holderOf = ({ options: { uniqueKey } }: Job, pending: readonly Job[]): Job
 /** Uses one queue, and records its history. The changed release raises `perKey.concurrency`. */
 class JobsApplication implements Application<Operation> {
   readonly #world: World
-  readonly #invalid: InvalidData
   readonly #history: History
   readonly #queue: Queue<number, string>
   readonly #workers = new Map<Process, QueueWorker>()
@@ -61,7 +59,6 @@ class JobsApplication implements Application<Operation> {
   constructor(world: World, setup: Setup, checkFurther?: (history: History) => void) {
     this.#world = world
     this.#checkFurther = checkFurther
-    this.#invalid = new InvalidData(setup)
     this.#history = {
       world,
       setup,
@@ -78,7 +75,7 @@ class JobsApplication implements Application<Operation> {
       effects: new Map(),
     }
     this.#queue = this.#queueOf(world.observer)
-    if (setup.quota && !world.comparison) void this.#history.claims.record(world.observer.store, 'jobs')
+    if (setup.quota) void this.#history.claims.record(world.observer.store, 'jobs')
   }
 
   async start(process: Process): Promise<void> {
@@ -90,7 +87,7 @@ class JobsApplication implements Application<Operation> {
       history.limitRaised = Math.min(history.limitRaised, this.#world.log('perKey.concurrency is raised'))
     }
     this.#keyLimit = perKey.concurrency ?? Infinity
-    const queue = this.#queueOf(process.dure, { perKey, ...this.#invalid.workerOptions })
+    const queue = this.#queueOf(process.dure, { perKey })
     const limiter =
       quota &&
       process.dure.limiter('quota', { ...quota.limiter, perMs: this.#world.shortened(quota.limiter.perMs) })
@@ -168,10 +165,9 @@ class JobsApplication implements Application<Operation> {
       history.listings.push({ atMs: Date.now(), listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
-      const rows =
-        history.setup.quota && !this.#world.comparison
-          ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
-          : []
+      const rows = history.setup.quota
+        ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
+        : []
       const ids = rows.map((row) => decodeLive(row).job.id)
       this.#claimed = [...this.#open.keys()].filter(({ id }) => ids.includes(id!))
       const letters = await collect(this.#queue.deadLetters())
@@ -237,21 +233,6 @@ class JobsApplication implements Application<Operation> {
     this.#checkFurther?.(this.#history)
     if (this.#world.environment.isVirtual)
       verify([...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
-  }
-
-  async finalStates(): Promise<Record<string, unknown>> {
-    const { jobs, deadLetters } = this.#history
-    const states = jobs.map((job) => [
-      job.name,
-      {
-        duplicateOf: job.duplicateOf?.name,
-        mergedInto: job.mergedInto?.name,
-        wasCancelled: job.cancelled !== undefined,
-        wasDeadLetter: job.deadLettered !== undefined,
-        isDeadLetter: deadLetters.includes(job),
-      },
-    ])
-    return Object.fromEntries(states)
   }
 
   /** The guarantees recognize a dead letter by its data, which with history the other failed jobs keep too. */
@@ -354,7 +335,6 @@ class JobsApplication implements Application<Operation> {
       this.#record(add, optionsAt(add, options, at), at),
     )
     const numbers = jobs.map(({ number }) => number)
-    for (const number of numbers) this.#invalid.record(add, number)
     const many = optionsOfMany(add, jobs)
     // A transaction does not report duplicates, so it is used only where they can be predicted.
     const isPredictable = !options.uniqueKey || (world.environment.isVirtual && world.skewMs === 0)

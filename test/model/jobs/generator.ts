@@ -25,7 +25,6 @@ import {
   variant,
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
-import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
 
 export interface JobBehaviour extends Behaviour {
   /** Commits an effect and its result with `tx.confirm`. */
@@ -207,6 +206,6 @@ export const deadLettersOperation: typeof operation = operation.map((drawn) =>
 
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
 
-export type Setup = Drawn<typeof setup> & SetupWithSchema & { readonly work: RetryLimits }
+export type Setup = Drawn<typeof setup> & { readonly work: RetryLimits }
 /** Only `offers.ts` draws `clear`. */
-export type Operation = (Drawn<typeof operation> | { readonly kind: 'clear' }) & OperationWithData
+export type Operation = Drawn<typeof operation> | { readonly kind: 'clear' }

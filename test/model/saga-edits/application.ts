@@ -129,22 +129,6 @@ class SagaEditsApplication implements Application<Operation> {
     verify(guarantees, this.#history)
   }
 
-  async finalStates(): Promise<Record<string, unknown>> {
-    const { holds, predictions } = this.#history
-    const states: Record<string, unknown> = {}
-    for (const [{ id, charges }, { state }] of await this.#readStates()) {
-      states[id] = state
-      states[`the charges of ${id}`] = charges
-        .map(({ step, isReversed }) => (isReversed ? `${step}, reversed` : step))
-        .sort()
-      states[`the code of ${id}`] = {
-        hasHeldIt: holds.some(({ run }) => run.id === id),
-        listedByCheckReplay: predictions.filter((run) => run.id === id && run.prediction?.problem).length,
-      }
-    }
-    return states
-  }
-
   async cleanUp(): Promise<void> {
     await this.#world.observer.queue('tasks').discardDeadLetters()
   }

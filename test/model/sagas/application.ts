@@ -90,8 +90,8 @@ class SagasApplication implements Application<Operation> {
   }
 
   async observe(hasStoreChanged: boolean): Promise<void> {
-    const { environment, comparison } = this.#world
-    if (hasStoreChanged && environment.isVirtual && !comparison && this.#history.runs.length > 0)
+    const { environment } = this.#world
+    if (hasStoreChanged && environment.isVirtual && this.#history.runs.length > 0)
       for (const name of NAMES) await checkLists(this.#world.observer, name)
   }
 
@@ -115,21 +115,6 @@ class SagasApplication implements Application<Operation> {
     verify(guarantees, this.#history)
   }
 
-  async finalStates(): Promise<Record<string, unknown>> {
-    const { runs, actions, effects } = this.#history
-    const states: Record<string, unknown> = {}
-    for (const { name, isDuplicate, isCancelled, repetitions } of runs)
-      states[name] = { isDuplicate, isCancelled, repetitions: repetitions.length }
-    for (const [address, { handle }] of this.#current) {
-      const run = await handle.state()
-      states[address] = run && [run.state, ...run.steps.map(({ name, state }) => `${name} ${state}`).sort()]
-    }
-    for (const { name } of actions) states[name] = { outsideEffects: effects.get(name) ?? 0 }
-    for await (const { data } of this.#world.observer.queue<number>('tasks').deadLetters())
-      states[`the job ${actions[data]!.name}`] = 'a dead letter'
-    return states
-  }
-
   async cleanUp(): Promise<void> {
     for (const key of ['a', 'b']) await this.#purge('order', key)
     await this.#world.observer.queue('tasks').discardDeadLetters()
@@ -148,7 +133,7 @@ class SagasApplication implements Application<Operation> {
 
   async #startRun(start: Run['start']): Promise<void> {
     // Workers would not enable the index for so few runs.
-    if (this.#history.runs.length === 0 && !this.#world.comparison)
+    if (this.#history.runs.length === 0)
       for (const name of NAMES) await verifyIndex(this.#world.observer.store, name, absent)
     const saga = this.#sagaOf(this.#world.producers[start.producer]!, start.saga)
     const options = { id: 'x', ...start.options }

@@ -6,7 +6,6 @@ import { verify } from '../../support/guarantee.ts'
 import { DAY_MS } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { addEffect, handle, readEffects } from '../harness/handler.ts'
-import { InvalidData } from '../harness/invalid-data.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { type Delivery, guarantees } from './guarantees.ts'
@@ -24,7 +23,6 @@ export const topics: Feature<Setup, Operation> = {
 /** Uses one topic with its consumer groups. The data of an event is its number. */
 class TopicsApplication implements Application<Operation> {
   readonly #world: World
-  readonly #invalid: InvalidData
   readonly #setup: Setup
   readonly #topic: Topic<number>
   readonly #groups: (Setup['groups'][number] & { readonly name: string; readonly deliveries: Delivery[] })[]
@@ -34,7 +32,6 @@ class TopicsApplication implements Application<Operation> {
 
   constructor(world: World, setup: Setup) {
     this.#world = world
-    this.#invalid = new InvalidData(setup)
     this.#setup = setup
     this.#topic = this.#topicOf(world.observer)
     this.#groups = setup.groups.map((group, at) => ({ ...group, name: `group-${at}`, deliveries: [] }))
@@ -42,7 +39,7 @@ class TopicsApplication implements Application<Operation> {
 
   async start(process: Process): Promise<void> {
     const { dure } = process
-    const topic = dure.topic('events', { ...this.#setup.topic, ...this.#invalid.workerOptions })
+    const topic = dure.topic('events', this.#setup.topic)
     for (const { name, deliveries, confirms, options } of this.#groups) {
       await topic.subscribe(
         name,
@@ -61,10 +58,7 @@ class TopicsApplication implements Application<Operation> {
 
   async apply(operation: Operation): Promise<void> {
     if (operation.kind === 'publish') {
-      for (let count = 0; count < operation.count; count++) {
-        this.#invalid.record(operation, this.#published)
-        await this.#publish(operation)
-      }
+      for (let count = 0; count < operation.count; count++) await this.#publish(operation)
       return
     }
     for (const { name, deliveries } of this.#groups) {
@@ -91,14 +85,6 @@ class TopicsApplication implements Application<Operation> {
         Object.assign(group.deliveries[data]!, { isDeadLetter: true, runs })
       verify(guarantees, { ...group, effects, world: this.#world })
     }
-  }
-
-  async finalStates(): Promise<Record<string, unknown>> {
-    const states: Record<string, unknown> = {}
-    for (const { name, deliveries } of this.#groups)
-      for await (const { data } of this.#topic.deadLetters(name))
-        states[deliveries[data]!.name] = 'a dead letter'
-    return states
   }
 
   async cleanUp(): Promise<void> {

@@ -19,7 +19,6 @@ import {
   variant,
 } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
-import type { OperationWithData, SetupWithSchema } from '../harness/invalid-data.ts'
 import { oneKey, type RetryLimits, retryLimits, threeKeys } from '../jobs/generator.ts'
 
 const decodeJson = async (bytes: Uint8Array): Promise<unknown> => JSON.parse(new TextDecoder().decode(bytes))
@@ -79,5 +78,5 @@ export const recent = {
   'topics.publish.options': options<Pick<PublishOptions, 'headers'>>({ headers: [{ tenant: 'a' }] }),
 }
 
-export type Setup = Drawn<typeof setup> & SetupWithSchema
-export type Operation = Drawn<typeof operation> & OperationWithData
+export type Setup = Drawn<typeof setup>
+export type Operation = Drawn<typeof operation>

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { API, type Checker, type Symbol as Named, SignatureKind, SymbolFlags } from 'typescript/sync'
-import { entriesOf } from './read-names.ts'
+import { entriesOf } from './entries.ts'
 import { closeCompiler } from './read-project.ts'
 
 /** A public function or method, such as `open` or `Keyspace.get` in `dure`. */
@@ -22,7 +22,7 @@ interface Export {
 export function readExports<Item>(root: string, read: (exported: Export) => readonly Item[]): Item[] {
   const api = new API({ cwd: root })
   try {
-    const settings = join(root, 'test/compatibility/surface/tsconfig.json')
+    const settings = join(root, 'test/support/project/entries.tsconfig.json')
     const [project] = api.createSnapshot({ openProjects: [settings] }).getProjects()
     const { checker, program } = project!
     return entriesOf(root).flatMap(([entry, source]) => {

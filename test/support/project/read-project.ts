@@ -35,13 +35,10 @@ const readFile = ({ program }: Project, root: string, path: string): SourceFile 
 type Reader<Result> = (project: Project, root: string) => Result
 
 /** `settings` is the path of a tsconfig.json, from `root`. */
-export const withProject = <Result>(root: string, settings: string, reader: Reader<Result>): Result =>
+const withProject = <Result>(root: string, settings: string, reader: Reader<Result>): Result =>
   read(root, settings, reader)
 
-export function withVirtualProject<Result>(
-  files: Readonly<Record<string, string>>,
-  reader: Reader<Result>,
-): Result {
+function withVirtualProject<Result>(files: Readonly<Record<string, string>>, reader: Reader<Result>): Result {
   const root = '/project'
   const settings = JSON.stringify({ compilerOptions: { noLib: true, types: [] }, include: ['**/*'] })
   const entries = Object.entries({ ...files, 'tsconfig.json': settings })

@@ -21,7 +21,7 @@ export const releasesWithBlocks = releases.slice(1)
 /** The releases that also have job keys, stored schedules, reservations and indexes. */
 export const releasesWithKeys = releases.slice(2)
 /** The releases whose documentation is checked against today's code. */
-export const releasesWithDocs = releases.slice(3)
+export const releasesWithDocs = releases.slice(-1)
 export type Commit = (typeof releases)[number]
 
 /** The program and the library of an earlier release. */

@@ -3,10 +3,10 @@ import * as modules from 'node:module'
 import { pathToFileURL } from 'node:url'
 
 /**
- * Scripts that use only the public entries: the examples, and the programs of pages and of releases. Any other script
+ * Scripts that use only the public entries: the examples, and the programs of pages. Any other script
  * may mix the entries with other source files, and would get two copies of each class from a bundle.
  */
-const APPLICATION = /(?<!\/test)\/examples\/|\/dure-page-\w+\/|\/test\/compatibility\/programs\//
+const APPLICATION = /(?<!\/test)\/examples\/|\/dure-page-\w+\//
 
 /** Replaces source files with the bundles of `bundle-programs.ts`. Both arguments map source URLs to bundle URLs. */
 export function loadBundles({ programs, entries }) {

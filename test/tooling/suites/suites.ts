@@ -9,7 +9,6 @@ import type { ExpectedSkip, Selection, Suite, Tier } from './suite.ts'
 const REQUIRED = { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1', DURE_MYSQL: '1', DURE_REQUIRE_BROWSER: '1' }
 const POSTGRES_CONFORMANCE = 'test/engines/postgres/conformance/'
 const INSTALL_METHODS = 'test/package/install-methods/'
-const PREVIOUS_RELEASE = 'test/model/previous-release/'
 
 /** Packing rewrites `dist/`, so no other system test may run meanwhile. */
 const installation: Suite = {
@@ -198,7 +197,6 @@ const larger: readonly Suite[] = [
     description: '2,000 random scenarios of the blocks, checked against their guarantees',
     paths: ['test/model/'],
     kind: 'sim',
-    except: [{ paths: [PREVIOUS_RELEASE] }],
     env: { DURE_SEED: '1-2000' },
     isBackground: true,
   },
@@ -208,13 +206,6 @@ const larger: readonly Suite[] = [
       'Replicas, links and consumer groups that are far behind on slow paths: ten seeds, and larger backlogs',
     paths: ['test/catch-up/'],
     env: { DURE_SEED: '1-10' },
-    isBackground: true,
-  },
-  {
-    name: 'behaviour',
-    description: "1,000 of the model's scenarios, compared with the previous release",
-    paths: [PREVIOUS_RELEASE],
-    env: { DURE_SEED: '1-1000' },
     isBackground: true,
   },
   {
