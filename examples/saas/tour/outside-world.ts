@@ -5,8 +5,14 @@ import type { AddressInfo } from 'node:net'
 import { serve } from '@hono/node-server'
 import { Hono } from 'hono'
 
+interface Mail {
+  to: string
+  subject: string
+  text: string
+}
+
 export class OutsideWorld implements AsyncDisposable {
-  readonly mails: { to: string; subject: string; text: string }[] = []
+  readonly mails: Mail[] = []
   readonly buckets = new Set<string>()
   readonly indexed: { tenantId: string; version: number }[] = []
   readonly charges: unknown[] = []
@@ -36,13 +42,13 @@ export class OutsideWorld implements AsyncDisposable {
     const mailKeys = new Set<string | undefined>()
     return new Hono()
       .post('/mails', async (c) => {
-        const [key, mail] = [c.req.header('idempotency-key'), await c.req.json()]
+        const [key, mail] = [c.req.header('idempotency-key'), await c.req.json<Mail>()]
         if (!mailKeys.has(key)) this.mails.push(mail)
         mailKeys.add(key)
         return c.json({})
       })
       .post('/buckets/:action', async (c) => {
-        const { tenantId } = await c.req.json()
+        const { tenantId } = await c.req.json<{ tenantId: string }>()
         if (c.req.param('action') === 'create') this.buckets.add(tenantId)
         else this.buckets.delete(tenantId)
         return c.json({})
@@ -58,7 +64,7 @@ export class OutsideWorld implements AsyncDisposable {
         return c.json(`ch_${this.charges.length}`)
       })
       .post('/uploads', async (c) => {
-        const { file, offset } = await c.req.json()
+        const { file, offset } = await c.req.json<{ file: string; offset: number }>()
         if (offset === this.stallAtOffset) {
           this.stalledUploads++
           await once(c.req.raw.signal, 'abort')
@@ -67,7 +73,7 @@ export class OutsideWorld implements AsyncDisposable {
         return c.json({})
       })
       .post('/webhooks/:tenant', async (c) => {
-        const [tenant, { version }] = [c.req.param('tenant'), await c.req.json()]
+        const [tenant, { version }] = [c.req.param('tenant'), await c.req.json<{ version: number }>()]
         const status = this.overloaded.has(tenant) ? 429 : 200
         this.webhooks.push({ tenant, version, status, atMs: Date.now() })
         return c.body(null, status, status === 429 ? { 'retry-after': '3' } : {})

@@ -40,7 +40,7 @@ export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOp
     guard((c) => ({
       id: route.operationId,
       access: route.access,
-      params: { ...defaults, ...c.req.query(), ...paramsOf(route, c) },
+      params: { ...defaults, ...(c.req.query() as Record<string, string>), ...paramsOf(route, c) },
     }))
   let json: string | undefined
   const server = { capabilities, document: (): string => (json ??= JSON.stringify(servedDocument())) }

@@ -17,7 +17,7 @@ export interface Operation {
 export const operationOf = (id: string, access: Access, c: Context): Operation => ({
   id,
   access,
-  params: { ...c.req.query(), ...c.req.param() },
+  params: { ...(c.req.query() as Record<string, string>), ...c.req.param() },
 })
 
 export const isChange = (access: Access): boolean => access === 'write' || access === 'operate'

@@ -6,7 +6,7 @@ import type { NodeEnv } from './environment.ts'
 /** Returns the query. A parameter with several values is an error, so that none is silently ignored. */
 export function queryOf(c: Context): Record<string, string> {
   const query: Record<string, string> = Object.create(null)
-  for (const [name, values] of Object.entries(c.req.queries())) {
+  for (const [name, values = []] of Object.entries(c.req.queries())) {
     if (values.some((value) => value !== values[0]))
       throw new DureError('invalid', `the query has ${name} more than once: give it once`)
     query[name] = values[0]!
