@@ -8,7 +8,6 @@ import { withListings } from './listings.ts'
 import { figureModules, liveFigures } from './live-figures.ts'
 import { llmsText } from './llms.ts'
 import { resolveLink, slugify } from './markdown-links.ts'
-import { writeRedirects } from './moved-pages.ts'
 import { linkedFiles, pageOf, root } from './source-pages.ts'
 import { otherLanguageOf } from './twin-pages.ts'
 
@@ -104,7 +103,6 @@ export default defineConfig({
     page.frontmatter.otherLanguage = otherLanguageOf(page.relativePath, isPage)
     if (page.relativePath.startsWith('source/')) Object.assign(page.frontmatter, { prev: false, next: false })
   },
-  buildEnd: ({ outDir }) => writeRedirects(outDir, base),
   vite: {
     plugins: [llmsText(description), figureModules()],
     server: { host: '127.0.0.1' },

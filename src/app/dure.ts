@@ -31,7 +31,7 @@ import { Queue } from '../blocks/queue/queue.ts'
 import type { QueueOptions } from '../blocks/queue/queue-options.ts'
 import type { ReserveOptions, Reserving } from '../blocks/reservation/reservations.ts'
 import { Saga, type SagaOptions } from '../blocks/saga/saga.ts'
-import type { SagaSteps } from '../blocks/saga/steps.ts'
+import type { Steps } from '../blocks/saga/steps.ts'
 import type { When } from '../blocks/schedule/due-times.ts'
 import { checkReconciliation, type Reconciliation, reconcile } from '../blocks/schedule/reconcile.ts'
 import { type Schedule, type ScheduleOptions, schedule } from '../blocks/schedule/schedule.ts'
@@ -424,7 +424,7 @@ export class Dure implements AsyncDisposable {
    */
   saga<Input = unknown, Result = unknown, SchemaInput = never>(
     name: string,
-    run: (steps: SagaSteps, input: Input) => Result | Promise<Result>,
+    run: (steps: Steps, input: Input) => Result | Promise<Result>,
     options?: SagaOptions<Input, SchemaInput>,
   ): Saga<Input, Result, KnownInput<SchemaInput>> {
     return new Saga(this.#context, this.#components.session, name, run, options)

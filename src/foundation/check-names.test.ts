@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { checkNames, type Names } from './check-names.ts'
 import { described } from './text/described.ts'
-import { similarName } from './text/similar-name.ts'
+import { suggest } from './text/suggest.ts'
 
 interface Options {
   readonly signal?: AbortSignal
@@ -58,8 +58,8 @@ test.for([
 })
 
 test('a plural name is suggested for its singular, but not for a short prefix', () => {
-  expect(similarName('operation', ['comparisons', 'operations'])).toBe('operations')
-  expect(similarName('op', ['comparisons', 'operations'])).toBeUndefined()
+  expect(suggest('operation', ['comparisons', 'operations'], { isStrict: true })).toBe('operations')
+  expect(suggest('op', ['comparisons', 'operations'], { isStrict: true })).toBeUndefined()
 })
 
 test('the description of a value shows its type', () => {

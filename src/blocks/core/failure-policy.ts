@@ -277,14 +277,14 @@ export function checkTimeout(name: string, value: unknown): void {
     )
 }
 
-/** Options that earlier releases lacked, for the `recent` of `checkOptionNames`. */
-export const RETRY_LIMITS = ['retryForMs', 'crashes'] as const
-
 /** Validates the limits of a worker or a subscription besides `attempts`. */
 export function checkRetryLimits({
   retryForMs,
   crashes,
-}: { readonly [Name in (typeof RETRY_LIMITS)[number]]?: unknown }): void {
+}: {
+  readonly retryForMs?: unknown
+  readonly crashes?: unknown
+}): void {
   if (retryForMs !== undefined) checkDelay('retryForMs', retryForMs)
   if (crashes !== undefined && !(Number.isSafeInteger(crashes) && (crashes as number) >= 0))
     refuseArgument(`crashes is ${described(crashes)}`, 'use an integer from 0')

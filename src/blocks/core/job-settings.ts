@@ -1,10 +1,7 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from './block-context.ts'
-import { errorText } from './error-text.ts'
 import { checkDelay, checkTimeout } from './failure-policy.ts'
-import { logOf } from './monitor.ts'
 
 /** The maximum of `attempts` and of `concurrency`. */
 export const COUNT_MAX = 10_000
@@ -35,13 +32,16 @@ const parsers: { readonly [Name in keyof JobSettings]-?: (value: never) => JobSe
     return value
   },
   attempts(value: number) {
-    // Programs pass on the options of other libraries, in which 0 stands for the default.
-    if (value === 0) return undefined
     if (value === Number.POSITIVE_INFINITY) return COUNT_MAX
     checkPositiveInteger('attempts', value)
     return value
   },
   backoffMs(value: number) {
+    if (typeof value === 'function')
+      refuseArgument(
+        'backoffMs of a job is a function, which cannot be stored',
+        'use milliseconds, or pass the function to queue.work',
+      )
     checkDelay('backoffMs', value)
     return value
   },
@@ -67,24 +67,14 @@ export function withJobSettings<Target extends object>(
 }
 
 /**
- * Returns the settings that a job can store, and warns of the others. They are not refused, because earlier releases ignored
- * these options, so programs may pass the same object to `work` and to `add`.
+ * Validates the settings of a new job, and returns them as it stores them. Settings that are read from a row do not pass
+ * here, so a stored job is never refused.
  */
-export function parseJobSettings(context: BlockContext, options: JobSettings): JobSettings {
+export function parseJobSettings(options: JobSettings): JobSettings {
   const settings: Record<string, unknown> = {}
   for (const option of JOB_SETTINGS) {
     const value = options[option]
-    if (value === undefined || value === null) continue
-    try {
-      settings[option] = parsers[option](value as never)
-    } catch (error) {
-      const where = `job ${option}`
-      logOf(context).warnOnce(
-        { event: 'unknown-option', where, option },
-        `a job is added without its option "${option}", because ${errorText(error)}`,
-        where,
-      )
-    }
+    if (value !== undefined && value !== null) settings[option] = parsers[option](value as never)
   }
   return settings
 }

@@ -1,7 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { type JobSettings, jobSettingNames, parseJobSettings } from '../core/job-settings.ts'
 import { checkDebounce, type Debounce } from './debounce.ts'
@@ -51,13 +50,13 @@ export const jobNames: Names<JobOptions> = {
 }
 
 /** Copies the options of a job out of those of a call, so that later changes by the caller have no effect. */
-export function jobOptionsOf(context: BlockContext, options: JobOptions): JobOptions {
+export function jobOptionsOf(options: JobOptions): JobOptions {
   const { delayMs, expiresInMs, priority, idempotencyKey, key } = options
   const uniqueKey = options.uniqueKey ?? undefined
   const runAt = options.runAt instanceof Date ? options.runAt.getTime() : options.runAt
   const debounce = options.debounce === undefined ? undefined : checkDebounce(options.debounce)
   const own = { priority, uniqueKey, idempotencyKey, key, delayMs, runAt, expiresInMs, debounce }
-  return Object.assign(own, parseJobSettings(context, options))
+  return Object.assign(own, parseJobSettings(options))
 }
 
 const EXCLUSIVE: readonly (readonly [keyof JobOptions, keyof JobOptions, reason?: string])[] = [

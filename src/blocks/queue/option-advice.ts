@@ -50,7 +50,7 @@ export const foreignWorkOptions: Advice = {
   ...advising('use queue.workMany', 'batchSize', 'batch'),
   ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs', 'keepFailedMs', 'history'),
   ...retention,
-  ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'limiter', 'rateLimit'),
+  ...advising('use "perSecond", or pass a dure.limiter as "limiter" to queue.work', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
   ...advising('use "crashes"', 'maxStalledCount'),
 }

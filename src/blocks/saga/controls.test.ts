@@ -2,16 +2,16 @@ import { expect, test } from 'vitest'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import type { SagaOptions } from './saga.ts'
-import type { SagaSteps } from './steps.ts'
+import type { Steps } from './steps.ts'
 
-type Body = (steps: SagaSteps, note: (name: string) => Promise<void>) => Promise<unknown>
+type Body = (steps: Steps, note: (name: string) => Promise<void>) => Promise<unknown>
 
 /** An operator's saga, and workers in other processes whose steps record their tenant and name. */
 function setUp({ start, sleep }: Processes, body: Body) {
   const ran: string[] = []
   const define = (options?: SagaOptions<string>) => {
     const { dure } = start()
-    const run = (steps: SagaSteps, tenant: string) =>
+    const run = (steps: Steps, tenant: string) =>
       body(steps, (name) =>
         steps.step(name, async () => {
           ran.push(`${tenant} ${name}`)

@@ -264,7 +264,6 @@ test.each<[RegExp, unknown, unknown]>([
   [/100001 inputs/, upTo(100_001), {}],
   [/priority is 99/, [1], { priority: 99 }],
   [/allSettled is/, [1], { allSettled: 'yes' }],
-  [/set it on queue.work/, [1], { concurrency: 3 }],
 ])('an invalid call throws %s and adds no job', (message, inputs, options) =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()

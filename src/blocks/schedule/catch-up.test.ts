@@ -93,11 +93,3 @@ describe.for(Object.entries(kinds))('%s', ([, startSchedule]) => {
       expect(onRun).toHaveBeenCalled()
     }))
 })
-
-test('dure.schedule still accepts a time zone of null', () =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const run = vi.fn()
-    await using _schedule = start().dure.schedule('a', { cron: '* * * * * *', timeZone: null as never }, run)
-    await sleep(2_000)
-    expect(run).toHaveBeenCalled()
-  }))

@@ -44,11 +44,7 @@ export interface DueTimes {
   after(ms: number): number | undefined
 }
 
-const cronNames: Names<Extract<When, { cron: string }>> = { cron: true, timeZone: true }
-const everyNames: Names<Extract<When, { everyMs: number }>> = { everyMs: true }
-const misplaced: Misplaced = { timezone: { meant: 'timeZone' } }
-
-const foreign = { tz: 'use "timeZone"' }
+const whenNames = { cron: true, timeZone: true, everyMs: true } as const
 
 export const timingNames: Names<TimingOptions> = { catchUp: true }
 const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
@@ -56,32 +52,21 @@ const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
 export const belongInWhen = { tz: IN_WHEN, timezone: IN_WHEN, timeZone: IN_WHEN }
 
 /**
- * Refuses the mistakes that `dueTimesOf` tolerates, because `dure.schedule` has always accepted them. `elsewhere` has
- * advice for the caller's other options.
+ * Throws `invalid` for a definition that is ambiguous, cannot be parsed, or never fires. `elsewhere` has advice for the
+ * caller's other options.
  */
-export function checkWhenStrictly(when: When, elsewhere: Misplaced): void {
-  const advice: Misplaced = { ...elsewhere, tz: { meant: 'timeZone' } }
-  checkNames<object>('the times of a schedule', when, { ...cronNames, ...everyNames }, advice)
-  if ('cron' in when && 'everyMs' in when)
-    refuseArgument('the schedule has both cron and everyMs', 'use one of them')
-  // Reject a null or empty time zone, such as one from a nullable database column. It would select the local time zone
-  // of whichever machine computes the next occurrence.
-  const { timeZone = 'UTC' } = when as { readonly timeZone?: unknown }
-  if (typeof timeZone !== 'string' || timeZone === '')
-    refuseArgument(
-      `timeZone is ${described(timeZone)}`,
-      "use a name such as 'Asia/Seoul', or omit it for UTC",
-    )
-}
-
-/** Throws `invalid` for a definition that cannot be parsed, or that never fires. */
 export function dueTimesOf(
   context: Pick<BlockContext, 'runtime' | 'monitor'>,
   when: When,
   call = 'dure.schedule(name, when)',
+  elsewhere: Misplaced = {},
 ): DueTimes {
-  if (typeof when === 'object' && when !== null && 'everyMs' in when) {
-    checkOptionNames(context, when, { call, names: everyNames })
+  const misplaced = { ...elsewhere, tz: { meant: 'timeZone' } }
+  checkNames<object>('the times of a schedule', when, whenNames, misplaced)
+  if ('cron' in when && 'everyMs' in when)
+    refuseArgument('the schedule has both cron and everyMs', 'use one of them')
+  if ('everyMs' in when) {
+    checkOptionNames(context, when, { call, names: { everyMs: true } })
     const { everyMs } = when
     if (!(Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
       refuseArgument(
@@ -91,8 +76,15 @@ export function dueTimesOf(
     }
     return intervalTimes(everyMs)
   }
-  checkOptionNames(context, when, { call, names: cronNames, misplaced, foreign })
+  checkOptionNames(context, when, { call, names: { cron: true, timeZone: true } })
   const { cron, timeZone = 'UTC' } = when
+  // Reject a null or empty time zone, such as one from a nullable database column. It would select the local time zone
+  // of whichever machine computes the next occurrence.
+  if (typeof timeZone !== 'string' || timeZone === '')
+    refuseArgument(
+      `timeZone is ${described(timeZone)}`,
+      "use a name such as 'Asia/Seoul', or omit it for UTC",
+    )
   if (typeof cron !== 'string') {
     refuseArgument(`cron is ${described(cron)}`, "use { cron: '0 3 * * *' } or { everyMs: 60_000 }")
   }

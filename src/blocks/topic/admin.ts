@@ -50,7 +50,7 @@ export async function readEventPage(
   log: EventLog,
   topic: string,
   { from, key, limit, context, ...call }: EventPageOptions,
-): Promise<Page<PublishedEvent<unknown>>> {
+): Promise<Page<Omit<PublishedEvent<unknown>, 'keyBytes'>>> {
   const { start, end } = await log.extent(topic, call)
   const latest = later(
     start,
@@ -58,7 +58,7 @@ export async function readEventPage(
   )
   const warn = context && ((message: string): void => warnOfCursor(context, topic, message))
   let position = from === 'start' ? start : from === 'latest' ? latest : resumeAt(log, from, end, warn)
-  const items: PublishedEvent<unknown>[] = []
+  const items: Omit<PublishedEvent<unknown>, 'keyBytes'>[] = []
   let [scanned, sizeBytes] = [0, 0]
   const range = { from: position, isSavedCursor: from !== 'start' && from !== 'latest', to: end }
   for await (const batch of readRetained(log, topic, { ...range, end, signal: call.signal })) {

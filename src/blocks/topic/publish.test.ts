@@ -1,11 +1,10 @@
 import * as fc from 'fast-check'
-import { expect, expectTypeOf, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import type { DeliveredEvent } from './event.ts'
 
 test('mutating arguments or results does not change any event', () =>
   fc.assert(
@@ -171,13 +170,4 @@ test('forwarding a header that was not UTF-8 warns once', () =>
     const headers = { signature: Buffer.of(0x80, 0x81).toString() }
     for (const data of [1, 2]) await topic.publish(data, { headers })
     expect(logger.entries).toMatchObject([{ event: 'header-not-utf8' }])
-  }))
-
-test('a program can construct a delivered event without keyBytes, and assign its own to a real one', () =>
-  inVirtualTime(async ({ start }) => {
-    const topic = start().dure.topic<number>('orders')
-    await topic.publish(1)
-    const [event] = await collect(topic.read({ follow: false }))
-    expect(Object.assign(event!, { keyBytes: 'own' }).keyBytes).toBe('own')
-    expectTypeOf<Omit<DeliveredEvent<number>, 'keyBytes'>>().toExtend<DeliveredEvent<number>>()
   }))

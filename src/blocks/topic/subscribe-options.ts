@@ -3,7 +3,7 @@ import type { AfterError, BackoffMs } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { Event } from './event.ts'
 
-export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
+export interface SubscribeOptions<Data> {
   /** Maximum number of events that this consumer handles concurrently, each with a different key (default 1). */
   readonly concurrency?: number
   /**
@@ -50,8 +50,8 @@ export interface SubscribeOptions<Data, FailedEvent = Event<Data>> {
    * Later events with the same key wait in both cases.
    */
   readonly onError?:
-    | ((error: unknown, event: FailedEvent) => AfterError | Promise<AfterError>)
-    | ((error: unknown, event: FailedEvent) => void)
+    | ((error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>)
+    | ((error: unknown, event: Event<Data>) => void)
   /**
    * Called for dead letters, when the circuit breaker opens, for an error after `tx.confirm`, and for permanent errors.
    * `webhook(url)` notifies an operator.

@@ -1,7 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { beforeEach, expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
-import { cases as allCases } from '../../ports/key-value/conformance/cases.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
@@ -9,7 +8,6 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { exitCodes } from '../exit-code.ts'
 import { indexCommands, runCommandLine } from '../program.ts'
 import { Written } from '../testing/written.ts'
-import { formerCaseNames } from './former-case-names.ts'
 
 // Loads every command now, so that the first test does not spend its timeout on it.
 await indexCommands()
@@ -69,13 +67,6 @@ test('an engine that violates a guarantee gives exit code 1, and the failure is 
   )
   expect(messages).toContain('failed  0 of 1 cases passed, 1 failed')
   expect(code).toBe(exitCodes.no)
-})
-
-test('--only also matches the wording of earlier releases', async () => {
-  const { out } = await run('--only', 'a put with ifVersion happens')
-  expect(out).toContain('ok       a put with ifVersion applies only at that version')
-  const current = allCases.flatMap(({ name, guarantee }) => [name, guarantee])
-  expect(current).toEqual(expect.arrayContaining(Object.keys(formerCaseNames)))
 })
 
 test('JSON has each case with its verdict', async () => {

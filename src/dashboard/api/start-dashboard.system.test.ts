@@ -81,36 +81,6 @@ test('a client that is not a browser can use the API, and the changes of an oper
   expect(logged).toMatchObject([{ event: 'audit', what: 'pauseQueue queue="mails"', status: 200 }])
 })
 
-test('the released actions on queues and dead letters are served', async () => {
-  const { dure, send } = await start()
-  const page = await send('/')
-  const token = /name="dure-token" content="(.+?)"/.exec(await page.text())![1]!
-  const headers = {
-    origin: new URL(page.url).origin,
-    'x-dure-token': token,
-    'content-type': 'application/json',
-  }
-  const act = async (action: object) =>
-    (await send('/v1/dashboard/actions', { method: 'POST', headers, body: JSON.stringify(action) })).json()
-  const summary = async () => (await send('/v1/queues/mails')).json()
-  const mails = dure.queue('mails')
-  const [first, second] = [await mails.add(1), await mails.add(2)]
-  {
-    await using _worker = await mails.work(refuse, { attempts: 1 })
-    for (const job of [first, second])
-      await expect(job.result()).rejects.toMatchObject({ code: 'job-failed' })
-  }
-
-  expect(await act({ command: 'queue pause', queue: 'mails' })).toEqual({ note: null })
-  await act({ command: 'dead-letter replay', of: 'mails', id: first.id })
-  expect(await summary()).toMatchObject({ paused: true, waiting: 1, failed: 1 })
-  const discard = { command: 'dead-letter discard', of: 'mails', id: second.id }
-  expect(await act(discard)).toEqual({ note: null })
-  expect(await act(discard)).toEqual({ note: 'it is no longer a dead letter' })
-  await act({ command: 'queue resume', queue: 'mails' })
-  expect(await summary()).toMatchObject({ paused: false, waiting: 1, failed: 0 })
-})
-
 test.each([{ origin: 'http://other.example' }, { 'sec-fetch-site': 'same-site' }])(
   'a change with %o is refused',
   async (headers) => {

@@ -1,8 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { SubscribeOptions } from '../../blocks/topic/subscribe-options.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
-import { kafka as engine } from './kafka.ts'
-import type { KafkaOptions } from './options.ts'
 import { deployment, elapse, upTo, within } from './testing/deployment.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] }))
@@ -203,11 +201,4 @@ test('a publish waits out a quota, unless it has its own timeout', async () => {
   const impatient = operator.topic.publish(2, { timeoutMs: 1_000 }).catch((error: Error) => error.message)
   await within(60_000, Promise.all(upTo(5).map((number) => operator.topic.publish(2 * number))))
   expect(await impatient).toContain('quota')
-})
-
-test('kafka() warns that it ignores ssl', () => {
-  using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const sasl = { mechanism: 'PLAIN', username: 'app', password: 'secret' }
-  for (const ssl of [true, false]) engine({ brokers: ['fake:1'], ssl, sasl } as KafkaOptions)
-  expect(warn.mock.calls).toMatchObject([[expect.stringContaining('not encrypted'), {}]])
 })

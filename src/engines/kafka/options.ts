@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
@@ -15,10 +15,7 @@ export interface KafkaOptions {
    * nearest `'number'`. By default it is a number, and Dure logs a warning.
    */
   readonly largeIntegers?: 'string' | 'number'
-  /**
-   * Options for Node's `tls.connect`. `{}` enables TLS. `ssl`, as other clients call it, is ignored with a process
-   * warning, like every unknown option.
-   */
+  /** Options for Node's `tls.connect`. `{}` enables TLS. Other clients call this option `ssl`, which is refused. */
   readonly tls?: ConnectionOptions
   /** `{ mechanism, username, password }`, with the mechanism PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. */
   readonly sasl?: {
@@ -37,9 +34,13 @@ const names: Names<KafkaOptions> = {
   sasl: true,
 }
 
+const misplaced: Misplaced = {
+  ssl: 'to encrypt the connections, use "tls": {}, or the options of tls.connect; for plaintext, remove it',
+}
+
 export function checkKafkaOptions(options: KafkaOptions): void {
-  checkNames('the options of kafka', options, names)
-  warnOfUnknownOptions(options)
+  checkNames('the options of kafka', options, names, misplaced)
+  refuseUnknownOptions(options)
   const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
   if (
     !Array.isArray(brokers) ||
@@ -59,17 +60,13 @@ export function checkKafkaOptions(options: KafkaOptions): void {
   }
 }
 
-/** An unknown option is not refused, and `ssl` is not applied, because a program may work with a plaintext listener. */
-function warnOfUnknownOptions(options: KafkaOptions): void {
+/** Other Kafka clients have many more options, and ignoring one could weaken the connection's security or durability. */
+function refuseUnknownOptions(options: KafkaOptions): void {
   for (const [name, value] of Object.entries(options)) {
-    if (Object.hasOwn(names, name) || value === undefined || (name === 'ssl' && !value)) continue
-    const advice =
-      name === 'ssl' && !options.tls
-        ? 'the connections are not encrypted, and neither is a password. Use "tls": {}, or the options of tls.connect'
-        : `its options are ${Object.keys(names).join(', ')}`
-    process.emitWarning(`kafka() ignores the option ${JSON.stringify(name)}: ${advice}`, {
-      type: 'DureWarning',
-      code: 'DURE_KAFKA_OPTION',
-    })
+    if (Object.hasOwn(names, name) || value === undefined) continue
+    refuseArgument(
+      `kafka() has no option ${JSON.stringify(name)}`,
+      `remove it; the options are ${Object.keys(names).join(', ')}`,
+    )
   }
 }

@@ -1,26 +1,52 @@
 /** A word with a larger edit distance is not considered a typo. */
 const EDITS_MAX = 3
+/** A shorter name is one edit away from many unrelated words. */
+const STRICT_LENGTH_MIN = 6
+const TIME_UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
 
 /**
- * The known word that the user most likely meant, or undefined if none is close.
+ * The known word that the user most likely meant, or undefined if none is close. Case, separators and the time unit of a
+ * name that ends in `Ms` do not count as differences.
  *
  * ```ts
  * suggest('list-apend', ['list-append', 'bank']) // 'list-append'
+ * suggest('ttl_seconds', ['signal', 'ttlMs'], { isStrict: true }) // 'ttlMs'
  * ```
+ *
+ * Pass `isStrict` if the word may be valid, and is refused only because it has a suggestion. It then finds at most one
+ * edit in a long name, and neither a plural nor a prefix.
  */
-export function suggest(word: string, known: readonly string[]): string | undefined {
-  const wanted = word.toLowerCase()
+export function suggest(
+  word: string,
+  known: readonly string[],
+  { isStrict = false } = {},
+): string | undefined {
+  const letters = lettersOf(word)
   let best: string | undefined
   let bestEdits = EDITS_MAX + 1
   for (const candidate of known) {
-    const edits = editsBetween(wanted, candidate.toLowerCase())
-    // Do not suggest a candidate if half or more of the characters would have to change.
-    if (edits < bestEdits && edits * 2 < Math.max(wanted.length, candidate.length)) {
-      best = candidate
-      bestEdits = edits
-    }
+    const other = lettersOf(candidate)
+    if (letters === other || differsInTimeUnit(letters, other)) return candidate
+    const editsMax = Math.min(bestEdits - 1, editsAllowed(letters, other, isStrict))
+    if (Math.abs(letters.length - other.length) > editsMax) continue
+    const edits = editsBetween(letters, other)
+    if (edits <= editsMax) [best, bestEdits] = [candidate, edits]
   }
-  return best ?? known.find((candidate) => wanted.length >= 3 && candidate.toLowerCase().startsWith(wanted))
+  if (best !== undefined || isStrict || letters.length < 3) return best
+  return known.find((candidate) => lettersOf(candidate).startsWith(letters))
+}
+
+const lettersOf = (word: string): string => word.toLowerCase().replaceAll(/[-_]/g, '')
+
+const differsInTimeUnit = (letters: string, known: string): boolean =>
+  known.endsWith('ms') &&
+  letters.startsWith(known.slice(0, -2)) &&
+  TIME_UNIT.test(letters.slice(known.length - 2))
+
+function editsAllowed(letters: string, known: string, isStrict: boolean): number {
+  if (isStrict) return known.length >= STRICT_LENGTH_MIN && letters !== `${known}s` ? 1 : 0
+  // Fewer than half of the characters may change.
+  return Math.ceil(Math.max(letters.length, known.length) / 2) - 1
 }
 
 /**

@@ -23,18 +23,11 @@ export const textKeyOf = (exactKey: string): string => exactKey.split(SEPARATOR,
 export const lookUpKey = <Value>(map: ReadonlyMap<string, Value>, event: Keyed): Value | undefined =>
   map.get(exactKeyOf(event)) ?? (isAmbiguous(event.key) ? map.get(anyKeyOf(event.key)) : undefined)
 
-/** A program may assign to the property, as it could before events had one of this name. */
-const holding = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true })
-
 /** All events share this accessor, so that a text key is encoded only for a handler that asks. */
 const ENCODED_KEY: PropertyDescriptor = {
   get(this: Keyed): Uint8Array {
     return utf8(this.key)
   },
-  set(this: Keyed, value: unknown): void {
-    Object.defineProperty(this, 'keyBytes', holding(value))
-  },
-  configurable: true,
 }
 
 /** Adds `keyBytes` to an event. It is not enumerable, so that it changes neither the event's JSON nor comparisons. */
@@ -42,7 +35,7 @@ export function withKeyBytes<Event extends { readonly key: string }>(
   event: Event,
   { binaryKey }: Keyed,
 ): Event & { readonly keyBytes: Uint8Array } {
-  const property = binaryKey === undefined ? ENCODED_KEY : holding(bytesOfHex(binaryKey))
+  const property = binaryKey === undefined ? ENCODED_KEY : { value: bytesOfHex(binaryKey) }
   return Object.defineProperty(event, 'keyBytes', property) as Event & { readonly keyBytes: Uint8Array }
 }
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { TextDecoder } from 'node:util'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
-import { similarName } from '../../foundation/text/similar-name.ts'
+import { suggest } from '../../foundation/text/suggest.ts'
 
 /**
  * Prepends the options from the `--config` file to a node's arguments, so that the command line takes precedence.
@@ -57,7 +57,7 @@ function flagsOf(
   return Object.entries(values).flatMap(([given, value]) => {
     const name = given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
     if (!names.includes(name)) {
-      const meant = similarName(name, names)
+      const meant = suggest(name, names, { isStrict: true })
       const advice = meant === undefined ? `the options are ${names.join(', ')}` : `did you mean "${meant}"?`
       refuse(`there is no "${given}" in a configuration (${path})`, advice)
     }

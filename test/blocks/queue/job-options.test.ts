@@ -89,28 +89,30 @@ test('schedules and sagas pass a name and attempts on to their jobs', async () =
   expect(seen.sort()).toEqual(['row true', 'sweep true'])
 })
 
-test('a name, attempts or backoffMs that a job cannot store is ignored with a warning, as in 0.4.0', async () => {
-  const { dure, logged } = await start()
+test.for<[object, string]>([
+  [{ name: '' }, 'the name of the job is "": use a string of 1 to 128 characters'],
+  [{ attempts: '1' }, 'attempts is "1": use an integer from 1 to 10000'],
+  [{ attempts: 0 }, 'attempts is 0: use an integer from 1 to 10000'],
+  [{ backoffMs: { type: 'fixed' } }, 'backoffMs is an object'],
+  [{ handlerTimeoutMs: -1 }, 'handlerTimeoutMs is -1'],
+])('every way to add a job refuses %j, and stores nothing', async ([options, message]) => {
+  const { dure } = await start()
   const queue = dure.queue<string>('tasks')
-  const options = { name: '', attempts: '1', backoffMs: (attempt: number) => attempt * MINUTE } as object
-  const seen: string[] = []
-  await queue.work((job) => void seen.push(`${job.data} ${job.name} ${job.isLastAttempt}`))
-  await queue.add('add', options)
-  await queue.addMany(['addMany'], options)
-  await dure.transact((tx) => tx.add(queue, 'tx', options))
-  await queue.schedules.put('hourly', { everyMs: HOUR }, 'schedule', options)
-  const saga = dure.saga('import', (steps) => steps.jobs('all', queue, ['saga'], options))
-  await saga.work()
-  await saga.start(null, { id: 'a' })
-  await dure.advance(HOUR + MINUTE)
-  expect(seen.sort()).toEqual(
-    ['add', 'addMany', 'saga', 'schedule', 'tx'].map((data) => `${data} tasks false`),
-  )
-  expect(logged('unknown-option').map(({ message }) => message)).toEqual([
-    expect.stringContaining('without its option "name", because the name of the job is ""'),
-    expect.stringContaining('without its option "attempts", because attempts is "1"'),
-    expect.stringContaining('without its option "backoffMs", because backoffMs is a function'),
+  for (const add of [
+    () => queue.add('add', options),
+    () => queue.addMany(['addMany'], options),
+    () => dure.transact((tx) => tx.add(queue, 'tx', options)),
+    () => queue.schedules.put('hourly', { everyMs: HOUR }, 'schedule', options),
   ])
+    await expect(add()).rejects.toMatchObject({ code: 'invalid', message: expect.stringContaining(message) })
+  expect([(await queue.count()).waiting, await queue.schedules.get('hourly')]).toEqual([0, undefined])
+})
+
+test("a job's backoffMs cannot be a function, and the error says where one belongs", async () => {
+  const { dure } = await start()
+  await expect(dure.queue('tasks').add(1, { backoffMs: () => MINUTE } as object)).rejects.toThrow(
+    'pass the function to queue.work',
+  )
 })
 
 test('a job without data gives its handler undefined, and a schema may refuse it or fill it in', async () => {
@@ -194,12 +196,12 @@ test('a job that waits for its quota does not start above a lowered concurrency'
   expect(started).toEqual([0, 1, 2])
 })
 
-test.for([0, null])('a job whose attempts is %s uses the attempts of its worker', async (attempts) => {
+test('a job whose attempts is null uses the attempts of its worker', async () => {
   const { dure } = await start()
   const queue = dure.queue<number>('mails')
   let runs = 0
   await queue.work(() => fail(`run ${++runs}`), { attempts: 2 })
-  await queue.add(1, { attempts } as never)
+  await queue.add(1, { attempts: null } as never)
   await dure.advance(60_000)
   expect(runs).toBe(2)
 })

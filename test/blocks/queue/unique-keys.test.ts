@@ -61,6 +61,7 @@ test('addMany and a transaction add one job for each unique key', async () => {
     queue.addMany([1, 2, 3], { tx, uniqueKey: (n) => (n === 1 ? uniqueKey(n) : 'new') }),
   )
   expect((await queue.count()).waiting).toBe(103)
+  // @ts-expect-error The compiler refuses it too.
   await expect(queue.addMany([1, 2], { uniqueKey: 'one' })).rejects.toThrow(
     'uniqueKey of addMany must be a function',
   )

@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 /** Starts a run, whose worker is then closed until `resume`. `hours` is the time since the start. */
-async function suspended(body: (steps: SagaSteps, app: App) => unknown) {
+async function suspended(body: (steps: Steps, app: App) => unknown) {
   const app = await open()
   const saga = app.dure.saga('plan', (steps) => body(steps, app), { undoOn: [] })
   const worker = await saga.work()
@@ -62,8 +62,8 @@ test('a loop handles the messages from a downtime at once, beside a periodic tim
 })
 
 test.for([
-  ['a deadline', (steps: SagaSteps) => steps.sleep('deadline', 5 * HOUR)],
-  ['a message', (steps: SagaSteps) => steps.receive('cancel')],
+  ['a deadline', (steps: Steps) => steps.sleep('deadline', 5 * HOUR)],
+  ['a message', (steps: Steps) => steps.receive('cancel')],
 ] as const)('after downtime, a branch that polls gets all its time before %s', async ([, rival]) => {
   const { dure, run, resume } = await suspended((steps) =>
     steps.race('delivery', {
@@ -138,7 +138,7 @@ test('a child that began late does not delay the messages that are sent later', 
 test.for([0, 1])('timers in the past do not put generation %i behind', async (generation) => {
   const { dure, hours } = await open()
   const began: number[] = []
-  const exportAt = async (steps: SagaSteps, days: number) => {
+  const exportAt = async (steps: Steps, days: number) => {
     await steps.sleepUntil(`due ${days}`, Date.now() - days * DAY)
     const run = () => {
       began.push(hours())
@@ -180,7 +180,7 @@ test('timers that are due together are stored concurrently, so that an engine ca
 test.for(['shutdown', 'crash'])('a long step that is repeated after a %s holds back no message', (end) =>
   inVirtualTime(async ({ start, sleep }) => {
     const seen: string[] = []
-    const body = async (steps: SagaSteps) => {
+    const body = async (steps: Steps) => {
       await steps.step('prepare', () => {})
       await Promise.all([
         steps.step('export', () => sleep(10 * MINUTE), { timeoutMs: HOUR }),

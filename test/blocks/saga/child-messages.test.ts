@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Saga, SagaSteps, Steps } from '../../../src/entries/index.ts'
+import type { Saga, Steps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
 
 interface Options {
@@ -99,10 +99,10 @@ interface Purchase {
 }
 
 /** Returns a run that is stuck beside `body`, which may still be waiting. */
-async function stuckBeside(body: (steps: SagaSteps) => unknown, { depth = 1, keepMs = DAY }: Purchase = {}) {
+async function stuckBeside(body: (steps: Steps) => unknown, { depth = 1, keepMs = DAY }: Purchase = {}) {
   const { dure, logged } = await start()
   const world = { isDown: true, canRefund: true }
-  const descend = (steps: SagaSteps, level: number): unknown =>
+  const descend = (steps: Steps, level: number): unknown =>
     level === 0 ? body(steps) : steps.call('inner', approval, level - 1)
   const approval: Saga<number, unknown> = dure.saga('approval', descend, { undoOn: [], keepMs })
   const purchase = dure.saga(
@@ -133,7 +133,7 @@ async function stuckBeside(body: (steps: SagaSteps) => unknown, { depth = 1, kee
   return { dure, run, world, receiver, retry, result, logged }
 }
 
-const twoVotes = async (steps: SagaSteps) => [
+const twoVotes = async (steps: Steps) => [
   await steps.receive('first', { sentAs: 'vote' }),
   await steps.receive('second', { sentAs: 'vote' }),
 ]
@@ -177,7 +177,7 @@ test.for([1, 2])(
 )
 
 test.for([1, 2])('unread messages survive two retries, %i calls deep', async (depth) => {
-  const body = async (steps: SagaSteps) => {
+  const body = async (steps: Steps) => {
     await steps.sleep('cool off', 5 * HOUR)
     return twoVotes(steps)
   }
@@ -206,7 +206,7 @@ test('descendants outlive their retention until a slow retry has their messages'
 test.for([0, 1])(
   'the results of run.skip are not kept, and a warning names them, %i calls deep',
   async (depth) => {
-    const body = async (steps: SagaSteps) => {
+    const body = async (steps: Steps) => {
       await steps.sleep('cool off', 5 * MINUTE)
       const address = await steps.receive('where to', { sentAs: 'address' })
       for await (const { value } of steps.messages('input', ['item'])) return [address, value]

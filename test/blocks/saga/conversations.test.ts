@@ -1,18 +1,18 @@
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
-async function started(body: (steps: SagaSteps, input: number) => unknown, replayEachStep = false) {
+async function started(body: (steps: Steps, input: number) => unknown, replayEachStep = false) {
   const { dure, logged } = await start()
   const saga = dure.saga('cart', body, { undoOn: [], keepMs: HOUR })
   const worker = await saga.work({ replayEachStep })
   return { dure, logged, saga, worker, run: await saga.start(0, { id: 'a' }) }
 }
 
-async function cart(steps: SagaSteps) {
+async function cart(steps: Steps) {
   const items: string[] = []
   const changes = steps.messages<{ add: string; checkout: undefined }>('changes', ['add', 'checkout'], {
     waitMs: DAY,
@@ -156,14 +156,11 @@ test.for([
   [(steps) => steps.messages('loop', ['add'], { schemas: { ad: z.string() } }), 'has a schema for "ad"'],
   [(steps) => steps.report('x'.repeat(70_000)), 'at most 65536'],
   [(steps) => steps.step('inside', () => steps.report(1), { attempts: 1 }), 'inside the step inside'],
-] as [(steps: SagaSteps) => unknown, string][])(
-  'a wrong call says what to do (%#)',
-  async ([call, advice]) => {
-    const { dure, run } = await started(call)
-    await dure.advance(1_000)
-    expect((await run.state())!.error).toContain(advice)
-  },
-)
+] as [(steps: Steps) => unknown, string][])('a wrong call says what to do (%#)', async ([call, advice]) => {
+  const { dure, run } = await started(call)
+  await dure.advance(1_000)
+  expect((await run.state())!.error).toContain(advice)
+})
 
 test('a question that the schema rejects fails its caller', async () => {
   const { run } = await started(async (steps) => {

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { DAY, HOUR } from '../../support/virtual-dure.ts'
 import { startLoop } from './loops.ts'
 
 const cart =
   (names: string[], undone: unknown[] = []) =>
-  async (steps: SagaSteps) => {
+  async (steps: Steps) => {
     const seen: string[] = []
     for await (const { name, value, number } of steps.messages('changes', [...names, 'checkout'])) {
       if (name === 'checkout') break
@@ -88,7 +88,7 @@ test('a message that old code has left is offered again', async () => {
 test.each([true, false])(
   'a return in place of the current wait is logged (in stock: %s)',
   async (isInStock) => {
-    const order = (checksStock: boolean) => async (steps: SagaSteps) => {
+    const order = (checksStock: boolean) => async (steps: Steps) => {
       await steps.step('pay', () => {})
       if (checksStock && !(await steps.step('stock', () => isInStock))) return
       await steps.sleep('time to withdraw', HOUR)
@@ -113,7 +113,7 @@ test('an accepted early end names the messages that it drops', async () => {
   expect(logged('message-dropped')).toMatchObject([{ steps: ['changes 1', 'changes 2'] }])
 })
 
-const inRace = (loop: (steps: SagaSteps) => unknown) => (steps: SagaSteps) =>
+const inRace = (loop: (steps: Steps) => unknown) => (steps: Steps) =>
   steps.race('life', { loop: () => loop(steps), end: () => steps.sleep('end', DAY) })
 
 const editor = (names: string[]) =>

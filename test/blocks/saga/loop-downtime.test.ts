@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 import { options } from './loops.ts'
 
@@ -40,7 +40,7 @@ async function afterDowntime(kind: 'child' | 'failing step' | 'slow step', endsA
   const { dure, logged } = await start()
   const handled: unknown[] = []
   const invoice = dure.saga('invoice', (steps) => steps.receive('paid'), options)
-  const bill = (steps: SagaSteps) => {
+  const bill = (steps: Steps) => {
     if (kind === 'child') return steps.call('bill', invoice, undefined)
     const charge = () => (kind === 'slow step' ? dure.sleep(HOUR) : Promise.reject(new Error('503')))
     return steps.step('bill', charge, { timeoutMs: DAY })

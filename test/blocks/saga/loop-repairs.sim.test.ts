@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { range } from '../../support/virtual-dure.ts'
 import { startLoop } from './loops.ts'
 
-const cart = (hasBug: boolean) => async (steps: SagaSteps) => {
+const cart = (hasBug: boolean) => async (steps: Steps) => {
   const items: string[] = []
   for await (const { name, value, number, reply } of steps.messages('changes', ['add', 'checkout'])) {
     if (name === 'add') items.push(await steps.step(`hold ${number}`, () => (hasBug ? null! : `${value}`)))
@@ -50,7 +50,7 @@ test('a retry whose messages do not fit into the inbox changes nothing', async (
 
 test('a loop is warned of its step limit, stops between two messages, and is rescued', async () => {
   const handled: unknown[] = []
-  const counter = (continues: boolean) => async (steps: SagaSteps, total: number) => {
+  const counter = (continues: boolean) => async (steps: Steps, total: number) => {
     for await (const message of steps.messages('changes', ['add'])) {
       for (const part of range(28)) await steps.step(`part ${part} of ${message.number}`, () => {})
       await steps.step(`count ${message.number}`, () => void handled.push(message.value))

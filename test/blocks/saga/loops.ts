@@ -1,10 +1,10 @@
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
 
 export const options = { undoOn: [], retryForMs: 23 * HOUR }
 
 /** Starts the run `loop/a`. `deploy` replaces its worker with one for other code, and lets five minutes pass. */
-export async function startLoop<Input>(first: (steps: SagaSteps, input: Input) => unknown, input?: Input) {
+export async function startLoop<Input>(first: (steps: Steps, input: Input) => unknown, input?: Input) {
   const { dure, logged } = await start()
   const define = (body: typeof first) => dure.saga('loop', body, options)
   let worker = await define(first).work()

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import type { ChildOptions, SagaSteps } from '../../../src/entries/index.ts'
+import type { ChildOptions, Steps } from '../../../src/entries/index.ts'
 import { DAY, HOUR, start } from '../../support/virtual-dure.ts'
 import { stateOf } from './releases.ts'
 
-type Leave = (steps: SagaSteps, billing: () => Promise<unknown>) => Promise<unknown>
+type Leave = (steps: Steps, billing: () => Promise<unknown>) => Promise<unknown>
 
 const ways: Readonly<Record<string, Leave>> = {
   'its branch loses': async (steps, billing) => {
@@ -87,7 +87,7 @@ test.for([true, false])('giving back a message warns only if a step has acted on
 
 test.for(['no', 'an added', 'a patched'])('checkReplay judges %s step in a losing branch', async (change) => {
   const { dure } = await start()
-  const define = (audits: (steps: SagaSteps) => Promise<boolean> | boolean) =>
+  const define = (audits: (steps: Steps) => Promise<boolean> | boolean) =>
     dure.saga('rental', async (steps) => {
       await steps.race('rented', {
         returned: () => steps.receive('returned'),

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { SagaSteps } from '../../../src/entries/index.ts'
+import type { Steps } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { DAY, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
@@ -119,7 +119,7 @@ test('a timer is not starved by parallel steps that keep ending', async () => {
 })
 
 /** A timer ends between two parallel steps. The function then waits, and returns the order that its replay sees. */
-async function timerBetweenSteps(steps: SagaSteps, sleep: (ms: number) => Promise<void>) {
+async function timerBetweenSteps(steps: Steps, sleep: (ms: number) => Promise<void>) {
   const seen: string[] = []
   await Promise.all([
     steps.step('slow', () => sleep(3 * SECOND)).then(() => seen.push('slow')),

@@ -1,12 +1,12 @@
 import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
-import type { Saga, SagaSteps } from '../../../src/entries/index.ts'
+import type { Saga, Steps } from '../../../src/entries/index.ts'
 import { text } from '../../../src/foundation/bytes.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
 import { DAY, MINUTE, range, start } from '../../support/virtual-dure.ts'
 import { options, startLoop } from './loops.ts'
 
-const wallet = (paid: unknown[], max: number) => async (steps: SagaSteps) => {
+const wallet = (paid: unknown[], max: number) => async (steps: Steps) => {
   for await (const { number, value, reply } of steps.messages('requests', ['pay'], {
     schemas: { pay: z.number().max(max) },
   }))

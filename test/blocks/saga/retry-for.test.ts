@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { SagaOptions, SagaSteps } from '../../../src/entries/index.ts'
+import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
 import type { TestDure } from '../../../src/entries/testing.ts'
 import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
@@ -7,7 +7,7 @@ import { stateOf } from './releases.ts'
 
 class Declined extends Error {}
 
-type Body = (steps: SagaSteps, mail: () => unknown, dure: TestDure) => unknown
+type Body = (steps: Steps, mail: () => unknown, dure: TestDure) => unknown
 
 /** Starts a run whose mail server is down for `outageMs`. `calls` has the time of each call, from the start. */
 async function inOutage(outageMs: number, body: Body, options: SagaOptions = { retryForMs: 23 * HOUR }) {
@@ -131,10 +131,10 @@ test('a step inside a lock is retried without a suspension, and is reported once
 })
 
 test.for([
-  ['timeout', (steps: SagaSteps) => steps.receive('tip', { waitMs: 5 * MINUTE })],
+  ['timeout', (steps: Steps) => steps.receive('tip', { waitMs: 5 * MINUTE })],
   [
     'business error',
-    (steps: SagaSteps) => steps.step('tip', () => Promise.reject(new Declined()), { attempts: 1 }),
+    (steps: Steps) => steps.step('tip', () => Promise.reject(new Declined()), { attempts: 1 }),
   ],
 ] as const)(
   'without retryForMs, a handled %s does not end the retries of another branch',

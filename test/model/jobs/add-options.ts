@@ -1,5 +1,5 @@
 import { type JobOptions, jobNames } from '../../../src/blocks/queue/job-options.ts'
-import type { AddManyOptions } from '../../../src/blocks/queue/queue-options.ts'
+import type { PerJobOptions } from '../../../src/blocks/queue/queue-options.ts'
 import type { World } from '../harness/world.ts'
 import type { Operation, Setup } from './generator.ts'
 import type { Job } from './history.ts'
@@ -31,7 +31,7 @@ export function optionsAt({ call }: Add, options: JobOptions, at: number): JobOp
 }
 
 /** The options with which `addMany` gives each of these jobs its own. */
-export function optionsOfMany({ call }: Add, jobs: readonly Job[]): AddManyOptions<number> {
+export function optionsOfMany({ call }: Add, jobs: readonly Job[]): PerJobOptions<number> {
   const entries = (Object.keys(jobNames) as (keyof JobOptions)[]).map((name) => {
     const ofJob = (number: number) => jobs.find((job) => job.number === number)!.options[name]
     const shared = jobs[0]!.options[name]

@@ -3,7 +3,7 @@ import type { LimiterOptions } from '../../../src/blocks/limiter/limiter.ts'
 import type { Debounce } from '../../../src/blocks/queue/debounce.ts'
 import type { WorkOptions } from '../../../src/blocks/queue/job-handler.ts'
 import type { PerKey } from '../../../src/blocks/queue/keys/key-limits.ts'
-import type { AddManyOptions, AddOptions, QueueOptions } from '../../../src/blocks/queue/queue-options.ts'
+import type { AddOptions, PerJobOptions, QueueOptions } from '../../../src/blocks/queue/queue-options.ts'
 import type { WorkManyOptions } from '../../../src/blocks/queue/worker/batch-collector.ts'
 import type { CallOptions } from '../../../src/ports/key-value/key-value-store.ts'
 import {
@@ -93,7 +93,7 @@ export const workOptions = options<
   onTrouble: [ignore],
 })
 
-type AllAddOptions = AddOptions & Omit<AddManyOptions<number>, keyof AddOptions>
+type AllAddOptions = AddOptions & Omit<PerJobOptions<number>, keyof AddOptions>
 
 const jobKind = record({
   options: options<Omit<AllAddOptions, keyof CallOptions | 'debounce' | 'uniqueKey' | 'handlerTimeoutMs'>>(

@@ -1,7 +1,7 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Job } from '../../../src/blocks/queue/job-handler.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
-import type { SagaSteps } from '../../../src/blocks/saga/steps.ts'
+import type { Steps } from '../../../src/blocks/saga/steps.ts'
 import { handle } from '../harness/handler.ts'
 import type { Process } from '../harness/world.ts'
 import { DEADLINE_MS, type History, type Item, type Task } from './history.ts'
@@ -46,7 +46,7 @@ export function queueSubject({ world, setup, items }: History): Subject {
 
 /** A run has a first step, a step for each message or deadline, a sleep and a last step. The changed release adds version 2. */
 export function sagaSubject({ world, setup, items }: History): Subject {
-  async function run(process: Process, steps: SagaSteps, item: Item): Promise<void> {
+  async function run(process: Process, steps: Steps, item: Item): Promise<void> {
     const { messages = 0, sleepMs = 0 } = item.add.waits
     const step = (name: string, { dueMs = Infinity, effect = () => {} }) => {
       const work = (told: { readonly signal: AbortSignal }) =>
@@ -69,7 +69,7 @@ export function sagaSubject({ world, setup, items }: History): Subject {
   }
 
   const sagaOf = (dure: Dure, version: number, process?: Process) =>
-    dure.saga('billing', (steps: SagaSteps, number: number) => run(process!, steps, items[number]!), {
+    dure.saga('billing', (steps: Steps, number: number) => run(process!, steps, items[number]!), {
       version,
       key: (number) => items[number]!.add.key,
       perKey: setup.perKey,

@@ -1,4 +1,4 @@
-import type { ChildOptions, SagaSteps } from '../../../src/blocks/saga/steps.ts'
+import type { ChildOptions, Steps } from '../../../src/blocks/saga/steps.ts'
 import type { Block, Statement, Work } from './program.ts'
 
 /** The business error. */
@@ -13,7 +13,7 @@ export interface Input {
 }
 
 /** What a program can call. `application.ts` implements it with Dure, and `reference.ts` with plain promises. */
-export interface Calls extends Pick<SagaSteps, 'sleep' | 'receive' | 'race' | 'messages' | 'report'> {
+export interface Calls extends Pick<Steps, 'sleep' | 'receive' | 'race' | 'messages' | 'report'> {
   step(name: string, work: Work): Promise<unknown>
   job(name: string, durationMs: number): Promise<unknown>
   child(name: string, input: Input, options: ChildOptions): Promise<string>

@@ -1,7 +1,7 @@
 import { Dure } from '../../../src/app/dure.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import type { SagaSteps, Step } from '../../../src/blocks/saga/steps.ts'
+import type { Step, Steps } from '../../../src/blocks/saga/steps.ts'
 import type { Connection } from '../../support/virtual-environment.ts'
 import { HOUR_MS } from '../harness/draw.ts'
 import { withRarePolls } from '../harness/rare-polls.ts'
@@ -71,7 +71,7 @@ export class Process {
     return new Promise((resolve) => void this.connection.runtime.timer(durationMs, resolve))
   }
 
-  #execute(steps: SagaSteps, input: Input): Promise<string> {
+  #execute(steps: Steps, input: Input): Promise<string> {
     const run = this.#options.history.run(input.path)
     const calls: Calls = {
       sleep: (name, durationMs) => steps.sleep(name, durationMs),
@@ -123,7 +123,7 @@ export class Process {
     throw new Outage('the service is down')
   }
 
-  async #fill(steps: SagaSteps, { untilMs }: Filler): Promise<string> {
+  async #fill(steps: Steps, { untilMs }: Filler): Promise<string> {
     const wait = () => this.sleep(Math.max(0, untilMs - this.#options.nowMs()))
     await steps.step('fill', wait, { timeoutMs: 2 * HOUR_MS })
     return 'filled'

@@ -49,10 +49,7 @@ function compareDeclarations(first: Named, second: Named, owner: Named): number 
 }
 
 function typeOf(member: Named, checker: Checker): string {
-  const type = checker.typeToString(checker.getTypeOfSymbol(member)!)
-  // `AddedLater<T>` is `any` to the compiler, so that older fakes still compile. Its value is a `T`.
-  const declared = type === 'any' ? member.declarations[0]?.resolve()?.getText() : undefined
-  return (declared?.match(/: AddedLater<(.+)>$/)?.[1] ?? type).replace(/ \| undefined$/, '')
+  return checker.typeToString(checker.getTypeOfSymbol(member)!).replace(/ \| undefined$/, '')
 }
 
 const proseOf = (comment: string): string =>

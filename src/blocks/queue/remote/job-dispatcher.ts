@@ -21,7 +21,7 @@ import { scheduledQueue } from '../scheduled-queue.ts'
 import { isLastAttempt } from '../worker/job-failures.ts'
 import { JobHandover, type Offer, type Recipient } from './job-handover.ts'
 import { remoteRules } from './remote-failures.ts'
-import type { DeliveredRemoteJob } from './remote-types.ts'
+import type { RemoteJob } from './remote-types.ts'
 
 /**
  * How long a dispatcher keeps running after the last poll or heartbeat of a remote worker. Until it stops, it also runs
@@ -60,7 +60,7 @@ interface Poll extends PollRequest {
    * job.
    */
   isDue: boolean
-  readonly end: (outcome: DeliveredRemoteJob<unknown>[] | { readonly error: unknown }) => void
+  readonly end: (outcome: RemoteJob<unknown>[] | { readonly error: unknown }) => void
 }
 
 const dispatchers = new WeakMap<BlockContext, Map<string, JobDispatcher>>()
@@ -151,7 +151,7 @@ class JobDispatcher {
   }
 
   /** Resolves with the jobs that were handed over, or with none once the wait is over and the queue was found empty. */
-  poll(request: PollRequest): Promise<DeliveredRemoteJob<unknown>[]> {
+  poll(request: PollRequest): Promise<RemoteJob<unknown>[]> {
     const { runtime } = this.#context
     const { signal, waitMs, timeoutMs } = request
     const isLimited = this.#options.perSecond !== undefined

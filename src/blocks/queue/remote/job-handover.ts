@@ -17,7 +17,7 @@ import { encodePosition, type Holder, withoutLabel, withoutRun } from '../job-ro
 import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
-import type { DeliveredRemoteJob } from './remote-types.ts'
+import type { RemoteJob } from './remote-types.ts'
 
 /** The remote worker that is to receive jobs: how to decode them, and the lease options that it requested. */
 export interface Recipient<Data = unknown> {
@@ -28,7 +28,7 @@ export interface Recipient<Data = unknown> {
 /** A job that is ready to run. */
 export interface Offer {
   readonly claimed: ClaimedJob
-  readonly job: Omit<DeliveredRemoteJob<unknown>, 'isLastAttempt' | 'token'>
+  readonly job: Omit<RemoteJob<unknown>, 'isLastAttempt' | 'token'>
 }
 
 interface Dependencies {

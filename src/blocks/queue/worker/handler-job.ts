@@ -6,7 +6,7 @@ import type { HandlerRun } from '../../core/handler-run.ts'
 import { type ClaimedJob, claimRowOf } from '../claim/claim-writer.ts'
 import { isExhausted } from '../claim/crashed-jobs.ts'
 import { endingOf } from '../history/record-rows.ts'
-import type { DeliveredJob } from '../job-handler.ts'
+import type { Job } from '../job-handler.ts'
 import type { Moment } from '../job-id.ts'
 import {
   type Confirmed,
@@ -139,10 +139,10 @@ const SIGNAL: PropertyDescriptor = {
 export function handlerJob<Data>(
   attempt: Attempt,
   settings: WorkerSettings,
-): DeliveredJob<Data> & { data: Data; progress: unknown } {
+): Job<Data> & { data: Data; progress: unknown } {
   const { claimed } = attempt
   const claim = new JobClaim(attempt, settings)
-  const job: Omit<DeliveredJob<Data>, 'signal'> = {
+  const job: Omit<Job<Data>, 'signal'> = {
     token: claimed.version,
     id: claimed.id,
     name: claimed.name ?? settings.ref.queue,
@@ -157,7 +157,7 @@ export function handlerJob<Data>(
   }
   // The claim is not enumerable, so that a copy such as `{ ...job }` is not accepted as one.
   Object.defineProperty(job, internal, { value: claim })
-  return Object.defineProperty(job, 'signal', SIGNAL) as DeliveredJob<Data> & { progress: unknown }
+  return Object.defineProperty(job, 'signal', SIGNAL) as Job<Data> & { progress: unknown }
 }
 
 /** The claimed job with the progress that its handler has last reported. */

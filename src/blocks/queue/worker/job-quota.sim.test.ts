@@ -113,11 +113,10 @@ test('each job runs once, whichever commit loses its response', async () => {
     })
 })
 
-test("invalid options are refused, and BullMQ's limiter is ignored with advice", () =>
+test('an invalid limiter or cost is refused', () =>
   inVirtualTime(async (processes) => {
     const { work } = quotaOf(processes)
-    const logger = recordingLogger()
-    const { dure } = processes.start({ logger })
+    const { dure } = processes.start()
     for (const limiter of [undefined, RATE, dure, processes.start().dure.limiter('other', RATE)])
       await expect(work(dure, { limiter: limiter as never })).rejects.toThrow(
         'pass the result of dure.limiter',
@@ -125,8 +124,6 @@ test("invalid options are refused, and BullMQ's limiter is ignored with advice",
     await expect(work(dure, { cost: 5 as never })).rejects.toThrow('cost is 5')
     const batched = { size: 2, limiter: dure.limiter('tokens', RATE) }
     await expect(dure.queue('q').workMany(() => {}, batched)).rejects.toThrow('use queue.work')
-    await work(dure, { limiter: { max: 1, duration: 1 } as never, cost: undefined })
-    expect(logger.events()).toEqual(['unknown-option'])
   }))
 
 test.for(['key', 'queue'])(

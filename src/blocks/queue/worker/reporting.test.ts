@@ -149,12 +149,12 @@ test('each option of another queue library gets one warning that names the equiv
     const logger = recordingLogger()
     const { dure } = start({ logger })
     const queue = dure.queue('mails')
-    for (const _ of [1, 2]) await queue.add(1, { startAfter: 60, jobId: 'a', backoff: 3 } as object)
+    for (const _ of [1, 2]) await queue.add(1, { startAfter: 60, jobId: 'a', retryDelay: 3 } as object)
     await dure.transact((tx) => tx.add(queue, 1, { singletonKey: 'a' } as object))
     expect(logger.entries.map(({ message }) => message)).toEqual([
       expect.stringMatching(/^queue.add ignores the option "startAfter": use "runAt"/),
       expect.stringMatching(/"jobId": use "uniqueKey" .* or "idempotencyKey"/),
-      expect.stringMatching(/"backoff": pass "backoffMs" to queue.add/),
+      expect.stringMatching(/"retryDelay": pass "backoffMs" to queue.add/),
       expect.stringMatching(/^tx.add .* use "uniqueKey"/),
     ])
   }))

@@ -11,6 +11,8 @@ export interface ReplayFailure {
   readonly step: string | undefined
   /** What changed code did in the run's past, such as `returns`. Unlike an error, that would happen in every replay. */
   readonly change?: string | undefined
+  /** Set if the options of `step` were refused. The run need not have begun that step. */
+  readonly isRefused?: boolean
 }
 
 /**
@@ -79,7 +81,8 @@ function hasEnded(steps: Journal['steps'], step: string): boolean {
 const WAYS_OUT =
   'if it branches on a value such as Date.now(), read that value in a step. If its code has changed, roll back, put the change behind steps.patched, or accept it with retry({ acceptChanges: true })'
 
-export function describeReplayFailure({ error, step, change }: ReplayFailure): string {
+export function describeReplayFailure({ error, step, change, isRefused }: ReplayFailure): string {
+  if (isRefused) return `the step ${step} is refused until its options are corrected: ${errorText(error)}`
   if (change !== undefined)
     return `the function ${change} before it is back at the step ${step}, where this run had stopped: ${WAYS_OUT}${change.startsWith('fails') ? '. If a step failed in an outage, retry() runs it again' : ''}`
   return step === undefined

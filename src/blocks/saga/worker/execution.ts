@@ -24,15 +24,7 @@ import { refuseOpenQuestions } from '../step/refuse-question.ts'
 import { report } from '../step/report.ts'
 import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
-import type {
-  ChildOptions,
-  JobsOptions,
-  ReceiveOptions,
-  SagaSteps,
-  Step,
-  StepOptions,
-  Winner,
-} from '../steps.ts'
+import type { ChildOptions, JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, isAnswer, NEVER, type RunRecord, rootOf, type StepRecord } from '../storage/saga-rows.ts'
 import { withKeyUsedAt } from '../storage/step-transitions.ts'
@@ -57,7 +49,7 @@ const NEXT_STEPS_MAX = 8
  * One run of a saga function, from its beginning. Recorded steps return their stored results, and the others are
  * executed. A step that is waiting when the saga is suspended never returns: the next run calls it again.
  */
-export class Execution implements SagaSteps {
+export class Execution implements Steps {
   readonly id: string
   /** The steps that had not returned when the function threw. */
   interruptedSteps: ReadonlySet<string> = new Set()
@@ -94,7 +86,7 @@ export class Execution implements SagaSteps {
    * Runs the saga function. Resolves when it has ended and nothing is in flight, or when all that it can do is wait for
    * a timer or a message.
    */
-  async run(body: (steps: SagaSteps) => unknown): Promise<Outcome> {
+  async run(body: (steps: Steps) => unknown): Promise<Outcome> {
     if (!this.#scheduler.isReplayOnly) this.#scheduler.checkCancellation()
     void this.#scheduler.calls
       .runBody(() => body(this))
@@ -119,7 +111,7 @@ export class Execution implements SagaSteps {
   #unlessInPast(outcome: Outcome): Outcome {
     const scheduler = this.#scheduler
     const change = scheduler.isInPast ? this.#changeOf(outcome) : undefined
-    if (change === undefined || !scheduler.failReplay(undefined, scheduler.stopPoint.step, change))
+    if (change === undefined || !scheduler.failReplay(undefined, scheduler.stopPoint.step, { change }))
       return outcome
     return { kind: 'waits', untilMs: scheduler.nowMs(), for: [] }
   }
@@ -372,7 +364,7 @@ export class Execution implements SagaSteps {
     )
   }
 
-  sleepUntil(name: string, time: Parameters<SagaSteps['sleepUntil']>[1]): Promise<void> {
+  sleepUntil(name: string, time: Parameters<Steps['sleepUntil']>[1]): Promise<void> {
     return this.#scheduler.track(name, (call) =>
       sleepStep(this.#scheduler, call, () => ({ untilMs: timeOf(time) })),
     )
@@ -382,7 +374,7 @@ export class Execution implements SagaSteps {
     return receiveStep(this.#scheduler, name, options)
   }
 
-  // The messages are typed `never` here, because `SagaSteps` gives them their real types.
+  // The messages are typed `never` here, because `Steps` gives them their real types.
   messages(name: string, names: readonly string[], options?: object): AsyncIterable<never> {
     return messagesStep(this.#scheduler, name, names, options) as AsyncIterable<never>
   }

@@ -6,7 +6,7 @@ import { UndoOn } from '../attempt/undo-on.ts'
 import type { CompensationMode, ExecutionOptions } from '../execution/execution-options.ts'
 import type { Outcome } from '../execution/in-flight.ts'
 import { originOf } from '../execution/replay-failure.ts'
-import type { SagaSteps } from '../steps.ts'
+import type { Steps } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { blocksCompensation, readRecord } from '../storage/saga-rows.ts'
 import { withoutEarlier } from '../storage/step-transitions.ts'
@@ -44,7 +44,7 @@ export function replayerOf(context: BlockContext, code: SagaCode): Replayer {
       }),
     execute(execution, { claimed: { saga, id }, input: value }) {
       const { input } = readRecord<{ readonly input?: unknown }>({ value }, `the input of ${saga}/${id}`)
-      const run = (steps: SagaSteps): unknown =>
+      const run = (steps: Steps): unknown =>
         schema === undefined
           ? body(steps, input)
           : execution.readInput(schema, input).then((read) => body(steps, read))

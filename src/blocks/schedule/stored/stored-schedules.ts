@@ -137,7 +137,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const call = { signal, timeoutMs }
     const queue = this.#queue
     const { times, settings } = parsePutOptions(this.#context, when, options)
-    const jobSettings = parseJobSettings(this.#context, options)
+    const jobSettings = parseJobSettings(options)
     validateCallOptions(call)
     const join = this.#joiner(id, tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())

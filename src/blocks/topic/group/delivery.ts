@@ -24,7 +24,7 @@ import { type FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.t
 import { DEFAULT_GRACE_MS, type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
-import type { DeliveredEvent, Event } from '../event.ts'
+import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
 import { isDecoderOutage } from './decoder-outage.ts'
@@ -372,7 +372,7 @@ export class Delivery<Data> {
     return 0
   }
 
-  #createEvent(data: Data, attempt: Attempt): DeliveredEvent<Data> {
+  #createEvent(data: Data, attempt: Attempt): Event<Data> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event

@@ -5,7 +5,7 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
-import type { DeliveredEvent } from '../event.ts'
+import type { Event } from '../event.ts'
 import { type GroupRows, partsOf } from '../group/storage/group-rows.ts'
 import { decodeDelivery } from './delivery-row.ts'
 
@@ -22,7 +22,7 @@ const PREFIX = '+'
 
 export interface ReceivedEvent {
   readonly event: Pick<
-    DeliveredEvent<unknown>,
+    Event<unknown>,
     'id' | 'key' | 'data' | 'attempt' | 'isLastAttempt' | 'cursor' | 'publishedAtMs' | 'headers'
   >
   /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */

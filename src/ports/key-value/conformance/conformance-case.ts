@@ -4,10 +4,7 @@ import type { KeyValueStore, StoredRow } from '../key-value-store.ts'
 
 /** A conformance test that is independent of any test runner. `run` throws if the engine violates the guarantee. */
 export interface ConformanceCase {
-  /**
-   * A sentence that describes the expected behaviour. `dure conformance --only` selects cases by name, so if you rename
-   * a case, add its old name to `former-case-names.ts`.
-   */
+  /** A sentence that describes the expected behaviour. `dure conformance --only` selects cases by name. */
   readonly name: string
   /** The guarantee that the case verifies. `dure conformance --only` also matches this string. */
   readonly guarantee: string

@@ -1,7 +1,7 @@
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Saga } from '../../../blocks/saga/saga.ts'
-import type { SagaSteps } from '../../../blocks/saga/steps.ts'
+import type { Steps } from '../../../blocks/saga/steps.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import { UnfinishedWork } from '../run/backlog.ts'
 import { WorkerGroup } from '../worker-group.ts'
@@ -72,7 +72,7 @@ export class ConversationProcess {
   }
 
   /** The timer and the loop share `ticks`, so a replay in another order computes another log than the steps have stored. */
-  async #converse(steps: SagaSteps): Promise<readonly Entry[]> {
+  async #converse(steps: Steps): Promise<readonly Entry[]> {
     const log: Entry[] = []
     let ticks = 0
     await steps.race('life', {

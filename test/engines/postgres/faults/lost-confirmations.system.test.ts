@@ -2,7 +2,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgres } from '../../../../src/engines/postgres/postgres.ts'
-import { type Claim, type Dure, open, type SagaSteps } from '../../../../src/entries/index.ts'
+import { type Claim, type Dure, open, type Steps } from '../../../../src/entries/index.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
 import { waitingWith } from '../../../support/waiting.ts'
@@ -24,7 +24,7 @@ interface Script {
   failover(): Promise<void>
 }
 
-async function runSaga({ dure, name, ifDisconnected }: Script, body: (steps: SagaSteps) => Promise<unknown>) {
+async function runSaga({ dure, name, ifDisconnected }: Script, body: (steps: Steps) => Promise<unknown>) {
   const saga = dure.saga(name, body)
   await saga.work({ ifDisconnected })
   const run = await saga.start(undefined, { id: 'one' })

@@ -3,7 +3,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import type { Dure } from '../../../../src/app/dure.ts'
 import { open } from '../../../../src/app/open.ts'
-import type { SagaSteps } from '../../../../src/blocks/saga/steps.ts'
+import type { Steps } from '../../../../src/blocks/saga/steps.ts'
 import { Expiry } from '../../../../src/engines/postgres/expiry.ts'
 import { postgres } from '../../../../src/engines/postgres/postgres.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
@@ -30,7 +30,7 @@ type SetUp = (clients: Clients) => Promise<(repetition: number) => Promise<unkno
 const sagaOf =
   (stepCount: number): SetUp =>
   async ({ name, caller, worker, done }) => {
-    const body = async (steps: SagaSteps, _input: number): Promise<void> => {
+    const body = async (steps: Steps, _input: number): Promise<void> => {
       for (let i = 0; i < stepCount; i++) await steps.step(`step ${i}`, () => i)
       done()
     }
@@ -41,7 +41,7 @@ const sagaOf =
 const askOf =
   ({ waitMs, runCount }: { readonly waitMs: number; readonly runCount: number }): SetUp =>
   async ({ name, caller, worker, done }) => {
-    const body = async (steps: SagaSteps, _input: number): Promise<void> => {
+    const body = async (steps: Steps, _input: number): Promise<void> => {
       for await (const message of steps.messages('message', ['add'], { waitMs })) await message.reply(1)
     }
     await worker.saga(name, body).work()

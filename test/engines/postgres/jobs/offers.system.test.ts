@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { SagaSteps } from '../../../../src/blocks/saga/steps.ts'
+import type { Steps } from '../../../../src/blocks/saga/steps.ts'
 import { open } from '../../../../src/entries/index.ts'
 import { postgres } from '../../../../src/entries/postgres.ts'
 import { ask } from '../../../support/servers/ask.ts'
@@ -345,7 +345,7 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
   test('the start of a saga is offered, and a lost offer only delays it', async () => {
     const { url, producer, offers, permits, intercept, makeOverdue } = await newScene()
     let stepCount = 0
-    const body = (steps: SagaSteps) => steps.step('only', () => ++stepCount)
+    const body = (steps: Steps) => steps.step('only', () => ++stepCount)
     await (await openOn(url)).saga('s', body).work()
     const saga = producer.saga('s', body)
     let startCount = 0

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { Saga } from '../../../../src/blocks/saga/saga.ts'
-import type { SagaSteps } from '../../../../src/blocks/saga/steps.ts'
+import type { Steps } from '../../../../src/blocks/saga/steps.ts'
 import { DAY_MS } from '../../harness/draw.ts'
 import type { Process } from '../deployment.ts'
 import { MINUTE_MS } from '../workload.ts'
@@ -70,7 +70,7 @@ export function defineCart(
   }
 
   /** Returns whether the customer has checked out. */
-  async function loop(steps: SagaSteps, generation: number, ids: number[]): Promise<boolean> {
+  async function loop(steps: Steps, generation: number, ids: number[]): Promise<boolean> {
     const changes = steps.messages<Record<Name, Payload>>('changes', code.names, {
       schemas: { add: code.refusesLarge ? SMALL : ANY },
       ...(program.hasWaitMs && { waitMs: 30 * DAY_MS }),

@@ -1,5 +1,5 @@
 import type { Saga } from '../../saga.ts'
-import type { SagaSteps } from '../../steps.ts'
+import type { Steps } from '../../steps.ts'
 import type { Handlers } from './handlers.ts'
 
 /** A line of a script, with the lines that are indented below it. */
@@ -9,7 +9,7 @@ export interface Statement {
 }
 
 export interface Scope {
-  readonly steps: SagaSteps
+  readonly steps: Steps
   /** The time from which `sleep-until` counts. */
   readonly startMs: number
   /** The number of the loop's message, which makes the names in its body unique. */

@@ -5,7 +5,7 @@ import { TestWorld } from '../../../../proof/test-dure/test-world.ts'
 import type { DataDrivenCase } from '../../../../protocols/raft/testing/data-driven.ts'
 import type { Saga } from '../../saga.ts'
 import type { SagaRun } from '../../saga-run.ts'
-import type { SagaSteps } from '../../steps.ts'
+import type { Steps } from '../../steps.ts'
 import { readSteps } from '../../storage/remaining-effects.ts'
 import { readRun, rowKey } from '../../storage/saga-rows.ts'
 import { describeRecords, describeTime } from './describe-records.ts'
@@ -141,10 +141,10 @@ export class Transcript implements AsyncDisposable {
     const script = this.#script
     const scope = { startMs: this.#startMs, suffix: '', handlers: this.#handlers }
     const options = { undoOn: [Refused] }
-    const runChild = (steps: SagaSteps, own: readonly Statement[]): Promise<void> =>
+    const runChild = (steps: Steps, own: readonly Statement[]): Promise<void> =>
       runScript(own, { ...scope, steps, child, variables: {}, see: (event) => see(`${event} in a child`) })
     const child: Sagas['child'] = this.#dure.saga(CHILD, runChild, options)
-    const run = (steps: SagaSteps, _: null): Promise<void> =>
+    const run = (steps: Steps, _: null): Promise<void> =>
       runScript(script, { ...scope, steps, child, variables: {}, see })
     return { saga: this.#dure.saga(SAGA, run, options), child }
   }
