@@ -26,10 +26,13 @@ export async function writeDeclarations(dist) {
   }
 }
 
-/** `npm run check` checks the types; skipping that here halves the time. */
+/**
+ * `npm run check` checks the types; skipping that here halves the time. It compiles the tests against declarations with the
+ * internal members, so `stripInternal` is not in tsconfig.build.json.
+ */
 async function emit(outDir) {
   const compiler = join(root, 'node_modules/typescript/bin/tsc')
-  const args = ['-p', join(root, 'tsconfig.build.json'), '--noCheck', '--outDir', outDir]
+  const args = ['-p', join(root, 'tsconfig.build.json'), '--noCheck', '--stripInternal', '--outDir', outDir]
   await promisify(execFile)(process.execPath, [compiler, ...args]).catch((cause) => {
     throw new Error(`tsc could not write the declarations:\n${cause.stdout}`, { cause })
   })

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parseSync } from 'rolldown/utils'
+import { withPrivateConstructors } from './private-constructors.js'
 
 /** Stands for every name of a module. */
 const ALL = '*'
@@ -11,8 +12,10 @@ export function reachableDeclarations(directory, entries) {
   const modules = new Map()
   const wanted = entries.map((path) => [path, ALL])
   for (const [path, name] of wanted) {
-    if (!modules.has(path))
-      modules.set(path, new Declarations(path, readFileSync(join(directory, path), 'utf8')))
+    if (!modules.has(path)) {
+      const text = withPrivateConstructors(path, readFileSync(join(directory, path), 'utf8'))
+      modules.set(path, new Declarations(path, text))
+    }
     wanted.push(...modules.get(path).keep(name))
   }
   return new Map([...modules].map(([path, declarations]) => [path, declarations.keptText()]))

@@ -581,7 +581,7 @@ export class Dure implements AsyncDisposable {
     return this.close()
   }
 
-  /** Gives the middleware in `integrations/` access to this instance's components. */
+  /** @internal Gives the middleware in `integrations/` access to this instance's components. */
   get [internal](): Components {
     return this.#components
   }

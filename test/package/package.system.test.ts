@@ -320,6 +320,32 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('use.ts')
   })
 
+  test('declares exact types for handlers, and nothing that is internal', async () => {
+    const program = `
+      import { Dure, DureError, Queue, type BlockRuntime, type Event, type Job, type Steps } from 'dure'
+      import type { Runtime, Simulation } from 'dure/sim'
+      type Loose<Type> = { [Name in keyof Type]-?: 0 extends 1 & Type[Name] ? Name : never }[keyof Type]
+      declare const loose: Loose<Job<string>> | Loose<Event<string>> | Loose<Steps>
+      export const none: never = loose
+      declare const dure: Dure, runtime: Runtime, opaque: BlockRuntime, simulation: Simulation
+      void [new Dure(dure.store, runtime), new DureError('invalid', 'a fake'), dure.queue('mails') instanceof Queue]
+      // @ts-expect-error: only dure.queue constructs one.
+      void new Queue()
+      // @ts-expect-error: it is internal.
+      void opaque.pollTimer
+      // @ts-expect-error: it is internal.
+      void simulation.scheduleTick
+    `
+    await writeFile(join(project, 'surface.mts'), program)
+    await typeCheck('surface.mts')
+    const leaks: string[] = []
+    for (const path of packedFiles.filter((path) => /\.d\.m?ts$/.test(path))) {
+      if (/@internal|\bBlockContext\b/.test(await readFile(join(project, 'node_modules/dure', path), 'utf8')))
+        leaks.push(path)
+    }
+    expect(leaks, 'mark the member that exposes it with @internal').toEqual([])
+  })
+
   test('gives ES modules and CommonJS the same types, and ES modules no default export', async () => {
     const files = {
       'required.cts': `

@@ -250,7 +250,7 @@ export class Stores<Blocks> implements AsyncDisposable {
     return this.close()
   }
 
-  /** What the console shows while a server does not respond. */
+  /** @internal What the console shows while a server does not respond. */
   get [internal](): {
     readonly servers: readonly string[]
     readonly lastServers: readonly (string | undefined)[]

@@ -7,11 +7,14 @@ import type { HandlerObserver } from '../../tracing/in-span.ts'
 import type { Around } from './around.ts'
 import type { Monitor } from './monitor.ts'
 
-/** The part of a `Runtime` that blocks use. Time and randomness come from here, so that a simulation controls both. */
-export interface BlockRuntime
-  extends Pick<Runtime, 'clock' | 'random' | 'timer'>,
-    EventLoopShare,
-    HandlerObserver {
+/**
+ * The source of time and randomness for blocks, so that a simulation controls both. Pass the runtime that a simulated service
+ * receives, or the result of `nodeRuntime`. Its other members are not public.
+ */
+export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'> {}
+
+/** @internal The published declarations omit this part of the interface. */
+export interface BlockRuntime extends EventLoopShare, HandlerObserver {
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
   /** Reports the reason of each unhandled rejection in the process, until the returned function is called. */

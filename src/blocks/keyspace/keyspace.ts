@@ -433,6 +433,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     )
   }
 
+  /** @internal */
   get [internal](): KeyspaceHandle<Value> {
     this.#handle ??= {
       store: this.#store,

@@ -123,7 +123,7 @@ export class Limiter {
     })
   }
 
-  /** For the middleware in `integrations/`, and for workers, whose jobs share the key `jobs`. */
+  /** @internal For the middleware in `integrations/`, and for workers, whose jobs share the key `jobs`. */
   get [internal](): Quota & { readonly context: BlockContext } {
     const { context, takes } = this.#dependencies
     return { context, key: usageKey(this.name, 'jobs'), rate: this.#rate, clock: takes.clock }

@@ -95,7 +95,7 @@ export class SagaRun<Result = unknown> {
     this.isDuplicate = isDuplicate
   }
 
-  /** Lets reservations address this run, and not a later one with the same id. */
+  /** @internal Lets reservations address this run, and not a later one with the same id. */
   get [internal](): { readonly identity: string | undefined } {
     return { identity: this.#identity }
   }

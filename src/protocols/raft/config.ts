@@ -1,12 +1,14 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
 export interface RaftConfig {
+  /** The id of this node. */
   readonly id: NodeId
   /**
    * The minimum time without hearing from a leader before a follower starts an election. The actual timeout is random,
    * up to twice this value.
    */
   readonly electionTimeoutMs: number
+  /** The interval at which a leader sends heartbeats. */
   readonly heartbeatIntervalMs: number
   /**
    * If true, heartbeats are sent when the clock is at a multiple of the heartbeat interval. A node can then batch the
@@ -20,13 +22,14 @@ export interface RaftConfig {
   readonly slowsIdleHeartbeats?: boolean
   /**
    * If set, a busy leader sends entries and read confirmations immediately to just enough followers for a quorum. The
-   * other followers get them in batches at this interval; see `FastQuorum`.
+   * other followers get them in batches at this interval.
    */
   readonly hedgeIntervalMs?: number
   /** Maximum data size of the entries in one append message. At least one entry is always sent. */
   readonly appendBytesMax: number
   /** Maximum number of unacknowledged append messages per follower. */
   readonly inflightMessagesMax: number
+  /** Maximum data size of the unacknowledged append messages per follower. */
   readonly inflightBytesMax: number
   /** Maximum uncommitted data before a leader rejects proposals as `overloaded`. */
   readonly uncommittedBytesMax: number
@@ -36,7 +39,8 @@ export interface RaftConfig {
   readonly random: () => number
   /**
    * If set, an external authority assigns terms and membership (primary-replica mode), and these quorum sizes replace
-   * majorities; see `protocols/primary`.
+   * majorities. `toCommit` and `toElect` each compute a size from the number of voters. When `raft.wantsTerm` is true, the
+   * host obtains a term and passes it in an `appointed` event.
    */
   readonly appointed?: QuorumSizes
 }

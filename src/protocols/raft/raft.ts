@@ -139,11 +139,12 @@ export class Raft {
     return logIndex(this.#core.commitIndex)
   }
 
-  /** The last index handed to the host for applying. */
+  /** @internal The last index handed to the host for applying. */
   get appliedIndex(): LogIndex {
     return logIndex(this.#core.appliedIndex)
   }
 
+  /** @internal */
   get lastIndex(): LogIndex {
     return logIndex(this.#core.log.lastIndex)
   }
@@ -156,7 +157,7 @@ export class Raft {
     return this.#election.wantsTerm
   }
 
-  /** The last index that is durable on this node. */
+  /** @internal The last index that is durable on this node. */
   get durableIndex(): LogIndex {
     return logIndex(this.#core.persistence.durableIndex)
   }
@@ -166,7 +167,7 @@ export class Raft {
     return { index: logIndex(this.#core.log.baseIndex), term: this.#core.log.baseTerm }
   }
 
-  /** Whether the node is catching up from a snapshot, which may take a long time. */
+  /** @internal Whether the node is catching up from a snapshot, which may take a long time. */
   get isReceivingSnapshot(): boolean {
     return this.#snapshotReceiving.isInProgress
   }
@@ -176,18 +177,18 @@ export class Raft {
     return this.#core.membership
   }
 
-  /** On a leader, whether a membership change is in progress. True also while the group is in a joint configuration. */
+  /** @internal On a leader, whether a membership change is in progress. True also while the group is in a joint configuration. */
   get isChangingMembership(): boolean {
     return this.#changes.isBusy || isJoint(this.#core.membership)
   }
 
-  /** On a leader, the size of the uncommitted entries; otherwise 0. */
+  /** @internal On a leader, the size of the uncommitted entries; otherwise 0. */
   get uncommittedBytes(): number {
     return this.#replication.uncommittedBytes
   }
 
   /**
-   * Whether this is an idle leader: every member has the whole log and nothing is in flight, so heartbeats would only
+   * @internal Whether this is an idle leader: every member has the whole log and nothing is in flight, so heartbeats would only
    * prove liveness.
    */
   get isSettled(): boolean {
@@ -196,7 +197,7 @@ export class Raft {
     return this.#reads.isIdle && this.#tracker.peers.every(({ match }) => match === log.lastIndex)
   }
 
-  /** The size of the in-memory entries. */
+  /** @internal The size of the in-memory entries. */
   get logBytes(): number {
     return this.#core.log.sizeBytes
   }

@@ -23,30 +23,40 @@ export interface NetworkFaults {
   readonly bandwidthBytesPerSecond?: Span
   /** The maximum extra delay per message. Most messages get only a small part of it. */
   readonly jitterMs: number
+  /** The probability that a message is lost. */
   readonly lossProbability: number
+  /** The probability that a message arrives twice. */
   readonly duplicateProbability: number
   /** The probability that a message overtakes or falls behind others, by up to `reorderMs`. At 0, order is kept. */
   readonly reorderProbability: number
+  /** The maximum extra delay of a reordered message. */
   readonly reorderMs: number
   /** The mean interval between network partitions of random shape. */
   readonly partitionEveryMs: number
+  /** How long a partition lasts. */
   readonly partitionForMs: Span
   /** The mean interval between clogs, in which one direction of a link delays all messages for a while. */
   readonly clogEveryMs: number
+  /** How long a clog lasts. */
   readonly clogForMs: Span
 }
 
 export interface DiskFaults {
+  /** How long a read takes. */
   readonly readLatencyMs: Span
+  /** How long a write takes. */
   readonly writeLatencyMs: Span
+  /** How long a sync takes. */
   readonly syncLatencyMs: Span
   /** Whether a crash loses some or all unsynced data. If false, only the process crashes, not the machine. */
   readonly loseUnsynced: boolean
   /** Whether a crash keeps or loses each 512-byte sector of unsynced writes independently (torn writes). */
   readonly tear: boolean
+  /** The probability that a sync fails. */
   readonly syncErrorProbability: number
   /** The probability that a sync stalls the disk: the sync and all later requests are delayed for `stallMs`. */
   readonly stallProbability: number
+  /** How long a stall lasts. */
   readonly stallMs: Span
   /** Writes that exceed this capacity fail with `full`. */
   readonly capacityBytes: number
@@ -64,9 +74,13 @@ export interface DiskFaults {
 }
 
 export interface ProcessFaults {
+  /** The mean interval between crashes of a random process. */
   readonly crashEveryMs: number
+  /** How long a crashed process stays down. */
   readonly downForMs: Span
+  /** The mean interval between pauses of a random process. */
   readonly pauseEveryMs: number
+  /** How long a pause lasts. */
   readonly pauseForMs: Span
   /** The maximum number of processes that are down or paused at once. */
   readonly disturbedMax: number
@@ -79,6 +93,7 @@ export interface ClockFaults {
   readonly driftPpmMax: number
   /** The mean interval between wall clock jumps, in either direction. */
   readonly jumpEveryMs: number
+  /** The maximum size of a jump. */
   readonly jumpMsMax: number
 }
 

@@ -75,7 +75,7 @@ export class Nemesis {
     return this.#isOver
   }
 
-  /** Schedules the restart of a process that has aborted. */
+  /** @internal Schedules the restart of a process that has aborted. */
   aborted(process: SimulatedProcess): void {
     if (!process.isDisturbed) return
     const { min, max } = this.#world.faults.process.downForMs
@@ -103,7 +103,7 @@ export class Nemesis {
     if (victim !== undefined) this.#crashOne(victim, forMs)
   }
 
-  /** Crashes the process after `delayMs`. It lets the caller target a moment that random crashes would rarely hit. */
+  /** @internal Crashes the process after `delayMs`. It lets the caller target a moment that random crashes would rarely hit. */
   crashSoon(process: SimulatedProcess, delayMs: number): void {
     this.#world.after(delayMs, () => {
       if (this.#isOver || !process.isRunning || process.isPaused || !this.#mayDisturbOneMore) return

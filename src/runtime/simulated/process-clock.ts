@@ -38,11 +38,12 @@ export class ProcessClock {
     this.#wallOffsetMs += byMs
   }
 
+  /** @internal */
   jumpRandomly(mostMs: number): void {
     this.jump(this.#random.between(-mostMs, mostMs))
   }
 
-  /** Converts a duration on this process's drifting clock to microseconds of simulation time, rounding up. */
+  /** @internal Converts a duration on this process's drifting clock to microseconds of simulation time, rounding up. */
   worldUs(localMs: number): number {
     return Math.max(0, Math.ceil((localMs * 1_000) / this.#rate + 0.001))
   }

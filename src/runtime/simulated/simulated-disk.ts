@@ -32,7 +32,7 @@ export class SimulatedDisk {
   readonly #random: SeededRandom
   readonly #directIo: SimulatedDirectIo
   readonly #names = new SimulatedNames()
-  /** Allocates the byte copies that this disk's files keep, such as the old contents of unsynced sectors. */
+  /** @internal Allocates the byte copies that this disk's files keep, such as the old contents of unsynced sectors. */
   readonly slab = new ByteSlab()
   #stalledUntilUs = 0
   #holder: Incarnation | undefined
@@ -101,7 +101,7 @@ export class SimulatedDisk {
 
   // The methods below are called by `SimulatedFile`.
 
-  /** Randomly decides whether a fault with this probability occurs now. */
+  /** @internal Randomly decides whether a fault with this probability occurs now. */
   strikes(probability: number): boolean {
     const struck = this.#random.chance(probability)
     if (struck) this.#world.diskFaultStruck()
@@ -109,7 +109,7 @@ export class SimulatedDisk {
   }
 
   /**
-   * Randomly decides whether a fault that destroys data occurs now. Only a limited number of processes may suffer such
+   * @internal Randomly decides whether a fault that destroys data occurs now. Only a limited number of processes may suffer such
    * faults.
    */
   damages(probability: number): boolean {
@@ -119,11 +119,12 @@ export class SimulatedDisk {
     return struck
   }
 
+  /** @internal */
   integer(min: number, max: number): number {
     return this.#random.integer(min, max)
   }
 
-  /** Calls `work` after a random disk latency, plus the transfer time for `sizeBytes` and any remaining stall. */
+  /** @internal Calls `work` after a random disk latency, plus the transfer time for `sizeBytes` and any remaining stall. */
   later(incarnation: Incarnation, latency: Span, sizeBytes: number, work: () => void): void {
     if (incarnation.isDead) return
     const takesUs =
@@ -135,11 +136,13 @@ export class SimulatedDisk {
     })
   }
 
+  /** @internal */
   stallRandomly(): void {
     const { stallProbability, stallMs } = this.faults
     if (this.strikes(stallProbability)) this.stall(this.#random.between(stallMs.min, stallMs.max))
   }
 
+  /** @internal */
   hasRoomFor(bytes: number): boolean {
     return (
       this.faults.capacityBytes === Number.POSITIVE_INFINITY ||
@@ -149,6 +152,7 @@ export class SimulatedDisk {
 
   // Creates the `Disk` interface for one run of the process, from its start to its crash.
 
+  /** @internal */
   openFor(incarnation: Incarnation): Disk {
     const open = (path: string, sectors: Sectors, appends = false): DiskFile =>
       new SimulatedFile(path, sectors, incarnation, this, appends ? this.#directIo : undefined)

@@ -170,6 +170,7 @@ export class SimulatedNetwork {
 
   // The methods below implement a runtime's `Network`.
 
+  /** @internal */
   send(from: Incarnation, to: Endpoint, message: Uint8Array): SendOutcome {
     if (message.length > MESSAGE_BYTES_MAX) {
       throw new DureError(
@@ -214,6 +215,7 @@ export class SimulatedNetwork {
     return this.#transmit(from, connection.server, connection.serverEndpoint, connection, message)
   }
 
+  /** @internal */
   connect(from: Incarnation, address: string): Endpoint {
     const found = /^node\/(\d+)$/.exec(address)
     if (found === null) {
@@ -234,6 +236,7 @@ export class SimulatedNetwork {
     return id
   }
 
+  /** @internal */
   disconnect(from: Incarnation, id: Endpoint): void {
     const link = from.clientLinks.get(id)
     from.clientLinks.delete(id)
@@ -241,6 +244,7 @@ export class SimulatedNetwork {
     if (connection !== undefined) this.#close(connection, from)
   }
 
+  /** @internal */
   isReachable(from: Incarnation, id: Endpoint): boolean {
     if (id > NODE_ID_MAX) {
       return from.connections.has(id) || from.clientLinks.get(id)?.connection !== undefined
@@ -251,7 +255,7 @@ export class SimulatedNetwork {
     return !this.#isCut(from.process, target) && !this.#isCut(target, from.process)
   }
 
-  /** Closes the connections of a crashed process, and notifies their other ends. */
+  /** @internal Closes the connections of a crashed process, and notifies their other ends. */
   hangUp(dead: Incarnation): void {
     for (const other of this.#world.processes) {
       other.incarnation?.heardFrom.delete(dead.process.nodeId)

@@ -49,6 +49,7 @@ export class SimulatedProcess {
   readonly number: number
   /** The node's id; 0 for a client. */
   readonly nodeId: number
+  /** @internal */
   usesPromises: boolean
   readonly #isDisturbed: boolean
   readonly disk: SimulatedDisk
@@ -74,11 +75,12 @@ export class SimulatedProcess {
     this.clock = new ProcessClock(world, this.#random.fork('clock'))
   }
 
-  /** Whether the random fault injector (`Nemesis`) may inject faults into this process. */
+  /** @internal Whether the random fault injector (`Nemesis`) may inject faults into this process. */
   get isDisturbed(): boolean {
     return this.#isDisturbed && !this.#isRetired
   }
 
+  /** @internal */
   get isRunning(): boolean {
     return this.#incarnation !== undefined
   }
@@ -92,12 +94,12 @@ export class SimulatedProcess {
     return this.#incarnations
   }
 
-  /** The state of the current run of the process, or undefined while it is stopped. */
+  /** @internal The state of the current run of the process, or undefined while it is stopped. */
   get incarnation(): Incarnation | undefined {
     return this.#incarnation
   }
 
-  /** Why the process last aborted; undefined if it has been started since. */
+  /** @internal Why the process last aborted; undefined if it has been started since. */
   get abortReason(): Error | undefined {
     return this.#abortReason
   }
@@ -185,7 +187,7 @@ export class SimulatedProcess {
     this.disk.wipe()
   }
 
-  /** Called by the runtime when the process aborts. */
+  /** @internal Called by the runtime when the process aborts. */
   abort(incarnation: Incarnation, reason: Error): void {
     if (incarnation.isDead) return
     this.#abortReason = reason

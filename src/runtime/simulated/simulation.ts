@@ -89,17 +89,18 @@ export class Simulation {
     return this.#nowUs / 1_000
   }
 
+  /** @internal */
   get nowUs(): number {
     return this.#nowUs
   }
 
-  /** The number of events that have run. */
+  /** @internal The number of events that have run. */
   get eventCount(): number {
     return this.#eventCount
   }
 
   /**
-   * The number of injected disk faults: stalls, failed syncs, corruption, and crashes that lost or tore unsynced data.
+   * @internal The number of injected disk faults: stalls, failed syncs, corruption, and crashes that lost or tore unsynced data.
    */
   get diskFaultCount(): number {
     return this.#diskFaultCount
@@ -234,6 +235,7 @@ export class Simulation {
 
   // The methods below are called by the simulation's clocks, disks and network.
 
+  /** @internal */
   schedule(
     kind: EventKind,
     incarnation: Incarnation | undefined,
@@ -245,13 +247,14 @@ export class Simulation {
     return event
   }
 
+  /** @internal */
   scheduleTick(incarnation: Incarnation, run: () => void): void {
     this.#queue.push(
       new SimulationEvent(this.#nowUs, this.#sequence++ - TICK_PRIORITY, 'soon', incarnation, run),
     )
   }
 
-  /** Queues an event that was deferred while its process was paused, to run at the current time. */
+  /** @internal Queues an event that was deferred while its process was paused, to run at the current time. */
   reschedule(event: SimulationEvent): void {
     event.timeUs = this.#nowUs
     event.sequence = this.#sequence++
@@ -262,24 +265,28 @@ export class Simulation {
     this.#queue.cancel(event)
   }
 
+  /** @internal */
   record(kind: EventKind, process: number, detail?: unknown, sizeBytes = 0): void {
     this.#trace.record(this.#nowUs, kind, process, -1, sizeBytes, 0, detail)
   }
 
+  /** @internal */
   recordMessage(process: number, from: number, check: number, message: Uint8Array): void {
     this.#trace.record(this.#nowUs, 'message', process, from, message.length, check, message)
   }
 
+  /** @internal */
   aborted(process: SimulatedProcess, reason: Error): void {
     this.#nemesis?.aborted(process)
     this.#onAbort?.(process, reason)
   }
 
+  /** @internal */
   diskFaultStruck(): void {
     this.#diskFaultCount++
   }
 
-  /** Whether a fault may damage this process's disk, given that at most `processesMax` disks may be damaged. */
+  /** @internal Whether a fault may damage this process's disk, given that at most `processesMax` disks may be damaged. */
   mayDamage(process: SimulatedProcess, processesMax: number): boolean {
     if (this.#damaged.has(process)) return true
     if (this.#damaged.size >= processesMax) return false

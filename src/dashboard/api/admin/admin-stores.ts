@@ -14,6 +14,7 @@ export interface AdminStores {
     }[]
   }>
   metrics(): Promise<string>
+  /** @internal */
   readonly [internal]: {
     readonly servers: readonly string[]
     /** Where this process last found each store. */

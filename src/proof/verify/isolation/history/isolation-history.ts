@@ -70,6 +70,7 @@ export interface Dictionary {
  * ```
  */
 export class IsolationHistory {
+  /** @internal */
   readonly arrays: IsolationArrays
   readonly sessions: number
   readonly transactions: number
@@ -79,6 +80,7 @@ export class IsolationHistory {
   readonly initial: number
   /** Reads that are invalid at every isolation level, or whose writer is ambiguous; see `ReadProblem`. */
   readonly problems: readonly ReadProblem[]
+  /** @internal */
   readonly order: KnownOrder
   readonly #dictionary: Dictionary
 
@@ -100,11 +102,12 @@ export class IsolationHistory {
     this.#dictionary = dictionary
   }
 
-  /** Returns the same history with additional ordering constraints. */
+  /** @internal Returns the same history with additional ordering constraints. */
   withOrder(order: KnownOrder): IsolationHistory {
     return new IsolationHistory(this.arrays, this.keys, this.#dictionary, this.problems, order)
   }
 
+  /** @internal */
   get memoryBytes(): number {
     let bytes = 0
     for (const array of [...Object.values(this.arrays), ...Object.values(this.order)] as unknown[]) {
@@ -113,10 +116,12 @@ export class IsolationHistory {
     return bytes
   }
 
+  /** @internal */
   keyName(key: number): string {
     return keyText(this.#dictionary.keyAt(key))
   }
 
+  /** @internal */
   valueName(code: number): string {
     return valueText(this.#dictionary.valueAt(code))
   }
@@ -129,12 +134,12 @@ export class IsolationHistory {
     return this.#dictionary.valueAt(code)
   }
 
-  /** Names a transaction after its call event, such as `T7`. The initial state is named `initial`. */
+  /** @internal Names a transaction after its call event, such as `T7`. The initial state is named `initial`. */
   transactionName(transaction: number): string {
     return transaction === this.initial ? 'initial' : `T${this.arrays.eventOf[transaction]}`
   }
 
-  /** Names a transaction's session: `session 2`, or the name of the process. */
+  /** @internal Names a transaction's session: `session 2`, or the name of the process. */
   sessionName(transaction: number): string {
     return `session ${this.arrays.sessionNames[this.arrays.sessionOf[transaction]!]}`
   }

@@ -120,7 +120,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
   }
 
   /**
-   * Exposes the primary and replicas to `ShardedMariadb`. Typed as `object`, so that Dure's users do not need mysql2's
+   * @internal Exposes the primary and replicas to `ShardedMariadb`. Typed as `object`, so that Dure's users do not need mysql2's
    * types.
    */
   get [internal](): object {

@@ -96,7 +96,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
   }
 
   /**
-   * Exposes the primary and replicas to `ShardedDatabase`. Typed as `object`, so that Dure's users do not need pg's
+   * @internal Exposes the primary and replicas to `ShardedDatabase`. Typed as `object`, so that Dure's users do not need pg's
    * types.
    */
   get [internal](): object {
