@@ -25,7 +25,7 @@ const simFiles = filesEndingIn('.sim.test.ts')
 const systemFiles = filesEndingIn('.system.test.ts')
 const systemSetup = [
   // The smoke test needs no further packages.
-  ...(isSelection ? ['bin/install-system-tools.js'] : []),
+  ...(isSelection ? ['scripts/install/for-system-tests.js'] : []),
   // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
   'test/tooling/bundler/bundle-programs.ts',
   'test/tooling/suites/run-directory.ts',
@@ -76,7 +76,7 @@ export default defineConfig({
     maxWorkers: availableParallelism(),
     setupFiles: [
       ...(reportDirectory === undefined ? [] : ['test/tooling/suites/processor-time.ts']),
-      'bin/import-sources.js',
+      'scripts/import-sources.js',
       isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
       'test/tooling/bundler/quiet-logger.ts',
       'test/tooling/suites/remove-directories.ts',

@@ -1,24 +1,29 @@
 #!/usr/bin/env node
-// The `dure` command. In a checkout it runs the current build under Node 24 or later; in the published package, `dist/`.
+// The `dure` command. It imports by name only what older Nodes have too, so that they reach the check below.
 import { existsSync } from 'node:fs'
-import { isCheckout } from './paths.js'
+import modules from 'node:module'
+import { dirname } from 'node:path'
 
-if (isCheckout) {
-  const { launchCommand } = await import('./launch.js')
+const has = (path) => existsSync(new URL(path, import.meta.url))
+
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  fail(`Dure needs Node 26 or later, but this is Node ${process.versions.node}: install a newer Node.`)
+} else if (has('../scripts/launch.js')) {
+  const { launchCommand } = await import('../scripts/launch.js')
   await launchCommand(process.argv.slice(2))
-} else if (!existsSync(new URL('../dist/cli/main.cjs', import.meta.url))) {
-  await import('./not-built.cjs').catch((error) => process.stderr.write(`dure: ${error.message}\n`))
-  process.exitCode = 1
+} else if (has('../dist/cli/main.cjs')) {
+  modules.enableCompileCache()
+  modules.createRequire(import.meta.url)('../dist/cli/main.cjs')
 } else {
-  const [major, minor] = process.versions.node.split('.').map(Number)
-  if (!(major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 15))) {
-    process.stderr.write(
-      `dure: Node 20.15, Node 22.2 or a newer one is needed, this is ${process.version}. Install a newer Node.\n`,
-    )
-    process.exit(1)
-  }
-  const { createRequire, enableCompileCache } = await import('node:module')
-  // Node 20 has no such thing.
-  enableCompileCache?.()
-  createRequire(import.meta.url)('../dist/cli/main.cjs')
+  fail(
+    `dure: The copy of Dure in ${dirname(import.meta.dirname)} is not built, because it was installed from its ` +
+      'sources without its `prepare` script, as `--ignore-scripts` does. Install a tarball instead: download ' +
+      'dure-<version>.tgz from a release, or run `npm pack` in a clone.',
+  )
+}
+
+/** @param {string} message */
+function fail(message) {
+  process.stderr.write(`${message}\n`)
+  process.exitCode = 1
 }

@@ -56,12 +56,11 @@ jobs:
       - run: PATH="$PATH:$CONDA/condabin" .ci/run ${{ matrix.part }}
 
   platforms:
-    name: ${{ matrix.os }}, Node ${{ matrix.node }}
+    name: ${{ matrix.os }}
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-latest, windows-latest]
-        node: [20, 22, 24, 26]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     defaults:
@@ -74,11 +73,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: ${{ matrix.node }}
-      # An older Node installs the packages, and then hands over to Node 24.
+          node-version: 26
       - run: npm test
       - name: System tests that need only Node
         run: npm test -- --project system src/ test/blocks test/engines/directory test/tracing test/platforms
-      - name: Install the package in each way, and run it on Node ${{ matrix.node }}
+      - name: Install the package in each way
         if: ${{ !cancelled() }}
         run: npm run test:long -- install-methods

@@ -125,7 +125,7 @@ const startNodes = (name: string, { directory }: Settings, clusterId = 'bench'):
     nodeCount: NODES,
     clusterId,
     directory: join(directory, name),
-    program: built('server/main.cjs'),
+    program: built('cli/node-main.cjs'),
     allowFaults: false,
     args: ['--log-level', 'warn'],
   })

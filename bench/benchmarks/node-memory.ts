@@ -109,7 +109,7 @@ async function startNode(
       directory,
       allowFaults: false,
       args,
-      program: built('server/main.cjs'),
+      program: built('cli/node-main.cjs'),
     }),
   )
   return { cluster, dure: cleanup.use(await open({ connect: cluster.addresses })) }

@@ -61,7 +61,9 @@ function install(directory: string): void {
     execFileSync('npm', [...args, '--silent'], { cwd, shell: process.platform === 'win32' })
   }
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'tools/bench/package.json'), 'utf8'))
+  const { devDependencies } = JSON.parse(
+    readFileSync(join(ROOT, 'dev-dependencies/bench/package.json'), 'utf8'),
+  )
   mkdirSync(directory, { recursive: true })
   writeFileSync(join(directory, 'package.json'), '{ "private": true }')
   writeFileSync(join(directory, 'empty.mjs'), '')

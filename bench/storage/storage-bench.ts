@@ -1,7 +1,7 @@
 /**
  * Rates and latencies of the log and the table on this machine's disk:
  *
- *     node bin/run.js bench/storage/storage-bench.ts [--directory D] [log] [encoding] [groups] [table] [rewrites]
+ *     node scripts/run.js bench/storage/storage-bench.ts [--directory D] [log] [encoding] [groups] [table] [rewrites]
  *
  * All of them unless some are named.
  */

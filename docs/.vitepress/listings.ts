@@ -5,8 +5,8 @@ import { root } from './source-pages.ts'
 const listings = new Map<string, string>()
 
 function listingOf(name: string): string {
-  // The site may be built by Node 20, which cannot load the sources. bin/run.js finds a Node that can.
-  const args = ['bin/run.js', 'test/pages/print-listing.ts', name]
+  // VitePress bundles this file, and the listings need the sources where they are.
+  const args = ['test/pages/print-listing.ts', name]
   const listing = listings.get(name) ?? execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
   listings.set(name, listing)
   return listing

@@ -1,5 +1,5 @@
 /**
- * One bank process: `node bin/run.js examples/bank/main.ts --port 9001 --connect 127.0.0.1:7001`. `--connect` also
+ * One bank process: `node scripts/run.js examples/bank/main.ts --port 9001 --connect 127.0.0.1:7001`. `--connect` also
  * accepts a PostgreSQL URL. `--directory ./data/bank` runs a single process without a cluster. With `--way lock`,
  * transfers take locks.
  */

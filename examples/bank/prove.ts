@@ -1,6 +1,6 @@
 /**
  * Kills, pauses and partitions a bank's nodes and processes during transfers, and then checks the balances: `node
- * bin/run.js examples/bank/prove.ts --way transact --seconds 30`. `--postgres` uses PostgreSQL instead of the nodes.
+ * scripts/run.js examples/bank/prove.ts --way transact --seconds 30`. `--postgres` uses PostgreSQL instead of the nodes.
  */
 
 import { once } from 'node:events'

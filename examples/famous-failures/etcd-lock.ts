@@ -1,5 +1,5 @@
 /**
- * Two holders of one etcd lock: `node bin/run.js examples/famous-failures/etcd-lock.ts`.
+ * Two holders of one etcd lock: `node scripts/run.js examples/famous-failures/etcd-lock.ts`.
  *
  * A process acquires the lock and uses a resource outside etcd. It is paused with SIGSTOP for longer than its lease,
  * and etcd correctly grants the lock to another process. The first process then resumes, unaware that it has lost the

@@ -1,5 +1,5 @@
 /**
- * Reproduces the stale linearizable read of etcd-io/etcd#20418: `node bin/run.js
+ * Reproduces the stale linearizable read of etcd-io/etcd#20418: `node scripts/run.js
  * examples/famous-failures/etcd-stale-read.ts`.
  *
  * A member that gets no response to its ReadIndex request retries after 500 ms with the same request id (before

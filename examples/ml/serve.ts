@@ -1,4 +1,4 @@
-/** Starts three nodes, each with an instance of the service: `node bin/run.js examples/ml/serve.ts --port 9001`. */
+/** Starts three nodes, each with an instance of the service: `node scripts/run.js examples/ml/serve.ts --port 9001`. */
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'

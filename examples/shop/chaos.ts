@@ -1,4 +1,4 @@
-/** Orders arrive while the services are killed and paused: `node bin/run.js examples/shop/chaos.ts --seconds 60`. */
+/** Orders arrive while the services are killed and paused: `node scripts/run.js examples/shop/chaos.ts --seconds 60`. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'

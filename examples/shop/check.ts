@@ -1,5 +1,5 @@
 /**
- * Audits a running shop: `node bin/run.js examples/shop/check.ts http://127.0.0.1:8100`. With the address of its store
+ * Audits a running shop: `node scripts/run.js examples/shop/check.ts http://127.0.0.1:8100`. With the address of its store
  * instead, such as `127.0.0.1:7001`, it checks only the money and the stock, because only the storefront knows which
  * orders it has acknowledged.
  */

@@ -1,4 +1,4 @@
-/** Runs one service: `node bin/run.js examples/shop/service.ts payment --port 9003 --connect 127.0.0.1:7001`. */
+/** Runs one service: `node scripts/run.js examples/shop/service.ts payment --port 9003 --connect 127.0.0.1:7001`. */
 import { parseArgs } from 'node:util'
 import { sendTraces } from 'dure'
 import { idempotent } from 'dure/hono'

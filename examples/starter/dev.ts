@@ -1,5 +1,5 @@
-// Runs main.ts, and restarts it when a source file is saved. `tsx watch` would kill it in the middle of its shutdown
-// at a second save, or when Ctrl-C arrives both from the terminal and from npm or `dure postgres`.
+// Runs main.ts, and restarts it when a source file is saved. It lets a shutdown finish, even at a second save,
+// or when Ctrl-C arrives both from the terminal and from npm or `dure postgres`.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type FSWatcher, readdirSync, watch } from 'node:fs'
@@ -24,7 +24,7 @@ function watchFolder(folder: string): FSWatcher[] {
 function start(): void {
   for (const watcher of watchers) watcher.close()
   watchers = watchFolder('.')
-  app = spawn(process.execPath, ['--import', 'tsx', 'main.ts', '--dev'], { stdio: 'inherit' })
+  app = spawn(process.execPath, ['main.ts', '--dev'], { stdio: 'inherit' })
   app.on('exit', (code) => code && console.log('main.ts has failed; save a file to restart it'))
 }
 

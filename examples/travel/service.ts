@@ -1,4 +1,4 @@
-/** One process: `node bin/run.js examples/travel/service.ts hotel --port 9001 --connect 127.0.0.1:7001`. */
+/** One process: `node scripts/run.js examples/travel/service.ts hotel --port 9001 --connect 127.0.0.1:7001`. */
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'

@@ -1,4 +1,3 @@
-import { getMaxListeners, setMaxListeners } from 'node:events'
 import { expect, test, vi } from 'vitest'
 import { sleep } from '../blocks/core/block-context.ts'
 import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
@@ -79,22 +78,4 @@ test('200 queues are reported in time when each scan takes 10 ms, and no series 
     const metrics = await dure.metrics()
     expect(metrics.match(/^dure_queue_dead_letters/gm)).toHaveLength(200)
     expect(metrics.match(/^dure_group_member_share/gm)).toHaveLength(1)
-  }))
-
-test('the collectors may share one signal without a warning on Node 20, which allows it ten listeners', () =>
-  inVirtualTime(async ({ start }) => {
-    const { dure, store } = start()
-    const ranges = vi.spyOn(store, 'range')
-    const limits = new Set<number>()
-    const { AbortController: Original } = globalThis
-    class Node20Controller extends Original {
-      constructor() {
-        super()
-        setMaxListeners(10, this.signal)
-      }
-    }
-    vi.stubGlobal('AbortController', Node20Controller)
-    await dure.metrics().finally(() => vi.unstubAllGlobals())
-    for (const [, options] of ranges.mock.calls) limits.add(getMaxListeners(options!.signal!))
-    expect([...limits]).toEqual([0])
   }))

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { createRequire } from 'node:module'
 import { DureError } from '../foundation/errors.ts'
 import { runMain } from '../runtime/node/run-main.ts'
@@ -10,8 +9,6 @@ import { runCommandLine } from './program.ts'
 const SAME_SIGNAL_MS = 500
 
 const interrupted = new AbortController()
-// Every request in flight listens to this signal, and Node warns of a leak above 10 listeners.
-setMaxListeners(0, interrupted.signal)
 const killed = new AbortController()
 let interruptedAtMs = 0
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

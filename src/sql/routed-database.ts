@@ -21,7 +21,7 @@ export type RoutedDatabase = ReplicatedDatabase | ReplicatedMariadb | ShardedDat
 
 /**
  * Creates a database that routes statements to replicas or shards. The package loads this file at the first call, so it
- * must export no other value: see `deferRoutedDatabase` in bin/package/bundle.js.
+ * must export no other value: see `defer` in scripts/build/bundle.js.
  */
 export function createRoutedDatabase(
   options: RoutedDatabaseOptions,

@@ -1,33 +1,18 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
 
-/** The Node versions to test: the one running this test, and the system's if it is too old to run Dure directly. */
-const nodes = [process.execPath, ...['/usr/bin/node', '/usr/local/bin/node'].filter(existsSync)]
+const RUN = join(root, 'scripts/run.js')
+const node = process.execPath
 
 const directory = temporaryDirectory('launch')
-
-/** An old Node installs Node 24, which in the real checkout would then run every npm script instead of a newer Node. */
-const copy = join(directory, 'copy')
-const RUN = join(copy, 'bin/run.js')
-const COPIED = ['bin', 'src', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json']
-
-beforeAll(async () => {
-  for (const name of [...COPIED, 'tools/node/package.json', 'tools/node/package-lock.json'])
-    cpSync(join(root, name), join(copy, name), { recursive: true })
-  mkdirSync(join(copy, 'node_modules'))
-  for (const name of readdirSync(join(root, 'node_modules')).filter((each) => each !== '.bin'))
-    symlinkSync(join(root, 'node_modules', name), join(copy, 'node_modules', name), 'junction')
-  // Installs and builds, so that no test spends its timeout on that.
-  for (const node of nodes) await execute(node, [join(copy, 'bin/dure.js'), '--version'])
-}, 300_000)
 
 const script = (name: string, text: string): string => {
   const path = join(directory, name)
@@ -35,16 +20,15 @@ const script = (name: string, text: string): string => {
   return path
 }
 
-describe.each(nodes)('started by %s', (node) => {
-  test('a script runs under Node 24 or later, with its arguments, in the directory of its caller', async () => {
+describe('scripts/run.js', () => {
+  test('a script runs with its arguments, in the directory of its caller', async () => {
     const path = script(
       'say.ts',
-      `const said: unknown = [process.versions.node, process.argv.slice(2), process.cwd()]
+      `const said: unknown = [process.argv.slice(2), process.cwd()]
 console.log(JSON.stringify(said))`,
     )
     const { stdout } = await execute(node, [RUN, path, 'a b', '--flag'], { cwd: directory })
-    const [version, args, cwd] = JSON.parse(stdout)
-    expect(Number.parseInt(version, 10)).toBeGreaterThanOrEqual(24)
+    const [args, cwd] = JSON.parse(stdout)
     expect([args, cwd.endsWith(directory)]).toEqual([['a b', '--flag'], true])
   })
 
@@ -65,19 +49,13 @@ console.log('up')`,
     child.kill('SIGTERM')
     expect(await exitOf(child)).toEqual([7, null])
   })
-
-  test('the command runs in a checkout', async () => {
-    const { stdout } = await execute(node, [join(copy, 'bin/dure.js'), '--version'])
-    expect(stdout).toMatch(/^\d+\.\d+\.\d+\n$/)
-  })
 })
 
 test('a checkout without packages says so when they cannot be installed', async () => {
   const checkout = join(directory, 'checkout')
   mkdirSync(checkout)
-  cpSync(join(root, 'bin'), join(checkout, 'bin'), { recursive: true })
-  for (const file of ['package.json', 'package-lock.json', 'tsconfig.json'])
-    cpSync(join(root, file), join(checkout, file))
+  for (const name of ['bin', 'scripts', 'package.json', 'package-lock.json'])
+    cpSync(join(root, name), join(checkout, name), { recursive: true })
   const failure = execute(process.execPath, [join(checkout, 'bin/dure.js'), '--version'], {
     // Provides no registry, no cache, and only an npm that fails.
     env: { PATH: fakeNpm(), HOME: directory },
@@ -88,6 +66,16 @@ test('a checkout without packages says so when they cannot be installed', async 
     stderr: expect.stringMatching(
       /installing the packages of package-lock\.json …\n(?:.*\n)*.*could not be installed: npm ended with exit code 9\. Run `npm ci` in /,
     ),
+  })
+})
+
+test('the command of a package that is not built says what to do', async () => {
+  const unbuilt = join(directory, 'unbuilt')
+  for (const name of ['bin', 'package.json'])
+    cpSync(join(root, name), join(unbuilt, name), { recursive: true })
+  await expect(execute(node, [join(unbuilt, 'bin/dure.js'), '--version'])).rejects.toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^dure: The copy of Dure in .* is not built.*Install a tarball.*\n$/),
   })
 })
 

@@ -110,10 +110,14 @@ test.for([
   ['', /^npm start: Kafka was not found.*: KAFKA_HOME is not set/],
   [import.meta.dirname, /^npm start: Kafka was not found.*: KAFKA_HOME is .*, which has no folder libs/],
 ] as const)('npm start -- --kafka without Kafka says so, and starts nothing (%#)', ([home, message]) => {
-  const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'bin/start.js'), '--kafka', ...flags], {
-    env: { ...process.env, KAFKA_HOME: home },
-    encoding: 'utf8',
-  })
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    [join(ROOT, 'scripts/start.js'), '--kafka', ...flags],
+    {
+      env: { ...process.env, KAFKA_HOME: home },
+      encoding: 'utf8',
+    },
+  )
   expect([status, stderr]).toEqual([1, expect.stringMatching(message)])
   expect(existsSync(join(directory, 'data'))).toBe(false)
 })
@@ -140,7 +144,7 @@ test.for([
   ['--nodes=3', 64, /--nodes does not apply with --postgres/],
   ['--base-port=x', 1, /--base-port is x: use a number/],
 ] as const)('npm start -- --postgres %s explains itself and starts nothing', ([flag, code, message]) => {
-  const script = join(import.meta.dirname, '../../bin/start.js')
+  const script = join(import.meta.dirname, '../../scripts/start.js')
   const { status, stdout, stderr } = spawnSync(process.execPath, [script, '--postgres', flag])
   expect([status, `${stdout}${stderr}`]).toEqual([code, expect.stringMatching(message)])
 })

@@ -17,14 +17,10 @@ export function seedsFrom(master: number, count: number): number[] {
 export function hunt(order: SeedOrder): Promise<SeedOutcome> {
   const script = fileURLToPath(new URL('./seed-process.ts', import.meta.url))
   return new Promise((resolve, reject) => {
-    const child = spawn(
-      process.execPath,
-      ['--disable-warning=ExperimentalWarning', script, JSON.stringify(order)],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-        timeout: order.withinMs + GRACE_MS,
-      },
-    )
+    const child = spawn(process.execPath, [script, JSON.stringify(order)], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      timeout: order.withinMs + GRACE_MS,
+    })
     let output = ''
     child.stdout.setEncoding('utf8').on('data', (text) => (output += text))
     child.on('error', reject)

@@ -1,4 +1,4 @@
-// `node bin/run.js test/mutants/run.ts [--only 04] [--seeds-max 2000] [--minutes 5]`
+// `node scripts/run.js test/mutants/run.ts [--only 04] [--seeds-max 2000] [--minutes 5]`
 import { parseArgs } from 'node:util'
 import { type Mutant, readMutants } from '../support/read-mutants.ts'
 import { hunt, median, seedsFrom } from './hunt.ts'

@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dirname, '../..')
 
 /**
  * Returns the path of the tarball of this checkout. The test files of one run share it: the first caller packs it, and
- * the others wait. Two builds at once would overwrite each other's dist/. `DURE_TARBALL` names an existing tarball instead.
+ * the others wait. `DURE_TARBALL` names an existing tarball instead.
  */
 export async function packedPackage(): Promise<string> {
   if (process.env.DURE_TARBALL !== undefined) return resolve(process.env.DURE_TARBALL)

@@ -210,7 +210,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
       await printed('"message":"no mailbox for carol"')
 
       await save('server.ts', firstExample('web-frameworks'))
-      const server = await run('env DATABASE_URL=$(cat data/postgres/url) node --import tsx server.ts')
+      const server = await run('env DATABASE_URL=$(cat data/postgres/url) node server.ts')
       // Restore the starter, so that only this server takes the mail.
       await save(
         'main.ts',

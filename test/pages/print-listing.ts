@@ -1,4 +1,4 @@
-// `node bin/run.js test/pages/print-listing.ts NAME` prints a listing for the documentation site.
+// `node test/pages/print-listing.ts NAME` prints a listing for the documentation site.
 import { listings } from './listings.ts'
 
 const name = process.argv[2] ?? ''

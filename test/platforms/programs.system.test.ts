@@ -85,16 +85,3 @@ test("a program starts although setpriv is BusyBox's, as on Alpine", async () =>
   )
   expect(stdout).toBe('npm test\n')
 })
-
-test('with musl and an old Node, the launcher asks for Node 24 instead of running a glibc binary', async () => {
-  skipWithout('linux')
-  const launching = runAfter(
-    `Object.defineProperty(process.versions, 'node', { value: '22.2.0' })
-    process.report.getReport = () => ({ header: {} })`,
-    `const { launch } = await import('${import.meta.resolve('../../bin/launch.js')}')
-    await launch('script.js', [])`,
-  )
-  await expect(launching).rejects.toMatchObject({
-    stderr: expect.stringMatching(/the registry has none for linux-\w+ with musl\. Install Node 24/),
-  })
-})

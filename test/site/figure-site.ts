@@ -58,7 +58,7 @@ async function build(root: string): Promise<void> {
     // The targets of the redirects are not among these pages.
     export default { ...site, ...${JSON.stringify(overrides)}, buildEnd: undefined, vite: { ...site.vite, plugins } }`,
   )
-  const program = `import { ensureInstalled } from '../bin/install.js'
+  const program = `import { ensureInstalled } from '../scripts/install/install.js'
     ensureInstalled(process.cwd())
     await (await import('vitepress')).build(process.argv[1])`
   await run(process.execPath, ['--input-type=module', '--eval', program, root], { cwd: docs })

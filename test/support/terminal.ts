@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { temporaryDirectory } from './temporary-directory.ts'
 
-/** The environment without what npm and the test run have added, so `node` is the system's Node. */
+/** The environment without what npm and the test run have added. */
 export function userEnvironment(): NodeJS.ProcessEnv {
   const added = /^(NODE_OPTIONS$|NODE_COMPILE_CACHE$|NODE_ENV$|DURE_|npm_(?!config_(registry|cache)$))/
   const kept = Object.entries(process.env).filter(([name]) => !added.test(name))

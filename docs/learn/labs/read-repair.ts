@@ -1,4 +1,4 @@
-/** Shows read repair without anti-entropy, on a simulated cluster: `node bin/run.js docs/learn/labs/read-repair.ts`. */
+/** Shows read repair without anti-entropy, on a simulated cluster: `node scripts/run.js docs/learn/labs/read-repair.ts`. */
 import { testCluster } from 'dure/testing'
 
 /** Node 5 holds a replica of `alice` and misses a write. Returns the value that it has afterwards. */

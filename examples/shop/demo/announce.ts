@@ -34,7 +34,7 @@ function chaosAdvice(url: string, store: string): string[] {
     '',
     '  npx dure chaos --target-services order,payment --now --pause --seed 7 \\',
     `    --interval 5s --kill-probability 1 --for 40s ${store} \\`,
-    `    --check "node bin/run.js ${check} ${url}"`,
+    `    --check "node scripts/run.js ${check} ${url}"`,
     '',
   ]
 }

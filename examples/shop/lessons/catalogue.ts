@@ -1,4 +1,4 @@
-/** Partitioning by category, and scatter-gather: `node bin/run.js examples/shop/lessons/catalogue.ts`. */
+/** Partitioning by category, and scatter-gather: `node scripts/run.js examples/shop/lessons/catalogue.ts`. */
 import { testCluster } from 'dure/testing'
 import { type ProductSearch, Products } from '../catalogue/products.ts'
 import { productEvents } from '../common/contract.ts'

@@ -1,4 +1,4 @@
-/** Hash partitions, and a search while two nodes are down: `node bin/run.js examples/shop/lessons/customers.ts`. */
+/** Hash partitions, and a search while two nodes are down: `node scripts/run.js examples/shop/lessons/customers.ts`. */
 import { testCluster } from 'dure/testing'
 import { Refusal } from '../common/refusal.ts'
 import { Customers } from '../user/customers.ts'

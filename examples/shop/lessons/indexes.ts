@@ -1,4 +1,4 @@
-/** Secondary indexes, on a keyspace that is not partitioned: `node bin/run.js examples/shop/lessons/indexes.ts`. */
+/** Secondary indexes, on a keyspace that is not partitioned: `node scripts/run.js examples/shop/lessons/indexes.ts`. */
 import { DureError } from 'dure'
 import { testDure } from 'dure/testing'
 import type { Customer } from '../user/customers.ts'

@@ -1,4 +1,4 @@
-/** Consistency or availability during a network partition: `node bin/run.js examples/shop/lessons/overselling.ts`. */
+/** Consistency or availability during a network partition: `node scripts/run.js examples/shop/lessons/overselling.ts`. */
 import { DureError } from 'dure'
 import { testCluster } from 'dure/testing'
 import { auditStock, type Correction } from './audit-stock.ts'

@@ -1,4 +1,4 @@
-/** A write on a node that is cut off, and a search for it: `node bin/run.js examples/shop/lessons/reviews.ts`. */
+/** A write on a node that is cut off, and a search for it: `node scripts/run.js examples/shop/lessons/reviews.ts`. */
 import { testCluster } from 'dure/testing'
 import { Reviews } from '../user/reviews.ts'
 

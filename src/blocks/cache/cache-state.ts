@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -99,7 +98,6 @@ export class CacheState {
     this.context = context
     this.name = name
     this.closed = this.#closing.signal
-    setMaxListeners(0, this.closed)
     this.claims = new SharedWatch(context, rowsOf(name, 'claim'))
     this.orderedWrites = new CacheWrites(context, name)
     this.#evictionDebt = runtime.random.next()

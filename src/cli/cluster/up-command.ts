@@ -294,8 +294,6 @@ function nodeCommand(directory: string, file: ClusterFile, node: number, own: Up
   return {
     file: process.execPath,
     args: [
-      // Node 24.0 warns about type stripping on every start.
-      '--disable-warning=ExperimentalWarning',
       main,
       '--node-id',
       String(node),

@@ -60,7 +60,7 @@ test('a saga is shown without the stack frames of Dure and Node', async () => {
     '    at handle (/app/node_modules/dure/dist/chunks/dure.cjs:1:1)',
     '    at C:\\app\\node_modules\\dure\\dist\\chunks\\dure.cjs:1:1',
     `    at handle (${new URL('../../blocks/core/around.ts', import.meta.url)}:1:1)`,
-    `    at ${join(import.meta.dirname, '../../../dist/builds/0/dure.cjs')}:1:1`,
+    `    at ${join(import.meta.dirname, '../../../dist/chunks/dure.cjs')}:1:1`,
     '    at AsyncLocalStorage.run (node:async_hooks:1:1)',
   ].join('\n')
   const refusal = dure.saga('refusal', () => Promise.reject(Object.assign(new Error('declined'), { stack })))

@@ -30,7 +30,7 @@ async function load(): Promise<KafkaPackage> {
     throw driverError(
       '@platformatic/kafka',
       cause,
-      'topics on Kafka need a package that is not installed: npm install @platformatic/kafka, on Node 22.22 or later',
+      'topics on Kafka need a package that is not installed: npm install @platformatic/kafka',
     )
   }
 }

@@ -6,8 +6,6 @@ const TIMER_MS_MAX = 2 ** 31 - 1
  */
 export function nodeFetch(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
   const timeout = AbortSignal.timeout(Math.min(Math.max(1, Math.ceil(timeoutMs)), TIMER_MS_MAX))
-  // Node 20 garbage-collects a timeout that only `AbortSignal.any` refers to, unless it has a listener.
-  if (init.signal) timeout.addEventListener('abort', () => {}, { once: true })
   const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
   // The DOM's `RequestInit` type lacks `duplex`, which a streamed body requires.
   return fetch(url, { ...init, signal, duplex: 'half' } as RequestInit)

@@ -18,6 +18,6 @@ const demo: MemoryProfile = {
   storage: { flushIntervalMs: 20_000 },
 }
 
-/** The variable is internal: only `bin/demo.js` sets it. */
+/** The variable is internal: only `scripts/demo/main.js` sets it. */
 export const memoryProfile = (env: NodeJS.ProcessEnv): MemoryProfile =>
   env.DURE_DEMO_NODES === '1' ? demo : server

@@ -90,7 +90,7 @@ test('the build context has the sources, the files of the package, and what each
     .flatMap(({ text }) => text.split(' ').slice(0, -1))
     .filter((word) => !word.startsWith('--') && word !== '.')
   const packed = (JSON.parse(read('package.json')).files as string[]).filter((path) => !/^!?dist/.test(path))
-  for (const path of ['src', 'bin', ...copied, ...packed]) {
+  for (const path of ['src', 'scripts', ...copied, ...packed]) {
     expect(filesBelow(path), path).not.toEqual([])
     expect(filesBelow(path).filter((file) => !isInContext(file))).toEqual([])
   }

@@ -10,7 +10,7 @@ test.for(['catalogue', 'customers', 'indexes', 'reviews', 'overselling'])(
   'the lesson %s prints what its page shows, and is on the concept map',
   async (name) => {
     const program = `examples/shop/lessons/${name}.ts`
-    const command = `node bin/run.js ${program}`
+    const command = `node scripts/run.js ${program}`
     const blocks = codeBlocks(await readPage('examples/shop/lessons/README.md')).map(({ code }) => code)
     const { stdout } = await promisify(execFile)(process.execPath, [join(root, program)])
     expect(stdout).toBe(blocks[blocks.indexOf(`${command}\n`) + 1])

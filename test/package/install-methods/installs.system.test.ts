@@ -1,13 +1,14 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { delimiter, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../../support/pages/page.ts'
 import { hasPrerequisite } from '../../support/prerequisite.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { userEnvironment } from '../../support/terminal.ts'
 
 interface Node {
   readonly version: string
@@ -17,14 +18,8 @@ interface Node {
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
 
-/** The oldest Node version of each release line in `engines`. */
-const OLDEST_NODES = ['20.15.0', '22.2.0']
-
-/** `npm test` puts this checkout's Node first in PATH, but a user's npm runs on the system's Node. */
-const systemPath = process.env
-  .PATH!.split(delimiter)
-  .filter((folder) => !folder.includes('node_modules'))
-  .join(delimiter)
+/** The oldest version that `engines` allows. */
+const OLDEST_NODE = '26.0.0'
 
 const directory = temporaryDirectory('installs')
 const nodes = await findNodes()
@@ -43,16 +38,15 @@ describe('Dure', { timeout: 600_000 }, () => {
   })
 
   describe.each([
-    // The first installation starts from a clone without packages. It runs on the Node that builds Dure, and the others
-    // on the system's Node.
-    { way: 'as a folder', source: () => clone, node: process.execPath },
+    // The first installation starts from a clone without packages.
+    { way: 'as a folder', source: () => clone },
     { way: 'from a git URL', source: () => `git+${pathToFileURL(clone)}` },
     { way: 'from a packed file', source: () => packedFile(clone) },
-  ])('installed $way', ({ way, source, node }) => {
+  ])('installed $way', ({ way, source }) => {
     const project = join(directory, way.replaceAll(' ', '-'))
 
     beforeAll(async () => {
-      await install(project, await source(), node)
+      await install(project, await source())
       await writeFile(join(project, 'first.mjs'), program)
     }, 600_000)
 
@@ -119,11 +113,11 @@ async function pack(clone: string): Promise<string> {
   return join(directory, `dure-${version}.tgz`)
 }
 
-async function install(project: string, source: string, node?: string): Promise<void> {
+async function install(project: string, source: string): Promise<void> {
   await mkdir(project)
   await writeFile(join(project, 'package.json'), JSON.stringify({ name: 'empty', private: true }))
   // npm warns if this Node version is outside the `engines` of a package.
-  expect(await npm(['install', source], project, node)).not.toContain('EBADENGINE')
+  expect(await npm(['install', source], project)).not.toContain('EBADENGINE')
 }
 
 async function runs(node: Node, project: string): Promise<void> {
@@ -132,40 +126,28 @@ async function runs(node: Node, project: string): Promise<void> {
   expect(stdout).toBe("1\n{ id: 'o-1' }\n")
 }
 
-/** The system's Node, the Node that builds Dure and runs this test, and the oldest supported versions. */
+/** The Node that runs this test, and the oldest supported one. */
 async function findNodes(): Promise<readonly Node[]> {
-  const paths = ['node', process.execPath]
+  const own = { version: process.versions.node, path: process.execPath }
   // The packages of other platforms have other names, and lack some versions.
-  for (const version of process.platform === 'linux' ? OLDEST_NODES : []) {
-    const home = join(directory, version)
-    const name = `node-linux-${process.arch}`
-    await mkdir(home)
-    await npm(['install', '--prefix', home, `${name}@${version}`], home).then(
-      () => paths.push(join(home, 'node_modules', name, 'bin/node')),
-      () =>
-        hasPrerequisite({
-          name: `Node ${version}`,
-          isPresent: false,
-          remedy: `${name} could not be installed`,
-        }),
-    )
-  }
-  const nodes: Node[] = []
-  for (const found of paths) {
-    const settings = { env: { ...process.env, PATH: systemPath } }
-    const { stdout } = await execute(found, ['-p', "process.version + ' ' + process.execPath"], settings)
-    const [version, path] = stdout.trim().split(/ (.*)/) as [string, string]
-    if (!nodes.some((node) => node.version === version)) nodes.push({ version, path })
-  }
-  return nodes
+  if (process.platform !== 'linux') return [own]
+  const home = join(directory, OLDEST_NODE)
+  const name = `node-linux-${process.arch}`
+  await mkdir(home)
+  const isPresent = await npm(['install', '--prefix', home, `${name}@${OLDEST_NODE}`], home).then(
+    () => true,
+    () => false,
+  )
+  const oldest = { version: OLDEST_NODE, path: join(home, 'node_modules', name, 'bin/node') }
+  const remedy = `${name} could not be installed`
+  return hasPrerequisite({ name: `Node ${OLDEST_NODE}`, isPresent, remedy }) ? [own, oldest] : [own]
 }
 
-/** Runs the system's npm, on its own Node or on this one. Resolves with all its output. */
-async function npm(args: readonly string[], cwd: string, node?: string): Promise<string> {
-  const path = node === undefined ? systemPath : `${dirname(node)}${delimiter}${systemPath}`
+/** Resolves with all its output. */
+async function npm(args: readonly string[], cwd: string): Promise<string> {
   const { stdout, stderr } = await execute('npm', ['--no-fund', '--no-audit', '--prefer-offline', ...args], {
     cwd,
-    env: { ...process.env, PATH: path },
+    env: userEnvironment(),
     shell: process.platform === 'win32',
     maxBuffer: 64 << 20,
   })

@@ -1,4 +1,4 @@
-import { copyFile, cp, mkdir, rename, rm } from 'node:fs/promises'
+import { copyFile, mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, vi } from 'vitest'
@@ -222,18 +222,6 @@ export const onEveryStore =
         expect(await project.run(project.documented(command), env)).toBe(output)
     }
   }
-
-/** Also runs the program on a copy that is not built, as `bun add git+…` leaves it. */
-export const bunRuntime: Scenario = async (context) => {
-  await onEveryStore('bun app.ts')(context)
-  const dist = join(context.project.directory, 'node_modules/dure/dist')
-  await rm(dist, { recursive: true })
-  const filter = (path: string) => !/\.c?js$/.test(path)
-  await cp(join(ROOT, 'dist/entries'), join(dist, 'entries'), { recursive: true, filter })
-  const program = context.project.start('bun app.ts')
-  expect(await program.ended).toBe(1)
-  expect(program.output()).toMatch(/error: The copy of Dure in .* is not built/)
-}
 
 /** Replaces what npm has installed, except pnpm itself. */
 export const pnpmInstall: Scenario = async (context) => {

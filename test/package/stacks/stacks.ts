@@ -1,6 +1,5 @@
 import type { Guide } from './project.ts'
 import {
-  bunRuntime,
   esbuildBundles,
   nestServer,
   nextHotReload,
@@ -115,7 +114,7 @@ export const stacks: readonly Stack[] = [
     'typescript@6.0.3',
   ),
   quick(tool('esbuild', '0.28.2', esbuildBundles)),
-  tool('Bun', '1.5.0', bunRuntime),
+  tool('Bun', '1.5.0', onEveryStore('bun app.ts')),
   tool('Deno', '2.9.6', onEveryStore('deno run --allow-all app.ts')),
   tool('pnpm', '12.30.1', pnpmInstall),
 ]

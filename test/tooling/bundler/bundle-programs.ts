@@ -51,11 +51,11 @@ const entries = Object.values(manifest.exports).flatMap((conditions) =>
 export async function setup({ vitest }: TestProject): Promise<void> {
   if (!vitest.state.getPaths().some((path) => kindOf(path) === 'system' && startingMany.test(path))) return
   const require = createRequire(import.meta.url)
-  const { fingerprint } = require('../../../bin/checkout/fingerprint.cjs')
+  const { fingerprint } = require('../../../scripts/build/fingerprint.js')
   // The fingerprint leaves out the generated pages, which are outdated if vitest was started without `npm test`.
   const others = [
     import.meta.filename,
-    ...require('../../../bin/pages.js').pages.map(({ output }: { output: string }) => output),
+    ...require('../../../scripts/build/pages.js').pages.map(({ output }: { output: string }) => output),
   ]
   const inputs = [ROOT, fingerprint(), ...others.map((path) => statSync(path).mtimeMs)].join()
   const hook = `hook-${createHash('sha256').update(inputs).digest('hex').slice(0, 16)}.mjs`

@@ -1,5 +1,5 @@
-// Runs at the start of every process and thread of the system tests. Plain JavaScript for any Node from 20 on.
-import * as modules from 'node:module'
+// Runs at the start of every process and thread of the system tests.
+import { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
 
 /**
@@ -11,8 +11,7 @@ const APPLICATION = /(?<!\/test)\/examples\/|\/dure-page-\w+\//
 /** Replaces source files with the bundles of `bundle-programs.ts`. Both arguments map source URLs to bundle URLs. */
 export function loadBundles({ programs, entries }) {
   const isApplication = APPLICATION.test(pathToFileURL(process.argv[1] ?? '/').href)
-  // The launcher may start under Node 20, which lacks registerHooks.
-  modules.registerHooks?.({
+  registerHooks({
     resolve(specifier, context, next) {
       const resolved = next(specifier, context)
       const url = programs[specifier] ?? (isApplication ? entries[resolved.url] : undefined)

@@ -41,7 +41,7 @@ export function installServers({ servers = [] }: Suite): NodeJS.Dict<string> | u
 
 export async function runSuite(run: SuiteRun): Promise<SuiteResult> {
   const { tier, suite, servers, reportDirectory } = run
-  const child = spawn(process.execPath, ['bin/test.js', ...vitestArguments(run)], {
+  const child = spawn(process.execPath, ['scripts/test.js', ...vitestArguments(run)], {
     cwd: ROOT,
     env: {
       ...tier.env,

@@ -10,7 +10,6 @@ const REQUIRED = { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1', DURE_MYSQL: '1'
 const POSTGRES_CONFORMANCE = 'test/engines/postgres/conformance/'
 const INSTALL_METHODS = 'test/package/install-methods/'
 
-/** Packing rewrites `dist/`, so no other system test may run meanwhile. */
 const installation: Suite = {
   name: 'installation',
   description: 'The packed package in new projects: the starter, the start pages and the main frameworks',
@@ -117,7 +116,7 @@ const onlyLong: readonly Suite[] = [
   },
   {
     name: 'install-methods',
-    description: 'Each way to install the package, on the oldest supported versions of Node',
+    description: 'Each way to install the package, also on the oldest supported Node',
     paths: [INSTALL_METHODS],
     isBackground: true,
   },

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { anyKeyOf, exactKeyOf, isAmbiguous } from '../../../ports/event-log/event-key.ts'
 import type { EpochMark, EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
@@ -91,8 +90,6 @@ export class Slot {
     this.stored = position
     this.checkpointed = checkpoint?.next
     this.#next = later(position, checkpoint?.next ?? [])
-    // Remove the listener limit, because every handler in flight may add a listener to these signals.
-    setMaxListeners(0, this.signal, this.handlerSignal)
   }
 
   /** Aborted when another member owns the slot, or may own it. */

@@ -14,7 +14,6 @@ import { exitWithParent } from '../../../runtime/node/platform/exit-with-parent.
 import { freePorts } from '../free-ports.ts'
 import { createTemporaryDirectory, removeTemporaryDirectory } from '../temporary-directory.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
-import { nodeFlags } from './node-flags.ts'
 
 const PROGRAM = fileURLToPath(new URL(`../../../cli/node/main${extname(import.meta.url)}`, import.meta.url))
 
@@ -423,7 +422,7 @@ export class ProcessCluster implements AsyncDisposable {
       node,
       command: () => {
         const { execPath } = globalThis.process
-        const [file, args] = exitWithParent(execPath, [...nodeFlags(), ...this.argsOf(node)])
+        const [file, args] = exitWithParent(execPath, this.argsOf(node))
         return { file, args, env: environment() }
       },
       logPath: this.#logPath(node),

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { errorText } from '../../../blocks/core/error-text.ts'
@@ -137,7 +136,6 @@ class Member {
     const { store } = context
     this.#onEnded = onEnded
     this.#context = context
-    setMaxListeners(0, this.#closing.signal)
     this.#log = new StoredEventLog(store)
     this.#session = new ClaimSession(context)
     this.#transactions = new Transactions(context)

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { expect, test } from 'vitest'
 import { testDure } from '../../../entries/testing.ts'
 import { parseBody } from '../../transport/request-body.ts'
@@ -41,7 +40,6 @@ test('long polls beyond the limit are refused, until others end', async () => {
   const call = callApi(dure)
   const client = new AbortController()
   const poll = () => call('GET /v1/queues/mails/jobs/a?wait_ms=60000', undefined, { signal: client.signal })
-  setMaxListeners(0, client.signal)
   const waiting = Array.from({ length: LONG_POLLS_MAX }, poll)
   expect(await poll()).toMatchObject({ status: 503, body: { code: 'overloaded', retryable: true } })
   expect((await call('GET /v1/queues/mails/jobs/a')).status).toBe(200)

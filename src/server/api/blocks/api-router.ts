@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import type { Context, Hono, MiddlewareHandler } from 'hono'
 import type { Dure } from '../../../app/dure.ts'
 import type { NodeEnv } from '../../transport/environment.ts'
@@ -21,8 +20,6 @@ export interface ApiHost {
 /** Creates the router for queues, topics and the other building blocks. */
 export function apiRouter({ dureFor, overview, guard, stopping }: ApiHost): Hono<NodeEnv> {
   const longPolls = { count: 0 }
-  // Remove the listener limit, because every request in flight listens to this signal.
-  if (stopping !== undefined) setMaxListeners(0, stopping)
   return routerOf(apiRoutes, {
     guard,
     async dependenciesOf(route, c) {

@@ -1,4 +1,4 @@
-// `node bin/run.js test/engines/all/conformance/write-engines-page.ts [--only remote]` writes docs/reference/conformance.md. With --only, it only
+// `node scripts/run.js test/engines/all/conformance/write-engines-page.ts [--only remote]` writes docs/reference/conformance.md. With --only, it only
 // prints the results.
 import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import type { Dure } from '../../../../app/dure.ts'
 import { countQueues } from '../../../../blocks/queue/inspect.ts'
 import { countOpenSagas } from '../../../../blocks/saga/inspect.ts'
@@ -13,8 +12,6 @@ const TIMEOUT_MS = 10_000
 export async function countStore(dure: Dure): Promise<StoreCounts> {
   const { context, log } = dure[internal]
   const call = { timeoutMs: TIMEOUT_MS, signal: AbortSignal.timeout(TIMEOUT_MS) }
-  // Every concurrent read listens to it.
-  setMaxListeners(0, call.signal)
   const counts = { ...NO_COUNTS }
   try {
     for await (const { waiting, running, failed } of countQueues(context, call)) {
