@@ -239,11 +239,12 @@ test('the job of a schedule has a record, and runNow is reported apart from the 
     isPaused: _p,
     nextAt: _n,
     lastJobId,
+    manualJobId,
     fired: _f,
     skipped: _s,
     ...rest
   } = (await queue.schedules.get('nightly'))!
-  expect([lastJobId, rest.manualJobId]).toEqual([undefined, job.id])
+  expect([lastJobId, manualJobId]).toEqual([undefined, job.id])
   await queue.schedules.put(id, when, data, rest)
   await dure.queue('q').get(job.id).cancel()
   expect(await newest(queue)).toMatchObject([{ state: 'cancelled', data: 'data' }])
