@@ -13,7 +13,7 @@ const NAMES = { put: 'write', get: 'strong read' } as const
 /** Runs the calls of `speed` on two Dure clusters, one of which uses TLS between nodes and to clients. */
 export async function tls(settings: Settings): Promise<Report> {
   const certificates = join(settings.directory, 'certificates')
-  createCertificates({ directory: certificates, nodes: 3, hosts: [], days: 1 })
+  await createCertificates({ directory: certificates, nodes: 3, hosts: [], days: 1 })
   const clusters = new Map([
     [PLAIN, new DureContender({ directory: join(settings.directory, 'plain') })],
     [SEALED, new DureContender({ directory: join(settings.directory, 'sealed'), certificates })],

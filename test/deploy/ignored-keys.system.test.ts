@@ -18,24 +18,24 @@ function repository() {
   }
 }
 
-test('in any repository, Git ignores the keys in a directory that the command has created', () => {
+test('in any repository, Git ignores the keys in a directory that the command has created', async () => {
   const { create, untracked } = repository()
-  create('tls')
+  await create('tls')
   expect(untracked()).toEqual(['tls/.gitignore', 'tls/authority.crt', 'tls/client.crt', 'tls/node-1.crt'])
 })
 
-test('the command adds no ignore file to an existing directory', () => {
+test('the command adds no ignore file to an existing directory', async () => {
   const { root, create } = repository()
   mkdirSync(join(root, 'tls'))
-  create('tls')
+  await create('tls')
   expect(readdirSync(join(root, 'tls'))).not.toContain('.gitignore')
 })
 
-test('a checkout of Dure ignores the default directory, and keys in any other', () => {
+test('a checkout of Dure ignores the default directory, and keys in any other', async () => {
   const { root, create, untracked } = repository()
   copyFileSync(join(ROOT, '.gitignore'), join(root, '.gitignore'))
   mkdirSync(join(root, 'deploy'))
-  for (const path of ['certificates', 'deploy']) create(path)
+  for (const path of ['certificates', 'deploy']) await create(path)
   expect(untracked()).toEqual([
     '.gitignore',
     'deploy/authority.crt',

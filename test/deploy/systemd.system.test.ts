@@ -28,7 +28,7 @@ async function runNode({ mode, umask, parentMode = '755', peerHost = '127.0.0.1'
   mkdirSync(directory)
   chmodSync(directory, mode)
   chmodSync(parent, parentMode)
-  createCertificates({ directory: certificates, nodes: 1, hosts: [], days: 365 })
+  await createCertificates({ directory: certificates, nodes: 1, hosts: [], days: 365 })
   const [peer, http] = await freePorts(2)
   const command = [
     ...[process.execPath, join(ROOT, 'bin/dure.js'), 'node', '--node-id', '1', '--cluster-id', 'shop'],

@@ -144,7 +144,7 @@ describe('on win32', () => {
 
   test('a certificate is not written under the name of a device', async () => {
     const program = `import { createCertificates } from '${source('cli/certificates/create-certificates.ts')}'
-      createCertificates({ directory: 'keys', nodes: 1, hosts: [], users: ['con'], days: 1 })`
+      await createCertificates({ directory: 'keys', nodes: 1, hosts: [], users: ['con'], days: 1 })`
     await expect(runOn('win32', program)).rejects.toThrow('cannot create con.key, because Windows reserves')
   })
 })

@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
-import { countNodes, createCertificates } from './create-certificates.ts'
 
 const NODES_DEFAULT = 3
 
@@ -33,8 +32,8 @@ export function addCertificatesCommand(program: Command, context: CommandContext
       `number of nodes (default: those in the directory, or ${NODES_DEFAULT})`,
       wholeNumber(1, 1_000),
     )
-    .option('--hosts <names>', 'comma-separated HTTP host names, one per node', names, [])
-    .option('--shared-hosts <names>', 'HTTP host names of every node, such as a load balancer', names, [])
+    .option('--hosts <names>', 'comma-separated HTTP host names, one per node', hostNames, [])
+    .option('--shared-hosts <names>', 'HTTP host names of every node, such as a load balancer', hostNames, [])
     .option(
       '--users <names>',
       'comma-separated users who authenticate by certificate instead of a token',
@@ -48,21 +47,29 @@ export function addCertificatesCommand(program: Command, context: CommandContext
 
 const names = (text: string): string[] => text.split(',').map((name) => name.trim())
 
+function hostNames(text: string): string[] {
+  if (/[^\w\s.:*,-]/.test(text))
+    throw new InvalidArgumentError('Write host names in ASCII (Punycode), or IP addresses.')
+  return names(text)
+}
+
 /** Without `--nodes`, a renewal adds no node. The result is then 0, unless `--hosts` names a host for each node. */
-function defaultNodes({ out, hosts }: CreateOptions): number {
-  const present = countNodes(out)
+function defaultNodes(present: number, hosts: readonly string[]): number {
   return present > 0 && (hosts.length === 0 || hosts.length === present) ? hosts.length : NODES_DEFAULT
 }
 
-function create(context: CommandContext, options: CreateOptions): void {
-  const { nodes = defaultNodes(options), hosts, sharedHosts, users, days, out: directory } = options
+async function create(context: CommandContext, options: CreateOptions): Promise<void> {
+  // Imported lazily, so that the help and shell completion do not load the X.509 library.
+  const { countNodes, createCertificates } = await import('./create-certificates.ts')
+  const { hosts, sharedHosts, users, days, out: directory } = options
+  const nodes = options.nodes ?? defaultNodes(countNodes(directory), hosts)
   if (hosts.length > 0 && hosts.length !== nodes) {
     throw new DureError(
       'invalid',
       `there are ${nodes} nodes and ${hosts.length} hosts: name one for each node, or use --shared-hosts`,
     )
   }
-  const { isRenewal, names, foreign } = createCertificates({
+  const { isRenewal, names, foreign } = await createCertificates({
     directory,
     nodes,
     hosts,

@@ -38,7 +38,7 @@ export interface Created {
  * Creates a certificate authority if there is none, and issues the certificates of the plan. It also renews every
  * other certificate in the directory that the authority has signed.
  */
-export function createCertificates(plan: CertificatesPlan): Created {
+export async function createCertificates(plan: CertificatesPlan): Promise<Created> {
   const { directory, nodes, hosts, sharedHosts = [], users = [], days } = plan
   users.forEach(checkUser)
   const isNewDirectory = mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined
@@ -48,7 +48,7 @@ export function createCertificates(plan: CertificatesPlan): Created {
   const isRenewal = existsSync(pathOf(AUTHORITY))
   const authority = isRenewal
     ? readAuthority(directory)
-    : issueCertificate({ name: AUTHORITY_NAME, days: AUTHORITY_DAYS })
+    : await issueCertificate({ name: AUTHORITY_NAME, days: AUTHORITY_DAYS })
   if (!isRenewal) write(directory, AUTHORITY, authority)
   const existing = namesIn(directory)
   const planned = [...Array.from({ length: nodes }, (_, i) => `node-${i + 1}`), 'client', ...users]
@@ -60,14 +60,14 @@ export function createCertificates(plan: CertificatesPlan): Created {
     const own = hosts[node - 1] === undefined ? hostsIn(pathOf(name)) : [hosts[node - 1]!]
     return { name, hosts: [...new Set([...LOOPBACK, ...own, ...sharedHosts])], days }
   })
-  for (const request of requests) write(directory, request.name, issueCertificate(request, authority))
+  for (const request of requests) write(directory, request.name, await issueCertificate(request, authority))
   const endsMs = Date.parse(readCertificate(pathOf(AUTHORITY)).validTo)
   if (!isRenewal || endsMs >= Date.now() + days * UNIT_MS.d) return { isRenewal, names, foreign }
   // A file with several certificates is in the middle of a rotation, or holds a chain.
   if (authority.name !== AUTHORITY_NAME || authority.certificate.split('BEGIN CERTIFICATE').length > 2)
     return { isRenewal, names, foreign: [...foreign, AUTHORITY] }
   // With the same name and key, the old and the new authority accept each other's certificates.
-  const renewed = issueCertificate({ name: authority.name, key: authority.key, days: AUTHORITY_DAYS })
+  const renewed = await issueCertificate({ name: authority.name, key: authority.key, days: AUTHORITY_DAYS })
   writeFileSync(pathOf(AUTHORITY), renewed.certificate)
   return { isRenewal, names: [...names, AUTHORITY], foreign }
 }
@@ -142,7 +142,13 @@ function readAuthority(directory: string): Issued {
     throw new DureError('invalid', `${directory} has an authority without its key (${path}): ${advice}`)
   }
   const name = /^CN=(.*)$/m.exec(readCertificate(join(directory, `${AUTHORITY}.crt`)).subject)?.[1] ?? ''
-  return { name, certificate, key: createPrivateKey(readFileSync(path)) }
+  const key = createPrivateKey(readFileSync(path))
+  if (key.asymmetricKeyType !== 'ec')
+    throw new DureError(
+      'invalid',
+      `${path} is not an ECDSA key: issue certificates with the tool that created it`,
+    )
+  return { name, certificate, key }
 }
 
 function write(directory: string, file: string, { certificate, key }: Issued): void {

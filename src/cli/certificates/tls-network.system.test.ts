@@ -15,13 +15,13 @@ import { NodeRandom } from '../../runtime/node/node-random.ts'
 import { createCertificates } from './create-certificates.ts'
 import { type Issued, issueCertificate } from './issue-certificate.ts'
 
-const authority = issueCertificate({ name: 'authority', days: 1 })
-const identity = (name: string, signer: Issued = authority): TlsIdentity => {
-  const { certificate, key } = issueCertificate({ name, days: 1 }, signer)
+const authority = await issueCertificate({ name: 'authority', days: 1 })
+const identity = async (name: string, signer: Issued = authority): Promise<TlsIdentity> => {
+  const { certificate, key } = await issueCertificate({ name, days: 1 }, signer)
   return { ca: authority.certificate, cert: certificate, key: key.export({ type: 'pkcs8', format: 'pem' }) }
 }
-const source = (name: string, signer?: Issued): TlsSource => {
-  const own = identity(name, signer)
+const source = async (name: string, signer?: Issued): Promise<TlsSource> => {
+  const own = await identity(name, signer)
   return { current: () => own }
 }
 
@@ -57,19 +57,24 @@ const shownAt = (address: string): Promise<string> =>
 
 describe('connections with certificates', () => {
   test('members and clients exchange messages, and new connections get a renewed certificate', async () => {
-    let current = identity('node-1')
+    let current = await identity('node-1')
     const one = await open({ nodeId: 1, listen, tls: { current: () => current } })
     one.onMessage((from, message) => void one.send(from, utf8(`${text(message)}!`)))
-    const two = await open({ nodeId: 2, listen, tls: source('node-2'), peers: new Map([[1, one.address!]]) })
+    const two = await open({
+      nodeId: 2,
+      listen,
+      tls: await source('node-2'),
+      peers: new Map([[1, one.address!]]),
+    })
     one.setPeers(new Map([[2, two.address!]]))
     const heard: string[] = []
     two.onMessage((_, message) => void heard.push(text(message)))
     await expect.poll(() => two.send(endpoint(1), utf8('from two'))).toBe('accepted')
     await expect.poll(() => heard).toEqual(['from two!'])
     for (let i = 0; i < 3; i++) {
-      current = identity('node-1')
+      current = await identity('node-1')
       expect(await shownAt(one.address!)).toBe(new X509Certificate(current.cert!).fingerprint256)
-      const client = await open({ clusterId: '', tls: source('client') })
+      const client = await open({ clusterId: '', tls: await source('client') })
       const answers: string[] = []
       client.onMessage((_, message) => void answers.push(text(message)))
       client.send(client.connect(one.address!), utf8('from a client'))
@@ -78,10 +83,13 @@ describe('connections with certificates', () => {
   })
 
   test('a client with no certificate, or with one from another authority, is refused', async () => {
-    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    const one = await open({ nodeId: 1, listen, tls: await source('node-1') })
     const heard: string[] = []
     one.onMessage((_, message) => void heard.push(text(message)))
-    const strangers = [{}, { tls: source('client', issueCertificate({ name: 'authority', days: 1 })) }]
+    const strangers = [
+      {},
+      { tls: await source('client', await issueCertificate({ name: 'authority', days: 1 })) },
+    ]
     for (const options of strangers) {
       const stranger = await open({ clusterId: '', ...options })
       const lost = vi.fn()
@@ -95,13 +103,13 @@ describe('connections with certificates', () => {
   })
 
   test('a client that hangs up before the handshake is not reported as refused', async () => {
-    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    const one = await open({ nodeId: 1, listen, tls: await source('node-1') })
     createConnection(Number(one.address!.split(':')[1]), '127.0.0.1').end()
     await expect.poll(() => one.problems[0]?.message).toContain('ended during its TLS handshake')
   })
 
   test('a client that connects without TLS gets an error that says so', async () => {
-    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    const one = await open({ nodeId: 1, listen, tls: await source('node-1') })
     one.onMessage(() => {})
     const client = await open({ clusterId: '' })
     client.onMessage(() => {})
@@ -110,10 +118,10 @@ describe('connections with certificates', () => {
   })
 
   test('a certificate of a client or of another member cannot be used to impersonate a member', async () => {
-    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    const one = await open({ nodeId: 1, listen, tls: await source('node-1') })
     one.onMessage(() => {})
     for (const name of ['client', 'node-3']) {
-      const liar = await open({ nodeId: 2, tls: source(name), peers: new Map([[1, one.address!]]) })
+      const liar = await open({ nodeId: 2, tls: await source(name), peers: new Map([[1, one.address!]]) })
       await expect
         .poll(() => liar.problems.map(({ message }) => message).join())
         .toContain('not that of node-2')
@@ -121,12 +129,12 @@ describe('connections with certificates', () => {
     }
   })
 
-  test('the old certificate stays in use until both its key file and its certificate file are replaced', () => {
+  test('the old certificate stays in use until both its key file and its certificate file are replaced', async () => {
     const directory = temporaryDirectory('certificates')
     const create = (to: string) =>
       createCertificates({ directory: join(directory, to), nodes: 1, hosts: [], days: 1 })
-    create('used')
-    create('next')
+    await create('used')
+    await create('next')
     // The fake clock starts at zero, so the source must never read the real one.
     vi.useFakeTimers({ toFake: ['performance'] })
     try {

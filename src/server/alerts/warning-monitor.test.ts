@@ -38,7 +38,7 @@ const GIB = 2 ** 30
 
 test('certificates are announced 30 days ahead, including those of links, until they are renewed', async () => {
   const directory = temporaryDirectory('warnings')
-  createCertificates({ directory, nodes: 1, hosts: [], days: 31 })
+  await createCertificates({ directory, nodes: 1, hosts: [], days: 31 })
   mkdirSync(join(directory, 'links/us'), { recursive: true })
   const tls = certificatesIn(directory, 'node-1')
   const { after, events } = monitoring(certificateCheck({ node: 1, directory, tls }))
@@ -49,7 +49,7 @@ test('certificates are announced 30 days ahead, including those of links, until 
   expect(await after(5)).toEqual(['the certificate node-1.crt on node 1 expired 3 days ago'])
   expect(events()).toEqual(['warning'])
   copyFileSync(join(directory, 'client.crt'), join(directory, 'links/us/client.crt'))
-  createCertificates({ directory, nodes: 1, hosts: [], days: 365 })
+  await createCertificates({ directory, nodes: 1, hosts: [], days: 365 })
   expect(await after(30)).toEqual(['the certificate links/us/client.crt on node 1 expired 3 days ago'])
   rmSync(join(directory, 'links'), { recursive: true })
   expect(await after(30)).toEqual([])

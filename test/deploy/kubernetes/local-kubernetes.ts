@@ -26,6 +26,9 @@ const statefulSet = manifest<IStatefulSet>('StatefulSet', 'dure').spec!
 const podSpec = statefulSet.template.spec!
 const peerDomain = `${statefulSet.serviceName}.${kustomization.namespace}.svc`
 
+const authority = await issueCertificate({ name: 'Kubernetes', days: 1 })
+const apiServer = await issueCertificate({ name: 'api', hosts: [API_ADDRESS], days: 1 }, authority)
+
 const ip = (...args: readonly string[]): Buffer => execFileSync('ip', args)
 
 interface Pod {
@@ -53,11 +56,9 @@ export class LocalKubernetes {
     ip('-n', this.#hub, 'link', 'add', 'switch', 'address', '02:00:00:00:00:01', 'type', 'bridge')
     ip('-n', this.#hub, 'address', 'add', `${API_ADDRESS}/24`, 'dev', 'switch')
     for (const link of ['lo', 'switch']) ip('-n', this.#hub, 'link', 'set', link, 'up')
-    const authority = issueCertificate({ name: 'Kubernetes', days: 1 })
-    const { certificate, key } = issueCertificate({ name: 'api', hosts: [API_ADDRESS], days: 1 }, authority)
     for (const name of ['configmaps', 'account']) this.#makeDirectory(name)
-    this.#write('server.crt', certificate)
-    this.#write('server.key', key.export({ type: 'pkcs8', format: 'pem' }))
+    this.#write('server.crt', apiServer.certificate)
+    this.#write('server.key', apiServer.key.export({ type: 'pkcs8', format: 'pem' }))
     this.#write('account/ca.crt', authority.certificate)
     this.#write('account/token', 'token')
     this.#publishNames()

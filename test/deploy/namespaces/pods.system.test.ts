@@ -216,7 +216,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
   test('expired certificates make a pod unready, but do not restart it', async () => {
     const directory = join(kubernetes.directory, 'certificates')
     const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 2 * 86_400_000)
-    createCertificates({ directory, nodes: 3, hosts: [], days: 1 })
+    await createCertificates({ directory, nodes: 3, hosts: [], days: 1 })
     clock.mockRestore()
     cpSync(directory, kubernetes.secret, {
       recursive: true,
