@@ -164,7 +164,7 @@ const importKafka = {
   name: 'import-kafka',
   renderChunk: (code) =>
     code.replace(
-      /Promise\.resolve\(\)\.then\(\(\) => [^\n]*?require\(("@platformatic\/kafka")\)(, 1)?\)\)/g,
+      /Promise\.resolve\(\)\.then\(\(\) => [^\n]*?require\(("@platformatic\/kafka(?:\/apis)?")\)(, 1)?\)\)/g,
       'import($1)',
     ),
 }

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module'
 import { driverError } from '../../foundation/driver-error.ts'
 import type { EventEngine } from '../../ports/event-log/event-engine.ts'
 import type { KafkaPackage } from './connections.ts'
@@ -25,25 +24,13 @@ export function kafka(options: KafkaOptions): EventEngine {
 
 async function load(): Promise<KafkaPackage> {
   try {
-    return { ...(await import('@platformatic/kafka')), ...loadCodecs() }
+    // The main entry's copies of the codecs print a deprecation warning.
+    return { ...(await import('@platformatic/kafka')), ...(await import('@platformatic/kafka/apis')) }
   } catch (cause) {
     throw driverError(
       '@platformatic/kafka',
       cause,
       'topics on Kafka need a package that is not installed: npm install @platformatic/kafka',
     )
-  }
-}
-
-/**
- * From version 2.20, the codecs in the client's main entry print a deprecation warning. Bundlers must not see this
- * import, because some fail on an entry that the installed version lacks.
- */
-function loadCodecs(): Partial<KafkaPackage> {
-  try {
-    return createRequire(import.meta.url)('@platformatic/kafka/apis')
-  } catch {
-    // Earlier versions have only the main entry, whose codecs work in every version.
-    return {}
   }
 }
