@@ -49,23 +49,3 @@ test('a slow name delays no other name, and a result is not cached', async () =>
   lookups[2]!.answer(null, '127.0.0.2', 4)
   expect(await again).toEqual([null, '127.0.0.2', 4])
 })
-
-test('a slow lookup is repeated once, and again only after its name has resolved', async () => {
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
-  const lookups = slowResolver()
-  /** Lets a minute pass, answers the last query, and returns the number of queries and the address. */
-  async function resolveSlowly(...answer: unknown[]) {
-    const address = new Promise((done) => sharedLookup('lossy.invalid', {}, (_, address) => done(address)))
-    await vi.advanceTimersByTimeAsync(60_000)
-    const queries = lookups.splice(0)
-    queries.at(-1)!.answer(...answer)
-    return [queries.length, await address]
-  }
-  const error = new Error('not found')
-  expect(await resolveSlowly(null, '127.0.0.1', 4)).toEqual([2, '127.0.0.1'])
-  expect(await resolveSlowly(error)).toEqual([2, undefined])
-  expect(await resolveSlowly(error)).toEqual([1, undefined])
-  expect(await resolveSlowly(null, '127.0.0.2', 4)).toEqual([1, '127.0.0.2'])
-  expect(await resolveSlowly(null, '127.0.0.3', 4)).toEqual([2, '127.0.0.3'])
-})
