@@ -46,7 +46,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
         'tsv',
       ]),
     )
-    .option('--encoding <name>', 'such as windows-1252 (default: UTF-8 or UTF-16)')
+    .option('--encoding <name>', 'such as windows-1252 (default: UTF-8, or UTF-16 with a BOM)')
     .option('--ttl <duration>', 'time to live of every imported key, such as 30m or 7d', timeToLive)
     .option('--drop-ttls', 'ignore the TTLs in an export')
     .option('--drop-siblings', 'import only the first of the concurrent values of an exported key')

@@ -21,8 +21,6 @@ test.for([
   ['UTF-8, joined from files with byte order marks', Buffer.from(`\ufeff${json.replace('\n', '\n\ufeff')}`)],
   ['UTF-16LE', utf16le],
   ['UTF-16BE', Buffer.from(utf16le).swap16()],
-  ['UTF-16LE without a byte order mark', utf16le.subarray(2)],
-  ['UTF-16BE without a byte order mark', Buffer.from(utf16le.subarray(2)).swap16()],
   ['CRLF', Buffer.from(json.replaceAll('\n', '\r\n'))],
   ['CR', Buffer.from(json.replaceAll('\n', '\r'))],
   ['blank lines', Buffer.from(`\n  \n${json}\n \n\n`)],
@@ -34,13 +32,21 @@ test.for([
   ['UTF-32', Buffer.from('fffe00007b000000', 'hex'), 'a.jsonl is in UTF-32: save it as UTF-8'],
   ['gzip', Buffer.from('1f8b080000000000', 'hex'), 'a.jsonl is compressed with gzip: zcat'],
   ['ZIP', Buffer.from('PK\x03\x04'), 'a.jsonl is a ZIP archive or a spreadsheet'],
-  ['half a UTF-16 file', utf16le.subarray(0, 21), 'a.jsonl begins as UTF-16, but not all of it is'],
+  ['half a UTF-16 file', utf16le.subarray(0, 21), 'a.jsonl is not valid utf-16le'],
+  ['UTF-16 without a byte order mark', utf16le.subarray(2), 'add --encoding utf-16le or utf-16be'],
   ['Windows-1252', Buffer.from('{"id":"Zo\xeb"}', 'latin1'), 'record 1 of a.jsonl is not UTF-8 text'],
   // In Shift JIS, the last byte of the character 表 is 0x5c, an ASCII backslash.
   ['Shift JIS', Buffer.from('{"id":"\x95\x5c"}\n', 'latin1'), 'record 1 of a.jsonl is not UTF-8 text'],
   ['a file cut in a letter', Buffer.from(json).subarray(0, 21), 'it ends in the middle of record 1'],
 ] as const)('%s is refused by name', async ([_, bytes, message]) => {
   await expect(read(bytes, 1_000)).rejects.toThrow(message)
+})
+
+test('--encoding names UTF-16 without a byte order mark, and a mark overrides it', async () => {
+  expect(await read(utf16le.subarray(2), 3, 'utf-16le')).toBe(json)
+  expect(await read(Buffer.from(utf16le.subarray(2)).swap16(), 3, 'utf-16be')).toBe(json)
+  for (const marked of [utf16le, Buffer.from(`\ufeff${json}`)])
+    expect(await read(marked, 3, 'cp949')).toBe(json)
 })
 
 // The bytes are from Python's codecs.
@@ -68,10 +74,8 @@ test.for([
   ['gbk', '\xff"}'],
   ['big5', '\x80"}'],
   ['windows-1253', '\xaa"}'],
-] as const)('invalid %s is rejected with its line (%#)', async ([encoding, end]) => {
-  const bytes = Buffer.from(`{}\r\n{}\r{}\n{"id":"${end}`, 'latin1')
+] as const)('invalid %s is rejected by name (%#)', async ([encoding, end]) => {
+  const bytes = Buffer.from(`{}\n{"id":"${end}`, 'latin1')
   for (const chunkBytes of [1, 3, 1_000])
-    await expect(read(bytes, chunkBytes, encoding)).rejects.toThrow(
-      `line 4 of a.jsonl is not valid ${encoding}`,
-    )
+    await expect(read(bytes, chunkBytes, encoding)).rejects.toThrow(`a.jsonl is not valid ${encoding}`)
 })
