@@ -13,6 +13,9 @@ const SMOKE_TEST = 'test/smoke/smoke.system.test.ts'
 const LEFT_OUT =
   'Left out: *.sim.test.ts and *.system.test.ts. Run some with npm test -- PATH, or all with .ci/run.'
 
+// Vitest has read it. In the workers, it would color the output of commands, which tests compare.
+delete process.env.FORCE_COLOR
+
 const isFuzzing = process.env.DURE_FUZZ !== undefined
 /** Set by `test/tooling/suites/run-tier.ts`, which prints the output of a suite when it has ended. */
 const isSuite = process.env.DURE_SUITE !== undefined

@@ -1,3 +1,4 @@
+import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import type { CommandIndex } from './command-index.ts'
 import { indexCommands, runCommandLine } from './program.ts'
@@ -7,7 +8,7 @@ const index = await indexCommands()
 
 async function outputOf(args: readonly string[], usedIndex?: CommandIndex): Promise<string> {
   let output = ''
-  const stream = { write: (text: string) => (output += text) }
+  const stream = Object.assign(new Writable(), { write: (text: string) => (output += text) })
   const shell = { stdout: stream, stderr: stream, env: {} } as unknown as Shell
   const exitCode = await runCommandLine(args, shell, '0.0.0', usedIndex)
   return `${output}exit code ${exitCode}`

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { renderExamples } from './output/examples.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
@@ -10,12 +10,14 @@ test('the help of a command lists only the global options that it uses', async (
   expect(await helpOf('kill')).toMatch(/^ {2}--directory/m)
   expect(await helpOf('kill')).not.toMatch(/--postgres|--keyspace/)
   expect(await helpOf('member')).not.toContain('Global Options')
+  expect(await helpOf('node')).not.toContain('Global Options')
 })
 
 test('headings are bold only where colors are on', async () => {
-  const { stdout } = await runInProcess(['--help'], { env: { FORCE_COLOR: '1' } })
-  expect(stdout).toContain('\u001b[1mExit codes:\u001b[22m')
   expect(await helpOf()).not.toContain('\u001b')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('NO_COLOR', undefined).stubEnv('FORCE_COLOR', '1')
+  expect(await helpOf()).toContain('\u001b[1mExit codes:\u001b[22m')
 })
 
 test('explanations move below their examples in a narrow terminal', () => {

@@ -19,6 +19,8 @@ export const helpConfiguration: HelpConfiguration = {
     const used = storeFlagsUsedBy(command)
     // The help of a command that only groups subcommands lists no global options. Each subcommand lists its own.
     if (used === undefined) return []
+    // A node lists its own `--directory` and `--certificates`, and accepts no other global option.
+    if (pathOf(command) === 'node') return []
     const hidden = ['version', ...storeFlags.filter((flag) => !used.includes(flag))]
     const all = Object.assign(new Help(), { showGlobalOptions: true }).visibleGlobalOptions(command)
     return all.filter(

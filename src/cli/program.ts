@@ -1,6 +1,6 @@
 import { Command, CommanderError } from 'commander'
 import { DureError } from '../foundation/errors.ts'
-import { redactArgument, redactPasswords } from '../foundation/text/redact.ts'
+import { redactPasswords, redactUsageError } from '../foundation/text/redact.ts'
 import { styleFor } from '../terminal/style.ts'
 import { type CommandContext, say } from './command-context.ts'
 import type { CommandIndex } from './command-index.ts'
@@ -27,7 +27,7 @@ export async function runCommandLine(
   version: string,
   index?: CommandIndex,
 ): Promise<number> {
-  const styles = { stdout: styleFor(shell.stdout, shell.env), stderr: styleFor(shell.stderr, shell.env) }
+  const styles = { stdout: styleFor(shell.stdout), stderr: styleFor(shell.stderr) }
   const context: CommandContext = { shell, styles, exitCode: exitCodes.fine }
   const program = await createProgram(context, version, args, index)
   let isWrite = false
@@ -96,17 +96,6 @@ function emptyProgram(context: CommandContext, version: string, args: readonly s
   addGlobalOptions(program)
   program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
   return program
-}
-
-/**
- * Redacts passwords in a Commander usage error, which echoes a rejected argument or the value of `--option=value`. Each
- * argument is redacted separately, because a password is easier to recognize in one argument than in the whole message.
- */
-function redactUsageError(text: string, args: readonly string[]): string {
-  const values = args.map((argument) => argument.replace(/^--[\w-]+=/, ''))
-  return redactPasswords(
-    values.reduce((shown, value) => shown.replaceAll(value, () => redactArgument(value)), text),
-  )
 }
 
 const examples = [

@@ -2,15 +2,11 @@ import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { displayWidth, printable, styleFor } from './style.ts'
 
-const stream = (isTTY: boolean) => Object.assign(new PassThrough(), { isTTY })
-
-test('only a terminal is coloured, and NO_COLOR is heard', () => {
-  expect(styleFor(stream(true), {})('good', 'ok')).toBe('\u001b[32mok\u001b[39m')
-  expect(styleFor(stream(false), {})('good', 'ok')).toBe('ok')
-  expect(styleFor(stream(true), { NO_COLOR: '1' })('good', 'ok')).toBe('ok')
-  expect(styleFor(stream(true), { TERM: 'dumb' })('good', 'ok')).toBe('ok')
-  expect(styleFor(stream(false), { FORCE_COLOR: '1' })('good', 'ok')).toBe('\u001b[32mok\u001b[39m')
-  expect(styleFor(stream(true), { FORCE_COLOR: '1', NO_COLOR: '1' })('good', 'ok')).toBe('ok')
+test('each stream is colored only if it is a terminal with colors', () => {
+  const styled = (terminal: object) => styleFor(Object.assign(new PassThrough(), terminal))('good', 'ok')
+  expect(styled({ isTTY: true, getColorDepth: () => 4 })).toBe('\u001b[32mok\u001b[39m')
+  expect(styled({ isTTY: true, getColorDepth: () => 1 })).toBe('ok')
+  expect(styled({})).toBe('ok')
 })
 
 test('a stored value cannot steer the terminal', () => {
@@ -19,7 +15,6 @@ test('a stored value cannot steer the terminal', () => {
 })
 
 test('wide characters take two columns', () => {
-  expect(displayWidth('Seoul')).toBe(5)
-  expect(displayWidth('서울')).toBe(4)
-  expect(displayWidth('e\u0301')).toBe(1)
+  const texts = ['Seoul', '서울', '서울'.normalize('NFD'), 'e\u0301', '🇰🇷✅']
+  expect(texts.map(displayWidth)).toEqual([5, 4, 4, 1, 4])
 })

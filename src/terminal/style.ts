@@ -1,17 +1,15 @@
 import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
+import stringWidth from 'fast-string-width'
 
 export type Tone = 'plain' | 'strong' | 'good' | 'warn' | 'bad' | 'quiet'
 
 /** Applies a color to a string, or returns it unchanged if colors are off. */
 export type Style = (tone: Tone, text: string) => string
 
-/** Colors are on for a terminal or with `FORCE_COLOR`, and off with `NO_COLOR` (no-color.org) or a dumb terminal. */
-export function styleFor(stream: Writable & { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv): Style {
-  const isForced = env.FORCE_COLOR !== undefined && env.FORCE_COLOR !== '0'
-  const isWanted = !env.NO_COLOR && env.TERM !== 'dumb' && (stream.isTTY === true || isForced)
-  if (!isWanted) return (_tone, text) => text
-  return (tone, text) => (tone === 'plain' ? text : styleText(formats[tone], text, { validateStream: false }))
+/** Node decides whether `stream` gets colors: a terminal does, unless `NO_COLOR` or `FORCE_COLOR` says otherwise. */
+export function styleFor(stream: Writable): Style {
+  return (tone, text) => (tone === 'plain' ? text : styleText(formats[tone], text, { stream }))
 }
 
 const formats = {
@@ -30,13 +28,5 @@ export function printable(text: string): string {
   })
 }
 
-/** The width of a string in terminal columns: two for a wide character, none for a combining mark. */
-export function displayWidth(text: string): number {
-  let width = 0
-  for (const { segment } of graphemes.segment(text)) width += isWide.test(segment) ? 2 : 1
-  return width
-}
-
-const graphemes = new Intl.Segmenter('en', { granularity: 'grapheme' })
-const isWide =
-  /^[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{1f300}-\u{1f64f}\u{1f680}-\u{1f6ff}\u{1f900}-\u{1faff}\u{20000}-\u{3fffd}]/u
+/** The width of a string in terminal columns. The library would count each letter of decomposed Hangul, so it gets NFC. */
+export const displayWidth = (text: string): number => stringWidth(text.normalize())

@@ -1,7 +1,6 @@
 import type { Command, Option } from 'commander'
 import type { CommandContext } from '../../src/cli/command-context.ts'
 import { createProgram } from '../../src/cli/program.ts'
-import { usage as nodeUsage } from '../../src/server/process/node-arguments.ts'
 
 /** Every command, with its examples and options. */
 export async function listCommands(): Promise<string> {
@@ -33,8 +32,6 @@ const pathOf = (command: Command): string[] =>
 function describe(command: Command): string[] {
   const path = pathOf(command)
   const heading = `${path.length === 2 ? '###' : '####'} \`${path.join(' ')}\``
-  // The node process parses its own arguments.
-  if (path.join(' ') === 'dure node') return [heading, fenced(nodeUsage)]
   const { before, after } = helpTexts(command)
   const usage = `${path.join(' ')} ${command.usage()}`.replace(
     ' [options]',

@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { externalHistories } from '../../proof/verify/history/testing/external-histories.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
@@ -127,11 +127,11 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     expect(ran.stdout).not.toContain('\u001b')
   })
 
-  test('FORCE_COLOR turns on coloured output', async () => {
+  test('FORCE_COLOR turns on coloured output', { concurrent: false }, async () => {
     const args = ['check', at('fine.jsonl'), '--model', 'register']
-    expect((await runInProcess(args, { env: { FORCE_COLOR: '1' } })).stdout).toContain(
-      '\u001b[32mvalid\u001b[39m',
-    )
+    onTestFinished(() => void vi.unstubAllEnvs())
+    vi.stubEnv('NO_COLOR', undefined).stubEnv('FORCE_COLOR', '1')
+    expect((await runInProcess(args)).stdout).toContain('\u001b[32mvalid\u001b[39m')
   })
 
   test('the output is the same with one thread and with several', async () => {

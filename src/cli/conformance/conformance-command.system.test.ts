@@ -28,7 +28,7 @@ async function run(...args: readonly string[]) {
     stdin: new PassThrough(),
     stdout,
     stderr,
-    env: { NO_COLOR: '1' },
+    env: {},
     interrupted: never,
     killed: never,
   }

@@ -28,7 +28,7 @@ function runInto(stdout: Written, stderr: Written, ...args: readonly string[]): 
       stdin: new PassThrough(),
       stdout,
       stderr,
-      env: { NO_COLOR: '1' },
+      env: {},
       interrupted: never,
       killed: never,
       connect: async () => new ReferenceStore(model),

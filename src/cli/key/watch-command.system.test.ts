@@ -32,7 +32,7 @@ function run(...args: readonly string[]) {
       stdin: new PassThrough(),
       stdout,
       stderr,
-      env: { NO_COLOR: '1' },
+      env: {},
       interrupted: interrupt.signal,
       killed: new AbortController().signal,
       connect: async () => new ReferenceStore(model),

@@ -1,13 +1,19 @@
 import type { Command } from 'commander'
+import { withNodeFlags } from '../../server/process/node-flags.ts'
+import { withExamples } from '../output/examples.ts'
 
-/** `dure node` runs a production node in this process. The node parses its own options and exits the process itself. */
+/**
+ * `dure node` runs a production node in this process. The node exits the process itself, and parses the arguments
+ * again, because the program has taken `--directory` and `--certificates` as its global options.
+ */
 export function addNodeCommand(program: Command, args: readonly string[]): void {
-  program
-    .command('node')
+  withExamples(withNodeFlags(program.command('node')), [
+    ['dure node --config /etc/dure/node.json --initialize', 'the first start'],
+    ['dure node --config /etc/dure/node.json', 'every later start'],
+  ])
     .description('run one node of a production cluster')
     .allowUnknownOption()
     .allowExcessArguments()
-    .helpOption(false)
     .action(async () => {
       const { runNodeProcess } = await import('../../server/process/node-process.ts')
       const { consolePage } = await import('../../dashboard/api/page-html.ts')

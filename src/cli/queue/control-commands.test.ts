@@ -7,8 +7,7 @@ import { commandOn } from '../testing/command-on.ts'
 async function setUp() {
   const dure = await testDure()
   onTestFinished(() => dure.close())
-  const run = (line: string, ...rest: string[]) =>
-    commandOn(dure.store, [...line.split(' '), ...rest], { env: { NO_COLOR: '1' } })
+  const run = (line: string, ...rest: string[]) => commandOn(dure.store, [...line.split(' '), ...rest])
   return { dure, run }
 }
 

@@ -25,7 +25,7 @@ async function setUp() {
   )
   await cart.work()
   const run = await cart.start(undefined, { id: 'a' })
-  const saga = (...args: string[]) => commandOn(dure.store, ['saga', ...args], { env: { NO_COLOR: '1' } })
+  const saga = (...args: string[]) => commandOn(dure.store, ['saga', ...args])
   return { dure, run, saga }
 }
 

@@ -33,7 +33,7 @@ async function setUp({ names = STEPS, pay }: { names?: readonly string[]; pay?: 
   const before = effects.size
   return {
     saga: (args: readonly string[], options?: Parameters<typeof commandOn>[2]) =>
-      commandOn(dure.store, ['saga', ...args], { env: { NO_COLOR: '1' }, ...options }),
+      commandOn(dure.store, ['saga', ...args], options),
     /** The steps that had a second effect, or undefined if the run was not restarted. */
     async repeated() {
       await dure.advance(60_000)

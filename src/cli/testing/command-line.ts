@@ -59,7 +59,7 @@ export class TestCluster {
 
   /** Runs a command in the test's own process. */
   run(...args: readonly string[]): Promise<Ran> {
-    return runInProcess([...args, ...this.#where], { env: { NO_COLOR: '1' }, connect: connectRemote })
+    return runInProcess([...args, ...this.#where], { connect: connectRemote })
   }
 
   /** Runs a command in a child process, as a shell would. About ten times as expensive as `run`. */

@@ -31,7 +31,7 @@ export async function runInProcess(
     },
   }: {
     readonly stdin?: string | Uint8Array | Readable
-    /** Whether stdin and stderr claim to be a terminal. */
+    /** Whether stdin and stderr claim to be a terminal, which has no colors. */
     readonly isTerminal?: boolean
     readonly env?: NodeJS.ProcessEnv
     readonly interrupted?: AbortSignal
@@ -41,7 +41,7 @@ export async function runInProcess(
 ): Promise<Ran> {
   const [stdout, stderr] = [new PassThrough({ encoding: 'utf8' }), new PassThrough({ encoding: 'utf8' })]
   const texts = [stdout, stderr].map(async (stream) => (await stream.toArray()).join(''))
-  const terminal = isTerminal ? { isTTY: true } : {}
+  const terminal = isTerminal ? { isTTY: true, getColorDepth: () => 1 } : {}
   const code = await runCommandLine(
     args,
     {

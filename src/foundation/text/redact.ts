@@ -68,3 +68,14 @@ function redactUserInfo(text: string, isAddress: boolean): string {
     (isAddress || (SERVER.test(server) && !head.endsWith('/')) ? USER_WITHOUT_SCHEME.exec(head) : null)
   return user === null ? text : `${head.slice(0, user.index + user[0].length)}***${server}`
 }
+
+/**
+ * Redacts passwords in a Commander usage error, which echoes a rejected argument or the value of `--option=value`. Each
+ * argument is redacted separately, because a password is easier to recognize in one argument than in the whole message.
+ */
+export function redactUsageError(text: string, args: readonly string[]): string {
+  const values = args.map((argument) => argument.replace(/^--[\w-]+=/, ''))
+  return redactPasswords(
+    values.reduce((shown, value) => shown.replaceAll(value, () => redactArgument(value)), text),
+  )
+}

@@ -5,25 +5,32 @@ import { described } from '../../foundation/text/described.ts'
 import { suggest } from '../../foundation/text/suggest.ts'
 
 /**
- * Prepends the options from the `--config` file to a node's arguments, so that the command line takes precedence.
+ * Reads a node's `--config` file, and returns its options as the command line would give them. `names` are the known
+ * options in camel case. The file may also spell them like flags.
  *
  * ```ts
- * // node.json: { "nodeId": 1, "clusterId": "shop", "members": { "1": "10.0.0.1:7001" }, … }
- * withConfiguration(['--config', 'node.json', '--log-level', 'warn'], names) // ['--node-id', '1', …, '--log-level', 'warn']
+ * // node.json: { "nodeId": 1, "members": { "1": "10.0.0.1:7001" }, "allow-faults": true }
+ * readConfiguration('node.json', names) // { nodeId: '1', members: '1=10.0.0.1:7001', allowFaults: true }
  * ```
  *
  * Errors: `invalid`, naming the file and what is wrong in it.
  */
-export function withConfiguration(args: readonly string[], names: readonly string[]): readonly string[] {
-  const at = args.findIndex((argument) => argument === '--config' || argument.startsWith('--config='))
-  if (at === -1) return args
-  const isOneWord = args[at] !== '--config'
-  const path = isOneWord ? args[at]!.slice('--config='.length) : args[at + 1]
-  if (path === undefined || path === '')
-    refuse('--config names no file', 'write --config /etc/dure/node.json')
-  const others = args.toSpliced(at, isOneWord ? 1 : 2)
-  return [...flagsOf(readObject(path), names, path), ...others]
+export function readConfiguration(path: string, names: readonly string[]): Record<string, string | true> {
+  const options: Record<string, string | true> = {}
+  for (const [given, value] of Object.entries(readObject(path))) {
+    const name = names.find((known) => kebabCase(known) === kebabCase(given))
+    if (name === undefined) {
+      const meant = suggest(given, names)
+      const advice = meant === undefined ? `the options are ${names.join(', ')}` : `did you mean "${meant}"?`
+      refuse(`there is no "${given}" in a configuration (${path})`, advice)
+    }
+    if (value !== false) options[name] = value === true || textOf(given, value, path)
+  }
+  return options
 }
+
+export const kebabCase = (name: string): string =>
+  name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
 
 function readObject(path: string): Readonly<Record<string, unknown>> {
   let bytes: Uint8Array
@@ -47,24 +54,6 @@ function readObject(path: string): Readonly<Record<string, unknown>> {
     `the configuration file ${path} holds ${described(found)}`,
     'write an object: { "nodeId": 1, … }',
   )
-}
-
-function flagsOf(
-  values: Readonly<Record<string, unknown>>,
-  names: readonly string[],
-  path: string,
-): readonly string[] {
-  return Object.entries(values).flatMap(([given, value]) => {
-    const name = given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
-    if (!names.includes(name)) {
-      const meant = suggest(name, names, { isStrict: true })
-      const advice = meant === undefined ? `the options are ${names.join(', ')}` : `did you mean "${meant}"?`
-      refuse(`there is no "${given}" in a configuration (${path})`, advice)
-    }
-    if (value === true) return [`--${name}`]
-    if (value === false) return []
-    return [`--${name}`, textOf(given, value, path)]
-  })
 }
 
 function textOf(name: string, value: unknown, path: string): string {

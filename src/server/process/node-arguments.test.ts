@@ -70,7 +70,9 @@ test.for([
   [{ 'log-level': 'loud' }, '--log-level must be one of debug, info, warn, error'],
   [{ 'fault-disk': 'unsynced' }, '--fault-disk was given without --allow-faults'],
   [{ 'fault-disk': 'slow' }, '--fault-disk must be one of unsynced'],
-  [{ nonsense: 'x' }, "Unknown option '--nonsense'"],
+  [{ nonsense: 'x' }, "unknown option '--nonsense'"],
+  [{ 'token=secret': 'x' }, "unknown option '--token'"],
+  [{ directory: '--initialize' }, 'The value is missing'],
 ] as const)('%j is refused: %s', ([changes, reason]) => {
   expect(() => parse(changes)).toThrow(reason)
 })

@@ -6,7 +6,7 @@ import { clusterTrouble } from '../alerts/node-alerts.ts'
 import type { ServePage } from '../api/dependencies.ts'
 import { createLog } from '../log/log.ts'
 import { memoryProfile } from './memory-profile.ts'
-import { type NodeArguments, parseNodeArguments, usage } from './node-arguments.ts'
+import { type NodeArguments, parseNodeArguments } from './node-arguments.ts'
 import { type RunningNode, runNode } from './run-node.ts'
 
 /** The process exits anyway if a graceful stop takes longer than this. */
@@ -17,10 +17,6 @@ const STOP_TIMEOUT_MS = 8_000
  * and later exits the process itself.
  */
 export async function runNodeProcess(args: readonly string[], page: ServePage): Promise<void> {
-  if (args.includes('--help')) {
-    process.stdout.write(usage)
-    process.exit(0)
-  }
   for (const flag of memoryProfile(process.env).v8Flags) {
     if (!process.execArgv.some((own) => own.startsWith(flag.split('=')[0]!))) setFlagsFromString(flag)
   }

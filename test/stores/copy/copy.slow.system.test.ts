@@ -23,7 +23,7 @@ const DAY_MS = 86_400_000
 const root = temporaryDirectory('copy-test')
 afterEach(() => vi.restoreAllMocks())
 
-const run = (...args: readonly string[]) => runInProcess(args, { env: { NO_COLOR: '1' } })
+const run = (...args: readonly string[]) => runInProcess(args)
 
 async function copy(from: string, to: string, ...flags: readonly string[]) {
   const { code, stdout, stderr } = await run('copy', '--from', from, '--to', to, ...flags, '--json')
