@@ -106,8 +106,7 @@ export class Components {
       session,
     } = this.registry
     const context = { ...this.context, store }
-    const service = this.#services.get(name) ?? new Service(context, session, name)
-    this.#services.set(name, service)
+    const service = this.#services.getOrInsertComputed(name, () => new Service(context, session, name))
     return options === undefined ? service : new Service(context, session, name, options, service)
   }
 

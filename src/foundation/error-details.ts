@@ -1,4 +1,3 @@
-import { types } from 'node:util'
 import { described } from './text/described.ts'
 import { redactPasswords } from './text/redact.ts'
 
@@ -68,7 +67,7 @@ function nameOf(thrown: unknown): unknown {
 }
 
 export const isUnnamed = (thrown: unknown): boolean =>
-  types.isNativeError(thrown) && fieldOf(thrown, 'name') === 'Error'
+  Error.isError(thrown) && fieldOf(thrown, 'name') === 'Error'
 
 /**
  * Shortens a stack trace. The message at its start is truncated separately, so that a long one does not push out the

@@ -10,8 +10,7 @@ const originalEmits = new WeakMap<IncomingMessage, IncomingMessage['emit']>()
  */
 export function keepContext(request: IncomingMessage): void {
   // Replace an earlier binding instead of wrapping it, because the current context is the more complete one.
-  const emit = originalEmits.get(request) ?? request.emit
-  originalEmits.set(request, emit)
+  const emit = originalEmits.getOrInsert(request, request.emit)
   const emitInContext = AsyncResource.bind(emit, 'dure.request', request)
   request.emit = (event: string | symbol, ...args: unknown[]): boolean =>
     Reflect.apply(event === 'data' || event === 'end' ? emitInContext : emit, request, [event, ...args])

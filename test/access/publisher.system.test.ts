@@ -8,7 +8,6 @@ import type { Operation } from '../../src/ports/key-value/key-value-store.ts'
 import { numberedKey } from '../../src/ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { absent } from '../../src/ports/key-value/version.ts'
-import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { openRelease } from '../support/releases/release.ts'
 import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
@@ -19,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => node.stop())
 
 const eventsOf = async (topic: string): Promise<unknown[]> =>
-  (await collect(node.admin.topic(topic).read({ follow: false }))).map(({ data }) => data)
+  (await Array.fromAsync(node.admin.topic(topic).read({ follow: false }))).map(({ data }) => data)
 
 /** A group that has handled the events before `offset`, and is not running. */
 async function groupAt(topic: string, offset: number): Promise<void> {
@@ -48,11 +47,11 @@ test.each([
   const attempts = {
     get: () => store.get(key),
     getMany: () => store.getMany!([key]),
-    range: () => collect(store.range(range)),
-    reverseRange: () => collect(store.range(range, { reverse: true, limit: 1 })),
+    range: () => Array.fromAsync(store.range(range)),
+    reverseRange: () => Array.fromAsync(store.range(range, { reverse: true, limit: 1 })),
     watch: () => store.watch(range).ready,
-    read: () => collect(dure.topic('orders').read({ follow: false })),
-    deadLetters: () => collect(dure.topic('orders').deadLetters('billing')),
+    read: () => Array.fromAsync(dure.topic('orders').read({ follow: false })),
+    deadLetters: () => Array.fromAsync(dure.topic('orders').deadLetters('billing')),
     compare: () => store.commit({ comparisons: [{ key, version: absent }], operations: [append] }),
     compareRange: () => store.commit({ ranges: [{ ...range, rows: [] }], operations: [append] }),
     put: () => store.put(key, value),
@@ -120,9 +119,9 @@ describe.each(['this release', 'df238f8'] as const)('a publisher of %s', (releas
     const relay = await node.user(['publisher:*', 'locker:dure-outbox'], { events, ...(await client()) })
     relay.dure.topic(name)
     await expect.poll(async () => (await events.extent(name)).end).toEqual([1])
-    await expect(collect(relay.dure.store.range(prefixRange(utf8('+topic\0orders\0'))))).rejects.toThrow(
-      'may not',
-    )
+    await expect(
+      Array.fromAsync(relay.dure.store.range(prefixRange(utf8('+topic\0orders\0')))),
+    ).rejects.toThrow('may not')
   })
 })
 
@@ -174,7 +173,7 @@ describe('keepMs', () => {
     await dure.store.put(utf8('+retention\0orders'), utf8('{'))
     await expect.poll(() => node.warnings.filter(({ event }) => event === 'retention-failed')).toHaveLength(2)
     expect(
-      await collect(dure.store.range({ from: utf8('+retention\0'), to: utf8('+retention\0p') })),
+      await Array.fromAsync(dure.store.range({ from: utf8('+retention\0'), to: utf8('+retention\0p') })),
     ).toEqual([])
   })
 })

@@ -10,7 +10,6 @@ import { bookingService, bookingsOf } from '../../examples/travel/bookings.ts'
 import { addressesOf, tripOf } from '../../examples/travel/trip.ts'
 import { reactToEvents, topicOf } from '../../examples/travel/trip-by-events.ts'
 import { crashTest, type TestDure } from '../../src/entries/testing.ts'
-import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { isLong } from '../support/size.ts'
 import { type Routes, startService, stubNetwork } from './shop/in-process.ts'
 
@@ -72,7 +71,7 @@ describe.for([
   const services = ['hotel', 'airline', 'bank']
   const trip = { id: 'alice', guest: 'alice', card }
   const check = async (dure: TestDure): Promise<void> => {
-    const bookings = await Promise.all(services.map((name) => collect(bookingsOf(dure, name).list())))
+    const bookings = await Promise.all(services.map((name) => Array.fromAsync(bookingsOf(dure, name).list())))
     expect(bookings.map((rows) => rows.filter(({ value }) => !value.isCancelled).length)).toEqual(active)
   }
 

@@ -4,7 +4,6 @@ import { repairDeadLetters } from '../../examples/travel/error-processor.ts'
 import { addressesOf, type Trip, tripOf } from '../../examples/travel/trip.ts'
 import { reactToEvents, topicOf } from '../../examples/travel/trip-by-events.ts'
 import { type TestDure, testDure } from '../../src/entries/testing.ts'
-import { collect } from '../../src/proof/workloads/testing/collect.ts'
 
 const SERVICES = ['hotel', 'airline', 'bank']
 /** Longer than a saga's run and an idempotency key are kept. */
@@ -35,7 +34,7 @@ async function byEvents(dure: TestDure): Promise<Book> {
 
 async function expectBooked(dure: TestDure, ids: readonly string[]): Promise<void> {
   for (const name of SERVICES) {
-    const rows = await collect(bookingsOf(dure, name).list())
+    const rows = await Array.fromAsync(bookingsOf(dure, name).list())
     const active = rows.filter(({ value }) => !value.isCancelled).map(({ key }) => key)
     expect(active, name).toEqual(ids)
   }
@@ -84,6 +83,6 @@ test('the error processor replays the dates that it can correct without guessing
   expect(repairs.flatMap(({ corrected }) => corrected ?? []).sort()).toEqual(['2027-03-01', '2027-12-24'])
   await dure.advance(60_000)
   await expectBooked(dure, ['t-0', 't-1', 't-2'])
-  const letters = await collect(topicOf(dure, 'trip-asked').deadLetters('hotel'))
+  const letters = await Array.fromAsync(topicOf(dure, 'trip-asked').deadLetters('hotel'))
   expect(letters.map(({ data }) => data.checkIn).sort()).toEqual(unrepairable)
 })

@@ -152,8 +152,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
       ...(await this.#infoOf(manifest)),
       stream: (range) => streamOf(read(range)),
       async bytes(range) {
-        const pieces: Uint8Array[] = []
-        for await (const piece of read(range)) pieces.push(piece)
+        const pieces = await Array.fromAsync(read(range))
         return concatBytes(pieces)
       },
     }
@@ -198,8 +197,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
     const rows = this.#rows('prune', options, names)
     const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
-    const blobs: VersionedManifest[] = []
-    for await (const blob of this.#scan(rows, { prefix })) blobs.push(blob)
+    const blobs = await Array.fromAsync(this.#scan(rows, { prefix }))
     blobs.sort(
       (left, right) => left.manifest.ordinal - right.manifest.ordinal || left.version - right.version,
     )

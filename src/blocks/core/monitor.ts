@@ -53,9 +53,7 @@ const fallbacks = new WeakMap<object, Monitor>()
  */
 export function monitorOf({ monitor, runtime }: Monitored): Monitor {
   if (monitor !== undefined) return monitor
-  const fallback = fallbacks.get(runtime) ?? new Monitor(runtime.logger)
-  fallbacks.set(runtime, fallback)
-  return fallback
+  return fallbacks.getOrInsertComputed(runtime, () => new Monitor(runtime.logger))
 }
 
 export const logOf = (context: Monitored): Log => monitorOf(context).log

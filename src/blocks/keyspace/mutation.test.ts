@@ -1,6 +1,5 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { bytesCodec } from './value-codec.ts'
@@ -29,7 +28,9 @@ test('mutating what was written or read changes nothing, in a keyspace or a tran
         scramble(result)
         scramble((await keyspace.get('a')).value)
         expect(await dure.transact(() => 'not run', once)).toEqual(document)
-        expect((await collect(keyspace.list())).map(({ value }) => value)).toEqual(Array(4).fill(document))
+        expect((await Array.fromAsync(keyspace.list())).map(({ value }) => value)).toEqual(
+          Array(4).fill(document),
+        )
       }),
     ),
     { numRuns: 40 },
@@ -49,5 +50,5 @@ test('bytes are copied at the call, and for each reader', () =>
       ;(await tx.get(files, 'a')).value!.fill(4)
       tx.put(files, 'c', (await tx.get(files, 'a')).value!)
     })
-    expect((await collect(files.list())).map(({ value }) => value[0])).toEqual([1, 2, 1])
+    expect((await Array.fromAsync(files.list())).map(({ value }) => value[0])).toEqual([1, 2, 1])
   }))

@@ -4,7 +4,6 @@ import { DureError } from '../../foundation/errors.ts'
 import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { Monitor } from '../core/monitor.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
@@ -33,7 +32,7 @@ test('keys that cannot be replicated are reported, block no others, and are repl
     const from = { ...side, name: 'eu', store }
     const to = { ...side, name: 'us', store: remote }
     const copying = replicateChanges({ runtime, monitor, from, to, signal: ending.signal })
-    const copied = async () => (await collect(there.list())).length
+    const copied = async () => (await Array.fromAsync(there.list())).length
     for (let i = 0; i < 300; i++) await here.put(`good-${i}`, i)
     await eventually(copied, 300)
     expect(logger.events().toSorted()).toEqual(['failed', ...bad.map(() => 'link-key-failed'), 'recovered'])
@@ -82,7 +81,8 @@ test.for([false, true])(
         return ending
       }
       const [eu, us] = [new Keyspace(store, 'eu'), new Keyspace(store, 'us')]
-      const keysOf = async (side: typeof eu) => (await collect(side.list())).map(({ key }) => key).join()
+      const keysOf = async (side: typeof eu) =>
+        (await Array.fromAsync(side.list())).map(({ key }) => key).join()
       run(tagUnstampedRows)
       const connection = run(sendChanges)
       for (const key of ['deleted', 'expired', 'renewed']) await eu.put(key, 1, { ttlMs: 10_000 })

@@ -138,8 +138,7 @@ export class RelayTerm {
       // Another leader would fail too, and a delay would hold up the other partitions. The log has waited already.
       if (error instanceof PartitionUnavailableError) return 0
       const nowMs = runtime.clock.monotonicMs()
-      const sinceMs = this.#failingSinceMs.get(name) ?? nowMs
-      this.#failingSinceMs.set(name, sinceMs)
+      const sinceMs = this.#failingSinceMs.getOrInsert(name, nowMs)
       if (nowMs - sinceMs >= RESIGN_AFTER_MS) throw error
       return delayMs
     }

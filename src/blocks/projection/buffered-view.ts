@@ -38,8 +38,7 @@ export class BufferedView<Row> {
     checkNames('the part of a keyspace', part, { prefix: true, from: true, to: true })
     const { store, range: rangeOf, nameOf, read } = this.#rows[internal]
     const { from, to } = rangeOf(part)
-    const found = []
-    for await (const row of store.range({ from, to }, { consistency: 'strong' })) found.push(row)
+    const found = await Array.fromAsync(store.range({ from, to }, { consistency: 'strong' }))
     const rows = found.filter(({ key }) => !this.#written.has(nameOf(key)))
     for (const { key, value } of this.#written.values())
       if (value && compareBytes(key, from) >= 0 && (to === undefined || compareBytes(key, to) < 0))

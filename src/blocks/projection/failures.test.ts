@@ -3,7 +3,6 @@ import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { checkpointKey } from '../core/rows/projection-checkpoints.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
@@ -13,7 +12,7 @@ import { listProjections } from './inspect.ts'
 
 const statesOf = async (dure: Dure) =>
   (await dure.health()).workers.map(({ name, state }) => `${name} ${state}`)
-const listed = ({ store }: Dure) => collect(listProjections(store, new StoredEventLog(store)))
+const listed = ({ store }: Dure) => Array.fromAsync(listProjections(store, new StoredEventLog(store)))
 
 const schemaOf = (validate: (value: unknown) => unknown) =>
   ({ '~standard': { version: 1, vendor: 'test', validate } }) as StandardSchema<number[]>

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { testDure } from '../../entries/testing.ts'
-import { collect } from '../../ports/key-value/conformance/conformance-case.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
@@ -24,7 +23,7 @@ test('a job that reuses an idempotency key has its own result and progress', asy
   const results = [wednesday.result(), queue.result('acme'), queue.get('acme').result()]
   expect(await monday.result()).toBe('Monday')
   expect(await queue.get('acme').state()).not.toHaveProperty('progress')
-  expect(await collect(queue.list({ state: 'done' }))).toEqual([])
+  expect(await Array.fromAsync(queue.list({ state: 'done' }))).toEqual([])
   await dure.advance(5_000)
   expect(await Promise.all(results)).toEqual(['Wednesday', 'Wednesday', 'Wednesday'])
   await expect(monday.result()).rejects.toThrow('names another job')

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
-import { collect } from '../../ports/key-value/conformance/conformance-case.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
@@ -79,7 +78,7 @@ test('jobs of a key run in the order they were added despite clock skew, with fe
     const range = store.range.bind(store)
     let rowsRead = 0
     store.range = async function* (...args) {
-      const rows = await collect(range(...args))
+      const rows = await Array.fromAsync(range(...args))
       rowsRead += rows.length
       yield* rows
     }
@@ -168,8 +167,8 @@ test('counts agree with lists for debounced and expired jobs, and for those of a
     for (const _ of numbers(2))
       await queue.add(3, { debounce: { key: '"a"', delayMs: 1_000 } }).then(() => processes.sleep(800))
     expect(await queue.count()).toMatchObject({ waiting: 1, delayed: 1 })
-    expect(await collect(queue.list({ state: 'waiting' }))).toMatchObject([{ data: 2 }])
-    expect(await collect(queue.list({ state: 'delayed' }))).toMatchObject([{ data: 3 }])
+    expect(await Array.fromAsync(queue.list({ state: 'waiting' }))).toMatchObject([{ data: 2 }])
+    expect(await Array.fromAsync(queue.list({ state: 'delayed' }))).toMatchObject([{ data: 3 }])
   }))
 
 test.each([
@@ -199,8 +198,8 @@ test.each([
     }
     await startWorker()
     await sleep(120_000)
-    expect(await collect(queues[0]!.deadLetters())).toMatchObject([{ data: 3, attempts }])
-    const done = await Promise.all(queues.map((queue) => collect(queue.list({ state: 'done' }))))
+    expect(await Array.fromAsync(queues[0]!.deadLetters())).toMatchObject([{ data: 3, attempts }])
+    const done = await Promise.all(queues.map((queue) => Array.fromAsync(queue.list({ state: 'done' }))))
     expect([done.flat().length, crashes]).toEqual([11, attempts])
   }),
 )

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import type { SagaOptions } from './saga.ts'
 import type { Steps } from './steps.ts'
@@ -179,7 +178,9 @@ test("a key's own rate counts each resumption, and a purge removes it", () =>
     await processes.sleep(9_000)
     expect(ran).toEqual(['acme first'])
     await run.result()
-    expect(await collect(saga.keys())).toEqual([{ key: 'acme', limits: { perSecond: 0.1 }, isPaused: false }])
+    expect(await Array.fromAsync(saga.keys())).toEqual([
+      { key: 'acme', limits: { perSecond: 0.1 }, isPaused: false },
+    ])
     await saga.purge({ key: 'acme' })
-    expect(await collect(saga.keys())).toEqual([])
+    expect(await Array.fromAsync(saga.keys())).toEqual([])
   }))

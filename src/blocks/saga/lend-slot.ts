@@ -30,8 +30,7 @@ export async function lendingSlot<Result>(
   const { store, runtime } = context
   const claimed = frames.getStore()?.handler?.claimed
   if (claimed === undefined) return waiting
-  const graph = graphs.get(store) ?? new WaitGraph()
-  graphs.set(store, graph)
+  const graph = graphs.getOrInsertComputed(store, () => new WaitGraph())
   let regain: (() => void) | undefined
   const wait: Wait = { from: claimed.saga, to: awaited.saga, lend: () => (regain = claimed.lendSlot()) }
   graph.remember(wait)

@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { removeSchedule } from './admin.ts'
@@ -58,7 +57,10 @@ test.each(['its handle', 'another process'])(
       for (const dure of clients) expect((await dure.health()).workers).toEqual([])
       await sleep(100_000)
       expect(old).not.toHaveBeenCalled()
-      expect([await collect(scheduleNames(store)), await readRuns(store, 'tenant-1')]).toEqual([[], []])
+      expect([await Array.fromAsync(scheduleNames(store)), await readRuns(store, 'tenant-1')]).toEqual([
+        [],
+        [],
+      ])
       const createdAtMs = runtime.clock.wallMs()
       const due: number[] = []
       await using _new = clients[0]!.schedule(
@@ -77,7 +79,7 @@ test('a handler may remove its own schedule', () =>
     const run = vi.fn((): Promise<void> => once.remove())
     const once = dure.schedule('once', { everyMs: 1_000 }, run)
     await sleep(5_000)
-    expect([run.mock.calls.length, await collect(scheduleNames(dure.store))]).toEqual([1, []])
+    expect([run.mock.calls.length, await Array.fromAsync(scheduleNames(dure.store))]).toEqual([1, []])
   }))
 
 test('the result or error of a run is also recorded after tx.confirm', () =>

@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { detached } from '../../foundation/detached.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, housekeepingTimers, pause } from '../core/block-context.ts'
@@ -64,8 +64,7 @@ async function sweepUntil(context: BlockContext, signal: AbortSignal): Promise<v
  */
 export async function sweepTopics(context: BlockContext): Promise<number> {
   const { store, runtime } = context
-  const rows: StoredRow[] = []
-  for await (const row of store.range(prefixRange(utf8(SPACE)))) rows.push(row)
+  const rows = await Array.fromAsync(store.range(prefixRange(utf8(SPACE))))
   const errors: unknown[] = []
   let nextMs = Number.POSITIVE_INFINITY
   for (const { key, value, version } of rows) {

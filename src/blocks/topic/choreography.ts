@@ -96,8 +96,7 @@ export async function choreographiesOf(
     for await (const { events } of readRetained(log, topic, { from: start, to: end, end })) {
       for (const event of events) {
         if (only !== undefined && event.key !== only) continue
-        const related = eventsByKey.get(event.key) ?? []
-        eventsByKey.set(event.key, related)
+        const related = eventsByKey.getOrInsert(event.key, [])
         const data = await Promise.resolve(event.data)
           .then((bytes) => codec.decode(bytes))
           // Data that is not JSON is shown as a string.

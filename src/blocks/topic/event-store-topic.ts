@@ -21,7 +21,7 @@ export const VERSION = '@version'
 const reserved = new WeakMap<KeyValueStore, Set<string>>()
 
 export function reserveTopic(store: KeyValueStore, topic: string): void {
-  reserved.set(store, (reserved.get(store) ?? new Set<string>()).add(topic))
+  reserved.getOrInsert(store, new Set()).add(topic)
 }
 
 /** Whether an event store of this name has a stream. */

@@ -1,7 +1,6 @@
 import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
@@ -59,7 +58,7 @@ test('the key is that of the stored data, or that of the provided data if the sc
     ]
     for (const key of keys) await dure.topic('orders', { schema, key }).publish(data as never)
     await dure.topic<typeof data>('orders', { key: ({ at }) => `${at.getTime()}` }).publish(data)
-    const events = await collect(dure.topic('orders').read({ follow: false }))
+    const events = await Array.fromAsync(dure.topic('orders').read({ follow: false }))
     expect(events.map(({ key }) => key)).toEqual(['main 5', 'alice', '5'])
   }))
 
@@ -76,7 +75,7 @@ test('publish joins dure.transact, and returns nothing', () =>
     await expect(orders.publish('sql', { tx: { query: async () => ({ rows: [] }) } })).rejects.toMatchObject({
       code: 'unsupported',
     })
-    expect(await collect(orders.read({ follow: false }))).toMatchObject([{ data: 'committed' }])
+    expect(await Array.fromAsync(orders.read({ follow: false }))).toMatchObject([{ data: 'committed' }])
   }))
 
 test('option names of other libraries get a warning that names ours', () =>
@@ -105,7 +104,7 @@ test('an idempotency key deduplicates inside dure.transact, and events keep thei
     await publish('')
     const orders = start().dure.topic('orders')
     await orders.publish('outside', { idempotencyKey: 'a' })
-    const events = await collect(orders.read({ follow: false }))
+    const events = await Array.fromAsync(orders.read({ follow: false }))
     expect(events.map(({ data }) => data)).toEqual(['keyed', 'plain', 'plain'])
   }))
 
@@ -122,7 +121,7 @@ test('publishes with idempotency keys share commits, and duplicates return their
     const mixed = [publish(301), publish(0, 'k7'), publish(302, 'new'), publish(0, 'new'), publish(303)]
     expect(await Promise.all(mixed)).toEqual([301, 7, 302, 302, 303])
     expect(await Promise.all([publish(0, 'k1'), publish(0, 'k200')])).toEqual([1, 200])
-    const events = await collect(topic.read({ follow: false }))
+    const events = await Array.fromAsync(topic.read({ follow: false }))
     expect(events.map(({ data }) => data)).toEqual([...numbers, 301, 302, 303])
   }))
 
@@ -152,14 +151,14 @@ test('a reserved header is refused, also in a transaction', () =>
       await expect(topic.publish(1, { headers })).rejects.toMatchObject(refusal)
       await expect(dure.transact((tx) => tx.publish(topic, 1, { headers }))).rejects.toMatchObject(refusal)
     }
-    expect(await collect(topic.read({ follow: false }))).toEqual([])
+    expect(await Array.fromAsync(topic.read({ follow: false }))).toEqual([])
   }))
 
 test('keyBytes is the UTF-8 of the key', () =>
   inVirtualTime(async ({ start }) => {
     const topic = start().dure.topic<number>('orders', { key: () => '서울' })
     await topic.publish(1)
-    const [event] = await collect(topic.read({ follow: false }))
+    const [event] = await Array.fromAsync(topic.read({ follow: false }))
     expect(event!.keyBytes).toEqual(new TextEncoder().encode('서울'))
   }))
 

@@ -1,7 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { internal } from '../../foundation/internal.ts'
 import { testDure } from '../../proof/test-dure/test-dure.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { readEventPage } from './admin.ts'
 import { createGroup } from './group/storage/create-group.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
@@ -25,7 +24,7 @@ test.for([
   [4, []],
 ] as const)('a read from the start continues after a trim of %i events', async ([count, expected]) => {
   await using app = await overtaken(count)
-  expect(await collect(app.topic.read({ follow: false }))).toMatchObject(expected)
+  expect(await Array.fromAsync(app.topic.read({ follow: false }))).toMatchObject(expected)
 })
 
 test.for(['start', 'latest'])('a page from %s continues after a trim', async (from) => {
@@ -38,7 +37,7 @@ test.for([
   ['was published after it began', 'start', 4],
 ] as const)('a read does not skip an event that %s', async ([, from, count]) => {
   await using app = await overtaken(count)
-  await expect(collect(app.topic.read({ from }))).rejects.toMatchObject({ code: 'compacted' })
+  await expect(Array.fromAsync(app.topic.read({ from }))).rejects.toMatchObject({ code: 'compacted' })
 })
 
 test('a read does not skip events once it has returned one', async () => {
@@ -48,7 +47,9 @@ test('a read does not skip events once it has returned one', async () => {
     yield* app.log.read(name, { ...options, to: [1] })
     yield* trimAndRead(name, { ...options, from: [1] })
   })
-  await expect(collect(app.topic.read({ follow: false }))).rejects.toMatchObject({ code: 'compacted' })
+  await expect(Array.fromAsync(app.topic.read({ follow: false }))).rejects.toMatchObject({
+    code: 'compacted',
+  })
 })
 
 test('the lag of a group counts the events that a trim has left', async () => {

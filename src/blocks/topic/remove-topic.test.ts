@@ -3,13 +3,13 @@ import * as z from 'zod'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { ReferenceEventLog } from '../../ports/event-log/testing/reference-event-log.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('removal leaves only the row with the end offset, and spares a topic with a similar name', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure, store } = start()
-    const keys = async () => (await collect(store.range(prefixRange(utf8('+'))))).map(({ key }) => text(key))
+    const keys = async () =>
+      (await Array.fromAsync(store.range(prefixRange(utf8('+'))))).map(({ key }) => text(key))
     const fill = async (name: string, count: number) => {
       const topic = dure.topic(name, { schema: z.number() })
       for (let i = 0; i < count; i++) await topic.publish(i, { idempotencyKey: `${i}` })
@@ -30,7 +30,7 @@ test('the topic of an event store is not removed', () =>
       .eventStore('carts', { initial: 0, evolve: (sum: number, n: number) => sum + n })
       .decide('a', () => [1])
     await expect(dure.topic('carts').remove()).rejects.toThrow('event store')
-    expect(await collect(dure.topic('carts').read({ follow: false }))).toHaveLength(1)
+    expect(await Array.fromAsync(dure.topic('carts').read({ follow: false }))).toHaveLength(1)
   }))
 
 test('in an external log the records are deleted, and a client without that log refuses', () =>
@@ -43,5 +43,5 @@ test('in an external log the records are deleted, and a client without that log 
     await (await topic.subscribe('g', () => {})).close()
     await expect(start().dure.topic('t').remove()).rejects.toThrow('--kafka')
     expect(await topic.remove()).toBe(true)
-    expect([await topic.groups(), await collect(topic.read({ follow: false }))]).toEqual([[], []])
+    expect([await topic.groups(), await Array.fromAsync(topic.read({ follow: false }))]).toEqual([[], []])
   }))

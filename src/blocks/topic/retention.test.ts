@@ -2,7 +2,6 @@ import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { internal } from '../../foundation/internal.ts'
 import { testDure } from '../../proof/test-dure/test-dure.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { keepKey } from './abandoned-topics.ts'
@@ -65,7 +64,7 @@ async function abandon({ start }: Processes) {
   await first.dure.close()
   dure.topic('run-2', { keepMs: MINUTE })
   const topic = dure.topic('run-1')
-  const events = async () => (await collect(topic.read({ follow: false }))).map(({ data }) => data)
+  const events = async () => (await Array.fromAsync(topic.read({ follow: false }))).map(({ data }) => data)
   return { dure, topic, events, logger }
 }
 

@@ -83,8 +83,7 @@ export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {
     return
   }
   for (let from = prefix; ;) {
-    const rows: StoredRow[] = []
-    for await (const row of store.range({ from, to }, { ...call, limit: PAGE_KEYS })) rows.push(row)
+    const rows = await Array.fromAsync(store.range({ from, to }, { ...call, limit: PAGE_KEYS }))
     const read = async ({ key, value }: StoredRow): Promise<Entry> => {
       // A range read returns only the first of a key's siblings (concurrent values), so `get` fetches them all.
       const found = shape === 'siblings' ? await store.get(key, call) : undefined

@@ -1,4 +1,4 @@
-import { listProjections, type ProjectionState } from '../../blocks/projection/inspect.ts'
+import { listProjections } from '../../blocks/projection/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { printable } from '../../terminal/style.ts'
@@ -15,9 +15,7 @@ const TONES = { live: 'good', building: 'quiet', replaced: 'quiet', stuck: 'bad'
 export async function showProjections(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const found = await withTopics(context, options, 'projection list', async ({ store, log }) => {
-    const all: ProjectionState[] = []
-    for await (const each of listProjections(store, log, { timeoutMs })) all.push(each)
-    return all
+    return Array.fromAsync(listProjections(store, log, { timeoutMs }))
   })
   for (const [topic, partitions] of new Map(found.map((each) => [each.topic, each.unavailablePartitions])))
     sayOmitted(context, topic, partitions)

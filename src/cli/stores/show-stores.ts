@@ -70,7 +70,7 @@ function noticesOf({ servers, stores }: StoresStatus): { text: string; tone: 'ba
   const groups = new Map<string, StoreStatus[]>()
   for (const store of troubled) {
     const cause = store.problem!.replace(`store ${store.number} `, '')
-    groups.set(cause, [...(groups.get(cause) ?? []), store])
+    groups.getOrInsert(cause, []).push(store)
   }
   const ofStores = [...groups.values()].map(([first, ...others]) => {
     const numbers = others.map(({ number }) => number)

@@ -25,8 +25,7 @@ export class Rings {
   compute(names: string, copies: number, done: () => void): void {
     if (this.has(names, copies)) return done()
     const again = (): void => this.compute(names, copies, done)
-    const waiting = this.#waiting.get(names) ?? []
-    this.#waiting.set(names, waiting)
+    const waiting = this.#waiting.getOrInsert(names, [])
     if (waiting.push(again) > 1) return
     const placement = placementOf(names)
     const kept = Math.min(copies, placement.nodes.length)

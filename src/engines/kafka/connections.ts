@@ -81,9 +81,7 @@ export class Connections {
     const throttledMs = (this.#throttledUntilMs.get(addressOf(broker)) ?? 0) - performance.now()
     if (throttledMs > 0) await this.#sleep(throttledMs)
     const connection = await ownIo(() => this.#pool.get(broker))
-    const link = this.#links.get(connection) ?? this.#negotiate(connection, addressOf(broker))
-    this.#links.set(connection, link)
-    return link
+    return this.#links.getOrInsertComputed(connection, () => this.#negotiate(connection, addressOf(broker)))
   }
 
   /** See `EventLog.wasThrottled`. */

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { SubscribeOptions } from '../../blocks/topic/subscribe-options.ts'
-import { collect } from '../../proof/workloads/testing/collect.ts'
 import { deployment, elapse, upTo, within } from './testing/deployment.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] }))
@@ -36,7 +35,7 @@ function group() {
       await elapse(2_000)
       return { logger, ended, leave: () => within(5_000, member.close()) }
     },
-    deadLetters: () => within(100, collect(operator.topic.deadLetters('mail'))),
+    deadLetters: () => within(100, Array.fromAsync(operator.topic.deadLetters('mail'))),
   }
 }
 
@@ -186,7 +185,7 @@ describe('a new leader', () => {
   test('that has lost events ends a read which has returned them', async () => {
     const { kafka, publish, operator } = group()
     await publish(2, 4)
-    const ended = collect(operator.topic.read()).catch((error: unknown) => error)
+    const ended = Array.fromAsync(operator.topic.read()).catch((error: unknown) => error)
     await elapse(1_000)
     kafka.elect(0, 1)
     await publish(6, 8)

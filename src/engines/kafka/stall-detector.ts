@@ -38,8 +38,7 @@ export class StallDetector {
     const partition = offsets.partitionIndex
     const firstOffset = Number(offsets.lastStableOffset)
     if (firstOffset >= offsets.highWatermark) return void this.#topics.get(topic)?.delete(partition)
-    const partitions = this.#topics.get(topic) ?? new Map<number, OpenTransaction>()
-    this.#topics.set(topic, partitions)
+    const partitions = this.#topics.getOrInsertComputed(topic, () => new Map<number, OpenTransaction>())
     const nowMs = performance.now()
     let open = partitions.get(partition)
     if (open?.firstOffset !== firstOffset) {

@@ -32,5 +32,4 @@ export function rowWithExpiry(row: Readonly<Record<string, unknown>>): StoredRow
   return row.ttl === null ? storedRow(row) : { ...storedRow(row), ...remainingTtl(Number(row.ttl)) }
 }
 
-export const hexOf = (key: Uint8Array): string =>
-  Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex')
+export const hexOf = (key: Uint8Array): string => key.toHex()

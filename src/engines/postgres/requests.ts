@@ -4,8 +4,7 @@ import type { Comparison, Operation, Transaction } from '../../ports/key-value/k
 import type { Lease } from '../../ports/key-value/lease.ts'
 import type { HeldLease } from '../core/held-lease.ts'
 
-export const base64 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
+export const base64 = (bytes: Uint8Array): string => bytes.toBase64()
 
 export const encodeComparisons = (comparisons: readonly Comparison[]): unknown[] =>
   comparisons.map(({ key, version }) => [base64(key), version])

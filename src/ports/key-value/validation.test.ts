@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
-import { collect } from './conformance/conformance-case.ts'
 import type { KeyValueStore } from './key-value-store.ts'
 import { ReferenceModel } from './reference/reference-model.ts'
 import { ReferenceStore } from './reference/reference-store.ts'
@@ -140,7 +139,7 @@ test('an undefined option counts as omitted, unless it makes the write condition
   const operations = [{ kind: 'put', key: utf8('b'), value, ...nothing }] as const
   expect(await store.commit({ operations, idempotencyKey: undefined })).toMatchObject({ committed: true })
   const range = { from: key, to: undefined }
-  expect(await collect(store.range(range, { limit: undefined, pageSize: undefined }))).toHaveLength(2)
+  expect(await Array.fromAsync(store.range(range, { limit: undefined, pageSize: undefined }))).toHaveLength(2)
   await store.delete(key, { idempotencyKey: undefined })
   expect(await store.get(key)).toMatchObject({ exists: false })
 })
@@ -149,7 +148,7 @@ test('rows, changes and options may be passed back with their extra properties',
   const store = new ReferenceStore(new ReferenceModel())
   const cursor = await store.cursor()
   await store.put(key, value)
-  const [row] = await collect(store.range({ from: key }))
+  const [row] = await Array.fromAsync(store.range({ from: key }))
   const watch = store.watch({ from: key }, { from: cursor })
   const { value: change } = await watch[Symbol.asyncIterator]().next()
   const mine = { retries: 3, name: 'x', signal: undefined, timeoutMs: undefined }

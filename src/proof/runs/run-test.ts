@@ -230,9 +230,7 @@ function wrapped(engine: TestedEngine, wrap?: (store: KeyValueStore) => KeyValue
   return {
     ...engine,
     storeOf(worker) {
-      const store = stores.get(worker) ?? wrap(engine.storeOf(worker))
-      stores.set(worker, store)
-      return store
+      return stores.getOrInsertComputed(worker, () => wrap(engine.storeOf(worker)))
     },
   }
 }

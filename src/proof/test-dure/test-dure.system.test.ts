@@ -1,7 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
-import { collect } from '../workloads/testing/collect.ts'
 import { TestDure, testDure } from './test-dure.ts'
 import { TestProcess } from './test-process.ts'
 import { TestWorld } from './test-world.ts'
@@ -197,7 +196,7 @@ describe('30 idle days fire few timers', () => {
     'result of a job': async (dure) => void (await dure.queue('q').add(1)).result().catch(ignore),
     'watch of a job': async (dure) => {
       const { id } = await dure.queue('q').add(1)
-      void collect(dure.queue('q').get(id).watch()).catch(ignore)
+      void Array.fromAsync(dure.queue('q').get(id).watch()).catch(ignore)
     },
     'stored schedule': async (dure) => {
       await dure.queue('q').schedules.put('a', { cron: '0 0 1 6 *' }, 1)

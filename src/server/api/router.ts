@@ -32,7 +32,7 @@ export function routerOf<Dependencies>(
     if (guard !== undefined) router.on(route.method, path, guard)
     router.on(route.method, path, (c) => serve(c, route, host))
     const methods = route.method === 'GET' && !route.refusesHead ? ['GET', 'HEAD'] : [route.method]
-    methodsByPath.set(path, [...(methodsByPath.get(path) ?? []), ...methods])
+    methodsByPath.getOrInsert(path, []).push(...methods)
   }
   for (const [path, methods] of methodsByPath)
     router.all(path, (c) => respondMethodNotAllowed(c, methods.join(', ')))

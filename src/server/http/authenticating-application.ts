@@ -56,9 +56,7 @@ export class AuthenticatingApplication {
 
   #callerAt(socket: Socket, token: string | undefined): ReturnType<typeof identifyCaller> {
     if (token !== undefined) return identifyCaller(socket, token)
-    const caller = this.#withoutToken.get(socket) ?? identifyCaller(socket, undefined)
-    this.#withoutToken.set(socket, caller)
-    return caller
+    return this.#withoutToken.getOrInsertComputed(socket, () => identifyCaller(socket, undefined))
   }
 
   #serveAs(caller: Caller, request: Request, env: HttpBindings): Response | Promise<Response> {

@@ -70,9 +70,7 @@ function ownTimes(trace: Trace): ReadonlyMap<string, number> {
   const below = new Map<string, CollectedSpan[]>()
   for (const span of trace.values()) {
     if (span.parentId === undefined) continue
-    const siblings = below.get(span.parentId)
-    if (siblings === undefined) below.set(span.parentId, [span])
-    else siblings.push(span)
+    below.getOrInsert(span.parentId, []).push(span)
   }
   return new Map([...trace.values()].map((span) => [span.spanId, ownMs(span, below.get(span.spanId) ?? [])]))
 }

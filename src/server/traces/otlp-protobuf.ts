@@ -30,8 +30,8 @@ const number: Read = (reader) => reader.number
 const long: Read = (reader) => String(reader.long)
 const flag: Read = (reader) => reader.isTrue
 const double: Read = (reader) => reader.double
-const id: Read = (reader) => Buffer.from(reader.bytes).toString('hex')
-const base64: Read = (reader) => Buffer.from(reader.bytes).toString('base64')
+const id: Read = (reader) => reader.bytes.toHex()
+const base64: Read = (reader) => reader.bytes.toBase64()
 const message =
   (fields: () => Message): Read =>
   (reader, depth) =>

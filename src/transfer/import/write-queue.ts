@@ -97,8 +97,7 @@ export class WriteQueue {
 
   #makeReady(write: Write): void {
     const partition = this.#options.partitionOf?.(write.operation.key) ?? 0
-    const ready = this.#ready.get(partition) ?? new Writes()
-    this.#ready.set(partition, ready)
+    const ready = this.#ready.getOrInsertComputed(partition, () => new Writes())
     ready.add(write)
     if (this.#fillsBatch(ready)) this.#due.add(partition)
     this.#bytesSinceFlush += sizeOf(write)

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { discardDeadLetter } from '../../../src/blocks/queue/admin.ts'
 import { internal } from '../../../src/foundation/internal.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
 
 test.each(['producer', 'worker'])(
@@ -15,7 +14,7 @@ test.each(['producer', 'worker'])(
     await dure.advance(2 * HOUR - MINUTE)
     expect((await queue.count()).failed).toBe(1)
     await dure.advance(2 * MINUTE)
-    expect(await collect(queue.list())).toEqual([])
+    expect(await Array.fromAsync(queue.list())).toEqual([])
     expect((await queue.add(2, { idempotencyKey: 'a' })).isDuplicate).toBe(false)
   },
 )
@@ -28,7 +27,7 @@ test('a dead letter keeps its expiry when a later job with its id fails too', as
     await queue.add(n, { idempotencyKey: 'a' })
     await dure.advance(2 * DAY)
   }
-  expect(await collect(queue.deadLetters())).toMatchObject([{ data: 2 }])
+  expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ data: 2 }])
 })
 
 test("discarding a dead letter frees its idempotency key, but not that key's later use", async () => {
@@ -58,7 +57,7 @@ test.each([
   await dure.advance(2 * DAY)
   isBroken = false
   for (const idempotencyKey of [key, `${key}2`]) await queue.add('Thursday', { idempotencyKey, delayMs: DAY })
-  const [first, second] = await collect(queue.list({ state: 'failed' }))
+  const [first, second] = await Array.fromAsync(queue.list({ state: 'failed' }))
   expect(await queue.get(first!.id).state()).toMatchObject({ id: first!.id, state: 'failed', data: 'Monday' })
   expect(await queue.get(first!.id).retry()).toBe(true)
   expect(await discardDeadLetter(dure[internal].context, 'reminders', second!.id)).toBe(true)

@@ -5,20 +5,19 @@ import type { Dure, Queue } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
 const KEPT = { keepMs: 7 * DAY, history: true }
 const open = (logger = recordingLogger()) => testDure({ logger, realWaitMs: 0 })
 const newest = <Data, Result>(queue: Queue<Data, Result>, options = {}) =>
-  collect(queue.list({ newestFirst: true, ...options }))
+  Array.fromAsync(queue.list({ newestFirst: true, ...options }))
 const fail = (): never => {
   throw new Error('no')
 }
 
 async function kindsOf({ store }: Dure, queue: string): Promise<string[]> {
-  const rows = await collect(store.range(prefixRange(utf8(`+queue\0${queue}\0`))))
+  const rows = await Array.fromAsync(store.range(prefixRange(utf8(`+queue\0${queue}\0`))))
   return rows.map(({ key }) => text(key).split('\0')[2]!).filter((kind) => kind !== 'consumer')
 }
 
@@ -202,7 +201,7 @@ test.each([true, false])(
     await dure.advance(1_000)
     expect((await queue.purge({ key: 'other', olderThanMs: HOUR })).jobs).toBe(1)
     expect((await queue.purge({ olderThanMs: HOUR })).jobs).toBe(2)
-    expect(await collect(queue.list())).toMatchObject([{ key: 'other' }, { key: 'other' }])
+    expect(await Array.fromAsync(queue.list())).toMatchObject([{ key: 'other' }, { key: 'other' }])
     expect((await queue.add('good', { idempotencyKey: 'good' })).isDuplicate).toBe(true)
     for (const options of [
       {},

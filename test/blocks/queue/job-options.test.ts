@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { z } from 'zod'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 test("a job's own attempts and backoff replace those of its worker, also after a replay", async () => {
@@ -43,11 +42,11 @@ test('the name of a job appears in every state, in its dead letter, in filters a
     delayMs: (kind) => (kind === 'later' ? DAY : undefined),
   })
   await dure.advance(MINUTE)
-  const listed = (await collect(queue.list())).map(({ name, state }) => `${name} ${state}`)
+  const listed = (await Array.fromAsync(queue.list())).map(({ name, state }) => `${name} ${state}`)
   expect(listed).toEqual(['later delayed', 'resize failed', 'scan done'])
-  expect(await collect(queue.list({ name: 'scan' }))).toMatchObject([{ state: 'done' }])
-  expect(await collect(queue.list({ name: 'scan', state: 'failed' }))).toEqual([])
-  expect(await collect(queue.deadLetters())).toMatchObject([{ name: 'resize' }])
+  expect(await Array.fromAsync(queue.list({ name: 'scan' }))).toMatchObject([{ state: 'done' }])
+  expect(await Array.fromAsync(queue.list({ name: 'scan', state: 'failed' }))).toEqual([])
+  expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ name: 'resize' }])
   expect(logged('dead-letter')).toMatchObject([
     { jobName: 'resize', message: expect.stringContaining('(resize)') },
   ])

@@ -3,7 +3,6 @@ import { z } from 'zod'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import type { TestDure } from '../../../src/proof/test-dure/test-dure.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 type Handler = (item: {
@@ -22,7 +21,7 @@ const sources = {
     const topic = dure.topic<number>('items')
     await topic.subscribe('group', handler, { attempts })
     for (const n of range(count)) await topic.publish(n)
-    return async () => (await collect(topic.deadLetters('group'))).length
+    return async () => (await Array.fromAsync(topic.deadLetters('group'))).length
   },
 }
 
@@ -127,7 +126,7 @@ test('an open circuit breaker holds back the last attempts that a member inherit
   // The first five failures open the breaker of the new member.
   await topic.subscribe('group', () => fail(), { attempts: 2 })
   await dure.advance(MINUTE)
-  expect(await collect(topic.deadLetters('group'))).toHaveLength(5)
+  expect(await Array.fromAsync(topic.deadLetters('group'))).toHaveLength(5)
 })
 
 test('onError receives the data of a job whose last attempt crashed its worker', () =>

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { rowKey } from '../../../src/blocks/queue/job-rows.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 test('an add is a duplicate while the job with its unique key waits, runs or retries', async () => {
@@ -87,7 +86,7 @@ test('a replayed dead letter takes its unique key, and stays a dead letter while
   expect(await queue.count()).toMatchObject({ waiting: 1, failed: 2 })
   expect(logged('job-not-replayed')).not.toEqual([])
   expect((await queue.add(9, { uniqueKey: 'a' })).isDuplicate).toBe(true)
-  const [letter] = await collect(queue.deadLetters())
+  const [letter] = await Array.fromAsync(queue.deadLetters())
   await expect(queue.get(letter!.id).retry()).rejects.toMatchObject({ code: 'not-unique' })
   await queue.clear()
   expect(await letter!.replay()).toBe(true)
@@ -127,7 +126,7 @@ test('every kind of key may be as long as a file path', async () => {
   await queue.work((job) => job.key)
   await dure.advance(MINUTE)
   expect(await queue.result(path)).toBe(path)
-  expect(await collect(queue.list({ key: path, state: 'done' }))).toHaveLength(6)
+  expect(await Array.fromAsync(queue.list({ key: path, state: 'done' }))).toHaveLength(6)
 })
 
 test('a transaction takes the unique key of an expired job, also for a job that cannot expire', async () => {

@@ -6,7 +6,6 @@ import type { Step, Steps } from '../../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../../src/entries/testing.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 
 const MINUTE = 60_000
 const DAY = 86_400_000
@@ -15,7 +14,7 @@ const open = (): Promise<TestDure> => testDure({ logger: recordingLogger() })
 
 async function sagaRows(dure: TestDure): Promise<string[]> {
   const rows = await Promise.all(
-    ['+saga\0', '+queue\0+'].map((prefix) => collect(dure.store.range(prefixRange(utf8(prefix))))),
+    ['+saga\0', '+queue\0+'].map((prefix) => Array.fromAsync(dure.store.range(prefixRange(utf8(prefix))))),
   )
   return rows.flat().map(({ key }) => text(key))
 }
@@ -67,7 +66,7 @@ const effects: Readonly<Record<string, (dure: TestDure) => Effect | Promise<Effe
   },
   'saga.start'(dure) {
     const other = dure.saga('other', () => 1)
-    return [(id) => other.start(null, { id }), async () => (await collect(other.list())).length]
+    return [(id) => other.start(null, { id }), async () => (await Array.fromAsync(other.list())).length]
   },
   async 'run.send'(dure) {
     const counter = dure.saga('counter', async (steps) => {

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
 import type { TestDure } from '../../../src/entries/testing.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { DAY, fail, HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
 import { stateOf } from './releases.ts'
 
@@ -38,7 +37,7 @@ test('an outage runs no catch or finally block, and is reported once while the r
   const state = await run.state()
   expect(state).toMatchObject({ state: 'stuck', isRetrying: true, waitsFor: ['mail'] })
   expect(state!.error).toMatch(/the step mail has failed \d+ times, and is being retried: 503/)
-  expect([seen, (await collect(saga.list({ state: 'stuck' }))).length]).toEqual([[], 1])
+  expect([seen, (await Array.fromAsync(saga.list({ state: 'stuck' }))).length]).toEqual([[], 1])
   await dure.advance(state!.retryAtMs! - Date.now() + 200)
   expect(Date.now() - state!.startedAtMs - calls.at(-1)!).toBeLessThanOrEqual(200)
   await dure.advance(HOUR + 5 * MINUTE)

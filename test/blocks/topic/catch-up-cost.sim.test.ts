@@ -3,7 +3,6 @@ import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { countReads } from '../../../src/blocks/core/testing/store-traffic.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { range } from '../../support/virtual-dure.ts'
 
 const TEXT = 'x'.repeat(200)
@@ -71,7 +70,7 @@ test('replays are handled, and the failure is logged, if their watch keeps faili
     const failing = await orders.subscribe('billing', () => Promise.reject(new Error('bug')), { attempts: 1 })
     await sleep(1_000)
     await failing.close()
-    for (const letter of await collect(orders.deadLetters('billing'))) await letter.replay()
+    for (const letter of await Array.fromAsync(orders.deadLetters('billing'))) await letter.replay()
     const watch = store.watch.bind(store)
     let failures = 0
     store.watch = (keys, options) => {

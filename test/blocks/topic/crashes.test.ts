@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { internal } from '../../../src/foundation/internal.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { HOUR, MINUTE, range } from '../../support/virtual-dure.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
@@ -31,7 +30,7 @@ test.for([
       kill()
     }
     expect(runs).toBe(expected)
-    expect(await collect(topic.deadLetters('encode'))).toMatchObject([{ runs }])
+    expect(await Array.fromAsync(topic.deadLetters('encode'))).toMatchObject([{ runs }])
   }),
 )
 
@@ -53,7 +52,7 @@ test.for([
       await sleep(5_000)
     }
     expect(runs).toBe(expected)
-    expect(await collect(dure.topic('videos').deadLetters('encode'))).toMatchObject([{ runs }])
+    expect(await Array.fromAsync(dure.topic('videos').deadLetters('encode'))).toMatchObject([{ runs }])
   }),
 )
 

@@ -3,7 +3,6 @@ import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { withOutages } from '../../../src/blocks/core/testing/store-outage.ts'
 import { readRuns } from '../../../src/blocks/schedule/schedule-rows.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { HOUR, MINUTE, range } from '../../support/virtual-dure.ts'
 
 /** Starts processes whose store is down between the second second and `untilMs`. The later ones notice its return later. */
@@ -55,7 +54,7 @@ test('a replayed dead letter that finishes in an outage runs once', () =>
     await processes.sleep(1_000)
     for await (const letter of topic.deadLetters('send')) await letter.replay()
     await processes.sleep(2 * MINUTE)
-    expect([runs, await collect(topic.deadLetters('send'))]).toEqual([2, []])
+    expect([runs, await Array.fromAsync(topic.deadLetters('send'))]).toEqual([2, []])
     expect(await topic.groups()).toMatchObject([{ events: 0 }])
   }))
 
@@ -121,7 +120,7 @@ test('a process that was cut off changes nothing once another has taken over', (
     await dure.topic('mails').subscribe('send', () => Promise.reject(new Error('503')), { attempts: 1 })
     dure.schedule('digest', { everyMs: 1_000 }, () => processes.sleep(10_000).then(() => 'second'))
     await processes.sleep(2 * MINUTE)
-    expect(await collect(dure.topic('mails').deadLetters('send'))).toHaveLength(1)
+    expect(await Array.fromAsync(dure.topic('mails').deadLetters('send'))).toHaveLength(1)
     expect(new Set((await readRuns(dure.store, 'digest')).map(({ result }) => result))).toEqual(
       new Set(['second']),
     )

@@ -4,7 +4,6 @@ import { recordingLogger } from '../../../src/blocks/core/testing/recording-logg
 import type { Event } from '../../../src/blocks/topic/event.ts'
 import { GroupRows, slotOf } from '../../../src/blocks/topic/group/storage/group-rows.ts'
 import { internal } from '../../../src/foundation/internal.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 /** A handler that always fails, and records its calls. */
@@ -35,7 +34,7 @@ test.for([1, 100])(
     await dure.advance(20 * MINUTE)
     isDown = false
     await dure.advance(10 * MINUTE)
-    expect([handled.length, await collect(changes.deadLetters('crm'))]).toEqual([400, []])
+    expect([handled.length, await Array.fromAsync(changes.deadLetters('crm'))]).toEqual([400, []])
   },
 )
 
@@ -49,7 +48,7 @@ test.for([1, 8])(
     for (const number of range(count)) await topic.publish(number)
     for (const _ of range(2)) {
       await dure.advance(HOUR)
-      const letters = await collect(topic.deadLetters('crm'))
+      const letters = await Array.fromAsync(topic.deadLetters('crm'))
       expect(letters).toHaveLength(count)
       for (const { data, runs, attempts } of letters) {
         const own = calls.filter((call) => call.data === data)
@@ -72,7 +71,7 @@ test('attempts still limits an event that is retried by time, and runs includes 
   await topic.subscribe('crm', handler, { retryForMs: HOUR, attempts: 2, onError })
   await topic.publish(1)
   await dure.advance(MINUTE)
-  expect(await collect(topic.deadLetters('crm'))).toMatchObject([{ attempts: 2, runs: 4 }])
+  expect(await Array.fromAsync(topic.deadLetters('crm'))).toMatchObject([{ attempts: 2, runs: 4 }])
 })
 
 test.for([{ retryForMs: -1 }, { crashes: 1.5 }])('subscribe refuses %j', async (options) => {
@@ -101,10 +100,10 @@ test.for(['kill', 'close'] as const)('the first failures of a full slot survive 
       await sleep(2 * MINUTE)
       await (end === 'kill' ? worker.kill() : worker.dure.close())
     }
-    const letters = await collect(topic.deadLetters('crm'))
+    const letters = await Array.fromAsync(topic.deadLetters('crm'))
     expect(letters).toHaveLength(keys.length)
     for (const { data, runs } of letters) expect(runs).toBe(calls.filter((call) => call.data === data).length)
-    expect(await collect(store.range(new GroupRows('changes', 'crm').retries))).toEqual([])
+    expect(await Array.fromAsync(store.range(new GroupRows('changes', 'crm').retries))).toEqual([])
   }),
 )
 
@@ -129,7 +128,9 @@ test('a remote consumer that pauses between polls is retried by time', () =>
     }
     expect(seen.length).toBeGreaterThan(10)
     expect(seen.indexOf(true)).toBe(seen.length - 1)
-    expect(await collect(dure.topic('changes').deadLetters('crm'))).toMatchObject([{ runs: seen.length }])
+    expect(await Array.fromAsync(dure.topic('changes').deadLetters('crm'))).toMatchObject([
+      { runs: seen.length },
+    ])
   }))
 
 test.for(['succeeds', 'is a dead letter'])(

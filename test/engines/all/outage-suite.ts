@@ -6,7 +6,6 @@ import { sessionKey } from '../../../src/blocks/core/claim/session-rows.ts'
 import { whenAborted } from '../../../src/blocks/core/when-aborted.ts'
 import { text } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../../support/waiting.ts'
 
 export const livenessTimeoutMs = 4_000
@@ -63,7 +62,7 @@ export async function expectOutageRules({ dure, admin = dure, rivals, restart }:
   await restart(aborted.promise.then(() => sleep(livenessTimeoutMs / 2)))
   // A worker that has not seen the outage may take the work until the ended session has its row again.
   await eventually(async () =>
-    (await collect(admin.store.range(prefixRange(sessionKey(''))))).some(
+    (await Array.fromAsync(admin.store.range(prefixRange(sessionKey(''))))).some(
       ({ value }) => text(value) === 'null',
     ),
   ).toEqual(true)

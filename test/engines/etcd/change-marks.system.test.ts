@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { IndexKeys } from '../../../src/ports/key-value/change-marks.ts'
-import { collect } from '../../../src/ports/key-value/conformance/conformance-case.ts'
 import { limits } from '../../../src/ports/key-value/limits.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from '../../support/servers/etcd-cluster.ts'
@@ -19,7 +18,7 @@ describe.runIf(requireEtcd())('change marks on etcd', { timeout: 60_000 }, () =>
     /** Removes the marks, as a repair does, and returns the names of their rows. */
     async function takeMarks(): Promise<string[]> {
       await store.syncChangeMarks!('people')
-      const marks = await collect(store.range(prefixRange(keys.markPrefix)))
+      const marks = await Array.fromAsync(store.range(prefixRange(keys.markPrefix)))
       for (const { key } of marks) await store.delete(key)
       return marks.map(({ key }) => text(key.subarray(keys.markPrefix.length)))
     }

@@ -2,7 +2,6 @@ import type { Dure } from '../../../src/app/dure.ts'
 import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import type { Schedule } from '../../../src/blocks/schedule/schedule.ts'
 import { readRuns } from '../../../src/blocks/schedule/schedule-rows.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { verify } from '../../support/guarantee.ts'
 import { HOUR_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -116,7 +115,7 @@ class AttemptsApplication implements Application<Operation> {
   }
 
   async check(): Promise<void> {
-    const letters = (await collect(this.#topic.deadLetters('group'))).map(({ data }) => data)
+    const letters = (await Array.fromAsync(this.#topic.deadLetters('group'))).map(({ data }) => data)
     for (const [number, task] of this.#tasks.entries())
       if (task.kind === 'event' && !letters.includes(number)) task.done = { by: undefined }
     verify(guarantees, {

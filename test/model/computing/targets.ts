@@ -2,7 +2,6 @@ import type { Dure } from '../../../src/app/dure.ts'
 import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import type { Schedule } from '../../../src/blocks/schedule/schedule.ts'
 import { readRuns } from '../../../src/blocks/schedule/schedule-rows.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { HOUR_MS } from '../harness/draw.ts'
 import { never } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
@@ -102,7 +101,7 @@ function topic({ world, name, setup: { concurrency }, handle }: Dependencies): T
       await Promise.all(numbers.map((number) => client.publish(number)))
       return async () => {
         if ((await client.groups()).some(({ events }) => events > 0)) return undefined
-        const letters = (await collect(client.deadLetters('group'))).map(({ data }) => data)
+        const letters = (await Array.fromAsync(client.deadLetters('group'))).map(({ data }) => data)
         return numbers.map((number) => (letters.includes(number) ? 'failed' : 'done'))
       }
     },

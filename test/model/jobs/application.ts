@@ -6,7 +6,6 @@ import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { QueueOptions } from '../../../src/blocks/queue/queue-options.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import { pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -136,7 +135,7 @@ class JobsApplication implements Application<Operation> {
         for (const job of deadLetters) await this.#replay([job], () => this.#queue.get(job.id!).retry())
         return
       case 'discard': {
-        const letter = pick(await collect(this.#queue.deadLetters()), operation.job)
+        const letter = pick(await Array.fromAsync(this.#queue.deadLetters()), operation.job)
         if (letter === undefined) return
         const job = this.#identify(letter)
         if (await letter.discard()) job.discarded = this.#world.log(`${job.name} is discarded`)
@@ -166,11 +165,11 @@ class JobsApplication implements Application<Operation> {
       const open = listed.filter(({ state }) => !hasEnded(state))
       this.#open = new Map(open.map((state) => [this.#identify(state), state]))
       const rows = history.setup.quota
-        ? await collect(this.#world.observer.store.range(partRange('jobs', 'run')))
+        ? await Array.fromAsync(this.#world.observer.store.range(partRange('jobs', 'run')))
         : []
       const ids = rows.map((row) => decodeLive(row).job.id)
       this.#claimed = [...this.#open.keys()].filter(({ id }) => ids.includes(id!))
-      const letters = await collect(this.#queue.deadLetters())
+      const letters = await Array.fromAsync(this.#queue.deadLetters())
       history.deadLetters = letters.map((letter) => this.#identify(letter))
       for (const [at, job] of history.deadLetters.entries()) {
         job.deadLettered ??= this.#world.log(`${job.name} is a dead letter`)
@@ -237,9 +236,9 @@ class JobsApplication implements Application<Operation> {
 
   /** The guarantees recognize a dead letter by its data, which with history the other failed jobs keep too. */
   async #listWithoutRecords() {
-    const listed = await collect(this.#queue.list())
+    const listed = await Array.fromAsync(this.#queue.list())
     if (!this.#history.setup.queue.history) return listed
-    const letters = (await collect(this.#queue.deadLetters())).map(({ data }) => data)
+    const letters = (await Array.fromAsync(this.#queue.deadLetters())).map(({ data }) => data)
     return listed.map((job) =>
       job.state === 'failed' && !letters.includes(job.data!) ? { ...job, data: undefined } : job,
     )
@@ -247,10 +246,10 @@ class JobsApplication implements Application<Operation> {
 
   /** An expiry is not stored until someone finds it, and a dead letter may have another id than its record. */
   async #checkRecords(): Promise<void> {
-    const ended = (await collect(this.#queue.list())).filter(
+    const ended = (await Array.fromAsync(this.#queue.list())).filter(
       ({ state }) => state === 'done' || state === 'cancelled',
     )
-    const recorded = await collect(this.#queue.list({ newestFirst: true }))
+    const recorded = await Array.fromAsync(this.#queue.list({ newestFirst: true }))
     for (const { id, data, endedAtMs } of ended) {
       const own = recorded.filter((job) => job.id === id && job.data === data && job.endedAtMs === endedAtMs)
       KEEPS_RECORD.applied()
@@ -261,10 +260,12 @@ class JobsApplication implements Application<Operation> {
 
   async cleanUp(): Promise<void> {
     if (this.#history.setup.queue.history) await this.#checkRecords()
-    const before = await collect(this.#queue.list())
+    const before = await Array.fromAsync(this.#queue.list())
     const others = before.filter(({ key }) => key !== 'a')
     const { kept } = await this.#queue.purge({ key: 'a' })
-    const left = (await collect(this.#queue.list())).filter(({ id }) => !kept.some((job) => job.id === id))
+    const left = (await Array.fromAsync(this.#queue.list())).filter(
+      ({ id }) => !kept.some((job) => job.id === id),
+    )
     // A dead letter gets its own id back if the later job with that id is purged.
     const isSame = (job: JobState, other: JobState): boolean =>
       job.data === undefined ? job.id === other.id : job.data === other.data
@@ -309,14 +310,14 @@ class JobsApplication implements Application<Operation> {
 
   /** The jobs that are pending now. The last observation may be older, because an expiry changes no row. */
   async #listPending(): Promise<Job[]> {
-    const listed = await collect(this.#queue.list())
+    const listed = await Array.fromAsync(this.#queue.list())
     return listed.filter(({ state }) => !hasEnded(state)).map((state) => this.#identify(state))
   }
 
   /** `clear` returns only a number, so the list shows which jobs it has cancelled. */
   async #clear(): Promise<void> {
     const count = await this.#queue.clear()
-    const listed = await collect(this.#queue.list())
+    const listed = await Array.fromAsync(this.#queue.list())
     const cleared = [...this.#open.keys()].filter(
       (job) => !job.cancelled && listed.some(({ id, state }) => id === job.id && state === 'cancelled'),
     )

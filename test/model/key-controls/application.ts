@@ -3,7 +3,6 @@ import { sleep } from '../../../src/blocks/core/block-context.ts'
 import { hashOf } from '../../../src/blocks/queue/keys/group-rows.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { show } from '../harness/scenario-run.ts'
@@ -193,7 +192,7 @@ class KeyControlsApplication implements Application<Operation> {
       const { limits, isPaused } = controlOf(this.#history, key)
       return { key, limits, isPaused }
     }).filter(({ limits, isPaused }) => isPaused || Object.keys(limits).length > 0)
-    const listed = await collect(this.#subject.controls(this.#world.observer).keys())
+    const listed = await Array.fromAsync(this.#subject.controls(this.#world.observer).keys())
     listed.sort((left, right) => left.key.localeCompare(right.key))
     if (expected.length > 0) LISTS_CONTROLS.applied()
     if (!isDeepStrictEqual(listed, expected)) throw new Violation(LISTS_CONTROLS, show({ listed, expected }))

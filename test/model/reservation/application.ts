@@ -6,7 +6,6 @@ import type { Reserving } from '../../../src/blocks/reservation/reservations.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import type { DureError } from '../../../src/foundation/errors.ts'
 import { participant } from '../../../src/integrations/hono.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { verify } from '../../support/guarantee.ts'
 import { ignore } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -135,7 +134,7 @@ class ReservationsApplication implements Application<Operation> {
   }
 
   async finish(): Promise<readonly string[]> {
-    const runs = await collect(this.#world.observer.saga('dure-reserve', ignore).list())
+    const runs = await Array.fromAsync(this.#world.observer.saga('dure-reserve', ignore).list())
     return [
       ...runs.filter(({ state }) => state !== 'done').map(({ id }) => `reservation ${id}`),
       ...this.#calls.filter(({ outcome }) => outcome === undefined).map(({ name }) => name),
@@ -144,7 +143,7 @@ class ReservationsApplication implements Application<Operation> {
 
   async check(): Promise<void> {
     const { observer, downtimes } = this.#world
-    const rows = await collect(observer.keyspace<string[]>('phases').list())
+    const rows = await Array.fromAsync(observer.keyspace<string[]>('phases').list())
     const phases = new Map(rows.map(({ key, value }) => [key, value.join()]))
     for (const [number, call] of this.#calls.entries())
       call.phases = call.drawn.parts.map((_, part) => phases.get(`${number}/${part}`) ?? '')

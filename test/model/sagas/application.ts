@@ -3,7 +3,6 @@ import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { absent } from '../../../src/ports/key-value/version.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { verify } from '../../support/guarantee.ts'
 import { DAY_MS, HOUR_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -200,7 +199,8 @@ class SagasApplication implements Application<Operation> {
       ({ name, state }) => state === 'waiting' && run.start.program[Number(name)]?.kind === 'child',
     )
     const mayHoldChild = hasCall && (holds(setup.child) || setup.parent.undoOn !== undefined)
-    if (!isHeld && !(mayHoldChild && (await collect(child.list({ state: 'stuck' }))).length > 0)) return
+    if (!isHeld && !(mayHoldChild && (await Array.fromAsync(child.list({ state: 'stuck' }))).length > 0))
+      return
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
     else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)

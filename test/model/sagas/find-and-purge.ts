@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Dure } from '../../../src/app/dure.ts'
 import { SAGA_STATES } from '../../../src/blocks/saga/inspect.ts'
 import { isComplete, sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { Guarantee, Violation } from '../../support/guarantee.ts'
 import { never } from '../harness/handler.ts'
 
@@ -14,7 +13,7 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
   if (!isComplete((await dure.store.get(sentinelKey(name))).value))
     throw new Violation(LISTS_MATCHING_RUNS, `the index of ${name} is no longer in use`)
   const saga = dure.saga(name, never)
-  const all = (await collect(saga.list()))
+  const all = (await Array.fromAsync(saga.list()))
     .sort((left, right) => left.startedAtMs - right.startedAtMs)
     .reverse()
   for (const key of new Set([undefined, ...all.map((run) => run.key)])) {
@@ -22,7 +21,7 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
       const expected = all.filter((run) => (key ?? run.key) === run.key && (state ?? run.state) === run.state)
       if (expected.length === 0) continue
       LISTS_MATCHING_RUNS.applied()
-      const listed = (await collect(saga.list({ key, state, newestFirst: true }))).map(({ id }) => id)
+      const listed = (await Array.fromAsync(saga.list({ key, state, newestFirst: true }))).map(({ id }) => id)
       if (
         !isDeepStrictEqual(
           listed,
@@ -40,7 +39,7 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
 export async function purgeAndCheck(dure: Dure, name: string, key: string): Promise<void> {
   const saga = dure.saga(name, never)
   const runs = await Promise.all(
-    (await collect(saga.list())).map(({ id }) => saga.get(id).state({ results: true })),
+    (await Array.fromAsync(saga.list())).map(({ id }) => saga.get(id).state({ results: true })),
   )
   const { kept } = await saga.purge({ key })
   for (const { id, state, steps, key: own } of runs.filter((run) => run !== undefined)) {

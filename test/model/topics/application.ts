@@ -1,7 +1,6 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { PublishOptions } from '../../../src/blocks/topic/publisher.ts'
 import type { Topic } from '../../../src/blocks/topic/topic.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { verify } from '../../support/guarantee.ts'
 import { DAY_MS } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -62,7 +61,7 @@ class TopicsApplication implements Application<Operation> {
       return
     }
     for (const { name, deliveries } of this.#groups) {
-      for (const letter of await collect(this.#topic.deadLetters(name))) {
+      for (const letter of await Array.fromAsync(this.#topic.deadLetters(name))) {
         deliveries[letter.data]!.replays.push(this.#world.log(`${deliveries[letter.data]!.name} is replayed`))
         await letter.replay()
       }

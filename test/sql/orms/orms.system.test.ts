@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { type Dure, type OpenTransaction, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { tested } from '../../support/servers/tested-server.ts'
 import { type Library, libraries, type Scope } from './libraries.ts'
@@ -62,9 +61,9 @@ describe.runIf(requirePostgres())('the transactions of other libraries as tx', (
         },
         effects: async () => [
           (await jobs.count()).waiting,
-          (await collect(topic.read({ follow: false }))).length,
-          (await collect(saga.list())).length,
-          (await collect(keys.list())).length,
+          (await Array.fromAsync(topic.read({ follow: false }))).length,
+          (await Array.fromAsync(saga.list())).length,
+          (await Array.fromAsync(keys.list())).length,
           1 - (await limiter.take('key', { cost: 0 })).remaining,
         ],
       }
@@ -144,7 +143,7 @@ describe.runIf(requirePostgres())('the transactions of other libraries as tx', (
         )
         expect(listed).toEqual([1, 2, 3])
       })
-      expect((await collect(keys.list())).map(({ value }) => value)).toEqual([1, 3, 4])
+      expect((await Array.fromAsync(keys.list())).map(({ value }) => value)).toEqual([1, 3, 4])
     })
 
     test('an object that is not a transaction is refused, and nothing is written', async () => {

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import type { Dure, Job, Queue } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../waiting.ts'
 
 const LARGE = 'd'.repeat(999_000)
 const LARGE_RESULT = 'r'.repeat(999_000)
 const NONE = { done: 0, failed: 0, cancelled: 0, expired: 0 }
-const newest = <Data, Result>(queue: Queue<Data, Result>) => collect(queue.list({ newestFirst: true }))
+const newest = <Data, Result>(queue: Queue<Data, Result>) =>
+  Array.fromAsync(queue.list({ newestFirst: true }))
 const fail = (): never => {
   throw new Error('no')
 }
@@ -39,9 +39,9 @@ export function jobHistorySuite(clients: () => readonly [Dure, Dure]): void {
     }
     const all = await newest(plain)
     expect(all.map(({ id, state, data }) => [id, state === data])).toEqual(ids.map((id) => [id, true]))
-    const rest = await collect(plain.list({ newestFirst: true, after: all[1]!.cursor, limit: 2 }))
+    const rest = await Array.fromAsync(plain.list({ newestFirst: true, after: all[1]!.cursor, limit: 2 }))
     expect(rest).toEqual(all.slice(2, 4))
-    expect(await collect(plain.list({ newestFirst: true, state: 'done' }))).toEqual([all[0], all[4]])
+    expect(await Array.fromAsync(plain.list({ newestFirst: true, state: 'done' }))).toEqual([all[0], all[4]])
     expect(await plain.countEnded()).toEqual({ done: 2, failed: 1, cancelled: 1, expired: 1 })
     expect(await plain.purge({ olderThanMs: 0 })).toEqual({ jobs: 5, kept: [] })
     expect([await newest(queue), await queue.countEnded()]).toEqual([[], NONE])

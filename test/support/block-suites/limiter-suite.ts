@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import { partRange } from '../../../src/blocks/queue/job-rows.ts'
 import type { Dure } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually } from '../waiting.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -70,7 +69,7 @@ export function limiterSuite(clients: () => readonly [Dure, Dure]): void {
           .queue<number>(name)
           .work(({ data }) => void ran.push(data), { limiter, cost: (data) => data, attempts: 1 })
       const counts = eventually(async () => ({
-        claimed: (await collect(other.store.range(partRange(name, 'run')))).length,
+        claimed: (await Array.fromAsync(other.store.range(partRange(name, 'run')))).length,
         ...(await queue.count()),
       }))
       await limiter.take('jobs', { cost: 7 })

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import type { Dure, Event } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 
 const patiently = { timeout: 30_000, interval: 50 }
 
@@ -51,7 +50,7 @@ export function moveSuite(client: () => Dure): void {
     }
     await using _member = await topic.subscribe('g', fail, { onError: () => 'dead-letter' })
     const headersOf = async (events: AsyncIterable<{ readonly headers?: object }>) =>
-      (await collect(events)).map(({ headers }) => headers)
+      (await Array.fromAsync(events)).map(({ headers }) => headers)
     await expect.poll(() => headersOf(topic.deadLetters('g')), patiently).toEqual(expected)
     expect([seen, await headersOf(topic.read({ follow: false }))]).toEqual([expected, expected])
   })

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import type { Dure, PerKey } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../waiting.ts'
 
 export type Hook = readonly [tenant: string, number: number]
@@ -146,7 +145,7 @@ export function queueSuite(clients: () => readonly [Dure, Dure]): void {
     await using _worker = await dure.queue('dead').work(fail, { attempts: 1, concurrency: 20 })
     await eventually(() => queue.count()).toMatchObject({ ...EMPTY, failed: 60 })
     const ids = jobs.map(({ id }) => id).sort()
-    const page = await collect(queue.deadLetters({ after: ids[9], limit: 5 }))
+    const page = await Array.fromAsync(queue.deadLetters({ after: ids[9], limit: 5 }))
     expect(page.map(({ id }) => id)).toEqual(ids.slice(10, 15))
     expect(await queue.replayDeadLetters()).toBe(60)
     await eventually(async () => [calls, await queue.count()]).toMatchObject([120, { ...EMPTY, failed: 60 }])

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { type CallApi, callApi } from '../../../src/server/api/blocks/testing/call-api.ts'
 import { eventually } from '../waiting.ts'
 
@@ -113,7 +112,7 @@ export function remoteSuite(client: () => Dure, connect?: () => Promise<Dure>): 
       expect(await consumer.end('heartbeat', event)).toBe('lease-lost')
     }
     expect(seen).toEqual(['a1', 'a1', 'a2', 'b1', 'c1'])
-    expect(await collect(topic.deadLetters('g'))).toMatchObject([
+    expect(await Array.fromAsync(topic.deadLetters('g'))).toMatchObject([
       { data: 'a', error: expect.stringContaining('second') },
       { data: 'b', error: expect.stringContaining('poison') },
     ])

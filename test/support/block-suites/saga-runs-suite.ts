@@ -6,12 +6,11 @@ import type { Dure, ListSagasOptions, Saga } from '../../../src/entries/index.ts
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { internal } from '../../../src/foundation/internal.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../waiting.ts'
 
 /** The keys of all rows of blocks that contain the marker. */
 export async function rowsWith({ store }: Dure, marker: string): Promise<string[]> {
-  const rows = await collect(store.range(prefixRange(utf8('+'))))
+  const rows = await Array.fromAsync(store.range(prefixRange(utf8('+'))))
   return rows
     .filter(({ key, value }) => Buffer.concat([key, value]).includes(marker))
     .map(({ key }) => Buffer.from(key).toString())
@@ -22,7 +21,7 @@ export const completeIndex = async ({ store }: Dure, saga: string): Promise<unkn
   verifyIndex(store, saga, (await store.get(sentinelKey(saga))).version)
 
 export const idsOf = async (saga: Pick<Saga, 'list'>, options: ListSagasOptions): Promise<string[]> =>
-  (await collect(saga.list(options))).map(({ id }) => id)
+  (await Array.fromAsync(saga.list(options))).map(({ id }) => id)
 
 /** A saga with a child, which has one job that succeeds and one that is dead-lettered. `again` adds a generation. */
 export async function documentPipeline(dure: Dure) {
@@ -76,7 +75,7 @@ export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
       expect(await idsOf(saga, { newestFirst })).toEqual([...'edcba'])
       expect(await idsOf(saga, { newestFirst, key: 'acme', state: 'undone' })).toEqual([...'dba'])
       expect(await idsOf(saga, { key: 'acme', after: 'a' })).toEqual([...'bde'])
-      const page = await collect(saga.list({ newestFirst, limit: 2 }))
+      const page = await Array.fromAsync(saga.list({ newestFirst, limit: 2 }))
       expect(page.map(({ isCancelled }) => isCancelled)).toEqual([undefined, true])
       expect(await idsOf(saga, { newestFirst, after: page[1]!.cursor })).toEqual([...'cba'])
       await expect(idsOf(saga, { newestFirst, after: 'd' })).rejects.toThrow('pass the cursor')

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually, waitMs } from '../waiting.ts'
 import { sagaRepairSuite } from './saga-repair-suite.ts'
 import { sagaRunsSuite } from './saga-runs-suite.ts'
@@ -33,10 +32,10 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
     const run = await saga.start([], { id: 'a', key: 'acme' })
     await run.send('extra', 7)
     expect(await run.result({ waitMs })).toEqual([150, 150, 7])
-    expect(await collect(saga.list({ state: 'done', key: 'acme' }))).toMatchObject([
+    expect(await Array.fromAsync(saga.list({ state: 'done', key: 'acme' }))).toMatchObject([
       { id: 'a', generation: 2 },
     ])
-    expect(await collect(saga.list({ after: 'a' }))).toEqual([])
+    expect(await Array.fromAsync(saga.list({ after: 'a' }))).toEqual([])
   })
 
   test('the metrics of another process count failed sagas, but not cancelled ones', async () => {

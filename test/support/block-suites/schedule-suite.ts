@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually } from '../waiting.ts'
 import { EMPTY } from './queue-suite.ts'
 
@@ -32,7 +31,7 @@ export function scheduleSuite(clients: () => readonly [Dure, Dure]): void {
     const when = { cron: `${new Date(Date.now() + 2_000).toISOString().slice(0, 19)}` }
     for (const half of [users.slice(0, 40), users.slice(40)])
       await dure.transact((tx) => Promise.all(half.map((user) => schedules.put(user, when, user, { tx }))))
-    const stored = await collect(schedules.list())
+    const stored = await Array.fromAsync(schedules.list())
     expect(stored.map(({ id }) => id)).toEqual(users)
     const keys: string[] = []
     await using _worker = await other

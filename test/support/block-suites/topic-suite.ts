@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { topicNames } from '../../../src/blocks/topic/inspect.ts'
 import type { Dure, Event } from '../../../src/entries/index.ts'
-import { collect } from '../../../src/proof/workloads/testing/collect.ts'
 import { eventually } from '../waiting.ts'
 import { moveSuite } from './move-suite.ts'
 
@@ -35,7 +34,9 @@ export function topicSuite(client: () => Dure): void {
       attempts: 100,
     })
     expect(await refusals.promise).toEqual(['lease-lost', 'lease-lost'])
-    await eventually(async () => (await collect(effects.list())).map(({ key }) => key)).toEqual(['retry'])
+    await eventually(async () => (await Array.fromAsync(effects.list())).map(({ key }) => key)).toEqual([
+      'retry',
+    ])
   })
 
   test('a snooze and a shutdown use no attempt', async () => {
@@ -64,14 +65,14 @@ export function topicSuite(client: () => Dure): void {
     await member.close()
     expect([await topic.remove(), await topic.remove()]).toEqual([true, false])
     expect(await topicNames(dure.store)).not.toContain('removed')
-    await expect(collect(topic.read({ from: cursor, follow: false }))).rejects.toMatchObject({
+    await expect(Array.fromAsync(topic.read({ from: cursor, follow: false }))).rejects.toMatchObject({
       code: 'compacted',
     })
     const seen: string[] = []
     await using _again = await topic.subscribe('present', ({ data }) => seen.push(data))
     expect(await topic.publish('c', { idempotencyKey: 'a' })).toEqual({ cursor: '3' })
     await eventually(() => seen).toEqual(['c'])
-    expect(await collect(topic.deadLetters('present'))).toEqual([])
+    expect(await Array.fromAsync(topic.deadLetters('present'))).toEqual([])
   })
 
   moveSuite(client)

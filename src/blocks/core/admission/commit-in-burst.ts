@@ -34,8 +34,7 @@ export function commitInBurst(
   const { store, runtime } = context
   const { signal, timeoutMs } = call
   if (timeoutMs === undefined || !sharesCommits(context, kind)) return store.commit(change, call)
-  const batcher = batchers.get(store) ?? new CommitBatcher(context)
-  batchers.set(store, batcher)
+  const batcher = batchers.getOrInsertComputed(store, () => new CommitBatcher(context))
   const deadlineMs = runtime.clock.monotonicMs() + timeoutMs
   return batcher.commit({
     ...change,

@@ -11,9 +11,7 @@ export async function readPage(
   range: KeyRange,
   options: RangeOptions,
 ): Promise<StoredRow[]> {
-  const page: StoredRow[] = []
-  for await (const row of store.range(range, options)) page.push(row)
-  return page
+  return Array.fromAsync(store.range(range, options))
 }
 
 /** Reads a range forwards, in pages of `limit` rows. No snapshot is held while the caller processes a page. */

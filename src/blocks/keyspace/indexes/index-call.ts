@@ -76,10 +76,7 @@ export class IndexCall {
   }
 
   async range(range: KeyRange, options?: RangeOptions): Promise<StoredRow[]> {
-    const rows: StoredRow[] = []
-    for await (const row of this.#context.store.range(range, { ...options, ...this.options() }))
-      rows.push(row)
-    return rows
+    return Array.fromAsync(this.#context.store.range(range, { ...options, ...this.options() }))
   }
 
   /** Waits before the next attempt after a conflict. */

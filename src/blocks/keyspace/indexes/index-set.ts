@@ -119,12 +119,11 @@ export class IndexSet {
 
   #build(): Promise<void> {
     const { context, name, declared } = this.space
-    const builds = runningBuilds.get(context.store) ?? new Map<string, Promise<void>>()
-    runningBuilds.set(context.store, builds)
+    const builds = runningBuilds.getOrInsertComputed(context.store, () => new Map<string, Promise<void>>())
     const id = [name, ...[...declared.values()].map((index) => `${index.name}:${index.version}`)].join(' ')
-    const build = builds.get(id) ?? detached(() => this.#runBuild()).finally(() => builds.delete(id))
-    builds.set(id, build)
-    return build
+    return builds.getOrInsertComputed(id, () =>
+      detached(() => this.#runBuild()).finally(() => builds.delete(id)),
+    )
   }
 
   async #runBuild(): Promise<void> {

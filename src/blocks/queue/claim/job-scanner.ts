@@ -148,9 +148,9 @@ export class JobScanner {
     }
     const isAliveBySession = new Map([[session, Promise.resolve(true)]])
     const isAlive = (holder: string): Promise<boolean> => {
-      const known = isAliveBySession.get(holder) ?? store.get(utf8(holder)).then(({ exists }) => exists)
-      isAliveBySession.set(holder, known)
-      return known
+      return isAliveBySession.getOrInsertComputed(holder, () =>
+        store.get(utf8(holder)).then(({ exists }) => exists),
+      )
     }
     const scan: Scan = { result, limit, sizeBytes: 0, isAlive }
     const startMs = runtime.clock.monotonicMs()

@@ -149,7 +149,7 @@ export class KeyScheduler {
     this.#frontier = frontier
     for (const key of keys) {
       const hash = text(key).split('\0').at(-1)!
-      this.#taken.set(hash, (this.#taken.get(hash) ?? new Set()).add(key))
+      this.#taken.getOrInsert(hash, new Set()).add(key)
     }
   }
 

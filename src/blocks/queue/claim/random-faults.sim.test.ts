@@ -3,7 +3,6 @@ import { isLong } from '../../../../test/support/size.ts'
 import { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { collect } from '../../../ports/key-value/conformance/conformance-case.ts'
 import type { JobHints } from '../../../ports/key-value/job-hints.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -85,7 +84,7 @@ class Network {
       commit: (...args) => send(true, () => store.commit(...args)),
       ...(this.#hasClaim && { claim: (...args) => send(true, () => store.claim(...args)) }),
       async *range(...args) {
-        yield* await send(false, () => collect(store.range(...args)))
+        yield* await send(false, () => Array.fromAsync(store.range(...args)))
       },
       cursor: (...args) => send(false, () => store.cursor(...args)),
       lease: (...args) => store.lease(...args),
@@ -270,7 +269,7 @@ async function runScenario(processes: Processes, wakeUp: WakeUp, fixed: Fixed = 
   await Promise.all([disturb(), produce(0), produce(1), produce(2)])
 
   const leftRows = async (): Promise<string[]> =>
-    (await collect(store.range(prefixRange(utf8('+queue\0')))))
+    (await Array.fromAsync(store.range(prefixRange(utf8('+queue\0')))))
       .map(({ key }) => text(key).split('\0').slice(2).join(' '))
       .filter((key) => !/^(end|used|limits|gate|consumer|blocked missed)/.test(key))
   let progress = { count: 0, atMs: clock.monotonicMs() }

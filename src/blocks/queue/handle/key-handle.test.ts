@@ -1,7 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
 import type { WorkOptions } from '../job-handler.ts'
@@ -111,7 +110,7 @@ test('jobs that started before their key had a limit count against it', () =>
     await queue.addMany(hooksOf('acme', 4))
     await processes.sleep(60_000)
     expect([startsOf('acme').length, peakOf(startsOf('acme').slice(5))]).toEqual([9, 2])
-    expect(await collect(store.range(prefixRange(utf8('+queue\0hooks\0group'))))).toEqual([])
+    expect(await Array.fromAsync(store.range(prefixRange(utf8('+queue\0hooks\0group'))))).toEqual([])
   }))
 
 test.each([undefined, 1_000])(
@@ -177,7 +176,7 @@ test('a worker reads no key row in a queue that has none, and each other row onc
     await drain(6)
     await drain(9)
     expect(reads()).toHaveLength(300)
-    expect(await collect(queue.keys())).toHaveLength(300)
+    expect(await Array.fromAsync(queue.keys())).toHaveLength(300)
   }))
 
 test('limits for keys without jobs give the workers nothing to do', () =>
@@ -300,11 +299,15 @@ test('limits and the pause are independent, and keys lists the keys that have ei
     const { queue } = setUp(processes)
     const other = processes.start().dure.queue('hooks')
     await Promise.all([queue.key('acme').pause(), other.key('acme').setLimits({ perSecond: 5 })])
-    expect(await collect(queue.keys())).toEqual([{ key: 'acme', limits: { perSecond: 5 }, isPaused: true }])
+    expect(await Array.fromAsync(queue.keys())).toEqual([
+      { key: 'acme', limits: { perSecond: 5 }, isPaused: true },
+    ])
     await Promise.all([queue.key('acme').resume(), queue.key('acme').pause(), queue.key('acme').resume()])
-    expect(await collect(queue.keys())).toEqual([{ key: 'acme', limits: { perSecond: 5 }, isPaused: false }])
+    expect(await Array.fromAsync(queue.keys())).toEqual([
+      { key: 'acme', limits: { perSecond: 5 }, isPaused: false },
+    ])
     await queue.key('acme').setLimits({})
-    expect(await collect(queue.keys())).toEqual([])
+    expect(await Array.fromAsync(queue.keys())).toEqual([])
   }))
 
 test('a purge of a key removes its limits and its pause, once the key has no unfinished job', () =>
@@ -317,9 +320,9 @@ test('a purge of a key removes its limits and its pause, once the key has no unf
     await processes.sleep(5_000)
     expect(await queue.get(job.id).cancel()).toBe(true)
     await queue.purge({ key: 'acme', olderThanMs: 0 })
-    expect(await collect(queue.keys())).toHaveLength(1)
+    expect(await Array.fromAsync(queue.keys())).toHaveLength(1)
     await queue.purge({ key: 'acme' })
-    expect(await collect(queue.keys())).toEqual([])
+    expect(await Array.fromAsync(queue.keys())).toEqual([])
   }))
 
 test.each([
@@ -360,7 +363,7 @@ test('limits that lift one of perKey cause a warning', () =>
   }))
 
 const rowsOfKeys = async ({ store }: ReturnType<typeof setUp>): Promise<string[]> =>
-  (await collect(store.range(prefixRange(utf8('+queue\0')))))
+  (await Array.fromAsync(store.range(prefixRange(utf8('+queue\0')))))
     .map(({ key }) => text(key).split('\0').slice(2).join(' '))
     .filter((row) => /^(control|group|new)/.test(row))
 

@@ -69,8 +69,7 @@ const dispatchers = new WeakMap<BlockContext, Map<string, JobDispatcher>>()
  * Returns the dispatcher that serves all of this client's remote polls for one queue, and starts it if there is none.
  */
 export function dispatcherOf(context: BlockContext, queue: string, perSecond?: number): JobDispatcher {
-  const running = dispatchers.get(context) ?? new Map<string, JobDispatcher>()
-  dispatchers.set(context, running)
+  const running = dispatchers.getOrInsertComputed(context, () => new Map<string, JobDispatcher>())
   const name = `${queue} ${perSecond}`
   const found = running.get(name)
   if (found !== undefined) return found

@@ -2,7 +2,6 @@ import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Trouble } from '../../../foundation/trouble.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
 import { jobKey } from '../job-rows.ts'
@@ -83,7 +82,7 @@ test('a dead letter and the rejected result keep the stack and the cause', () =>
       cause: { message: 'no funds' },
     }
     await expect((await queue.add(1)).result()).rejects.toMatchObject({ code: 'job-failed', cause: expected })
-    expect(await collect(queue.deadLetters())).toMatchObject([{ errorDetails: expected }])
+    expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ errorDetails: expected }])
   }))
 
 test.each<[string, () => unknown]>([
@@ -128,7 +127,10 @@ test('a malformed row becomes a dead letter, and the jobs behind it run', () =>
     expect(troubles).toMatchObject(
       Array(2).fill({ kind: 'dead-letter', error: expect.stringContaining('is not a job') }),
     )
-    expect((await collect(queue.deadLetters())).map(({ data }) => data)).toEqual(['garbage', 'null\n1'])
+    expect((await Array.fromAsync(queue.deadLetters())).map(({ data }) => data)).toEqual([
+      'garbage',
+      'null\n1',
+    ])
   }))
 
 test('work() rejects when the role is missing, and starts during an outage', () =>

@@ -1,4 +1,3 @@
-import { types } from 'node:util'
 import { type ErrorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { resultToJson } from '../../../foundation/json/to-json.ts'
@@ -40,7 +39,7 @@ export const isStepFailure = (error: unknown): boolean => stepFailures.has(error
 /** Returns the steps whose failures are this error, its causes, or the members of an `AggregateError`. */
 export function failedStepsIn(error: unknown, depth = 0): string[] {
   if (isStepFailure(error)) return [stepFailures.get(error as object)!.step]
-  if (!types.isNativeError(error) || depth === CAUSES_MAX) return []
+  if (!Error.isError(error) || depth === CAUSES_MAX) return []
   const members: unknown[] = error instanceof AggregateError ? error.errors : []
   return [error.cause, ...members].flatMap((each) => failedStepsIn(each, depth + 1))
 }

@@ -1,4 +1,3 @@
-import { types } from 'node:util'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { CAUSES_MAX, isStepFailure } from '../attempt/step-result.ts'
@@ -51,7 +50,7 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 
 /** Whether JavaScript itself raises such errors for faulty code, so that this is unlikely to be a decision to fail. */
 const isBug = (error: unknown): boolean =>
-  types.isNativeError(error) && (error instanceof TypeError || error instanceof ReferenceError)
+  Error.isError(error) && (error instanceof TypeError || error instanceof ReferenceError)
 
 /**
  * After a crash, the previous worker may have been in a step without a record. Only the kind of error then shows that

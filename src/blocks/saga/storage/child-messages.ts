@@ -53,10 +53,7 @@ export async function readChildMessages(
   steps: Iterable<Call>,
 ): Promise<ChildMessages[]> {
   const calls = [...steps].filter(([, { child }]) => child !== undefined)
-  const children: ChildMessages[] = []
-  for await (const child of readConcurrently(calls, (call) => readTree(store, parent, call)))
-    children.push(child)
-  return children
+  return Array.fromAsync(readConcurrently(calls, (call) => readTree(store, parent, call)))
 }
 
 async function readTree(store: KeyValueStore, parent: Run, [step, record]: Call): Promise<ChildMessages> {

@@ -1,4 +1,3 @@
-import { types } from 'node:util'
 import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { CAUSES_MAX, isStepFailure } from '../attempt/step-result.ts'
@@ -17,7 +16,7 @@ export async function callOnError(
   const copies: Error[] = []
   for (
     let { cause } = error as Error;
-    types.isNativeError(cause) && copies.length < CAUSES_MAX;
+    Error.isError(cause) && copies.length < CAUSES_MAX;
     cause = cause.cause
   )
     copies.push(cause)

@@ -142,7 +142,7 @@ export class JobCollector {
       const byToken = new Map<string, Callback[]>()
       for (const each of callbacks) {
         const { token } = parseCallback(each.callback)
-        byToken.set(token, [...(byToken.get(token) ?? []), each])
+        byToken.getOrInsert(token, []).push(each)
       }
       const areDone = await Promise.all(
         [...byToken.values()].map((group) => this.#collectOrReport(queue, group)),

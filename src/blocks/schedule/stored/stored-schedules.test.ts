@@ -2,7 +2,6 @@ import { describe, expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
 import { rowKey } from '../../queue/job-rows.ts'
@@ -29,7 +28,7 @@ async function setUp({ start, sleep, runtime }: Processes) {
 }
 
 const scheduleRows = async (store: KeyValueStore): Promise<string[]> =>
-  (await collect(store.range(prefixRange(utf8('+queue\0digests\0cron'))))).map(
+  (await Array.fromAsync(store.range(prefixRange(utf8('+queue\0digests\0cron'))))).map(
     ({ key }) => text(key).split('\0')[2]!,
   )
 
@@ -146,13 +145,13 @@ test('time zones and spreadMs decide the next time, and the list is paged', () =
     const ids = Array.from({ length: 150 }, (_, i) => `user-${100 + i}`)
     const when = { cron: '0 18 * * *', timeZone: 'Asia/Seoul' }
     for (const id of ids) await schedules.put(id, when, id, { spreadMs: 60 * MINUTE })
-    const all = await collect(schedules.list())
+    const all = await Array.fromAsync(schedules.list())
     expect(all).toMatchObject(ids.map((id) => ({ id, when })))
     expect(new Set(all.map(({ nextAt }) => nextAt!.getUTCHours()))).toEqual(new Set([9]))
     expect(new Set(all.map(({ nextAt }) => nextAt!.getUTCMinutes())).size).toBeGreaterThan(45)
-    const page = await collect(schedules.list({ prefix: 'user-2', after: 'user-210', limit: 2 }))
+    const page = await Array.fromAsync(schedules.list({ prefix: 'user-2', after: 'user-210', limit: 2 }))
     expect(page.map(({ id }) => id)).toEqual(['user-211', 'user-212'])
-    expect(await collect(schedules.list({ prefix: 'user-1', after: 'z' }))).toEqual([])
+    expect(await Array.fromAsync(schedules.list({ prefix: 'user-1', after: 'z' }))).toEqual([])
   }))
 
 test('idle schedules cost no reads, and those that are due together fire in batches', () =>
@@ -181,7 +180,7 @@ test('a malformed schedule is reported, holds up no other, and is repaired by pu
     await processes.sleep(2 * MINUTE)
     expect([ran, onTrouble.mock.calls.length]).toEqual([['b', 'b'], 1])
     await expect(schedules.get('a')).rejects.toMatchObject({ code: 'corrupt' })
-    expect(await collect(schedules.list())).toMatchObject([{ id: 'b' }])
+    expect(await Array.fromAsync(schedules.list())).toMatchObject([{ id: 'b' }])
     await schedules.put('a', EACH_MINUTE, 'a')
     await processes.sleep(MINUTE)
     expect(ran).toContain('a')

@@ -46,8 +46,7 @@ export async function asyncApi(
     )
   const found: TopicDescription[] = []
   for (const name of topics ?? known) {
-    const groups: string[] = []
-    for await (const group of listNames(store, `+group\0${name}\0`, readOptions)) groups.push(group)
+    const groups = await Array.fromAsync(listNames(store, `+group\0${name}\0`, readOptions))
     found.push({ name, groups, schema: await storedSchema(store, name, readOptions) })
   }
   const isInKafka = log.guarantees.engine === 'kafka'

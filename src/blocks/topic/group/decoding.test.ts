@@ -2,7 +2,6 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { z } from 'zod'
 import { deployment, elapse, upTo, within } from '../../../engines/kafka/testing/deployment.ts'
 import { text } from '../../../foundation/bytes.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import type { SubscribeOptions } from '../subscribe-options.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] }))
@@ -34,7 +33,7 @@ async function topicThatAsks(count: number, ask: (data: number) => unknown, plac
     logger,
     /** The number of the attempt in which each event was handled. */
     attempts,
-    deadLetters: () => within(100, collect(producer.deadLetters('g'))),
+    deadLetters: () => within(100, Array.fromAsync(producer.deadLetters('g'))),
     subscribe(options?: SubscribeOptions<number>, handlerMs = 0) {
       const handle = async ({ attempt }: { attempt: number }): Promise<void> => {
         await sleep(handlerMs)
@@ -123,7 +122,7 @@ test('the signal of a reader ends its wait for a decoder', async () => {
   const ask = vi.fn(never)
   const { topic } = await topicThatAsks(1, ask)
   const stop = new AbortController()
-  const events = collect(topic.read({ signal: stop.signal }))
+  const events = Array.fromAsync(topic.read({ signal: stop.signal }))
   await elapse(1_000)
   expect(ask).toHaveBeenCalledOnce()
   stop.abort()

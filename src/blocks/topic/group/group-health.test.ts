@@ -3,7 +3,6 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Trouble } from '../../../foundation/trouble.ts'
 import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
 import { GroupRows, slotOf } from './storage/group-rows.ts'
@@ -94,7 +93,7 @@ test('any thrown value is dead-lettered and logged, also if onError throws', () 
     })
     for (const i of values.keys()) await orders.publish(i)
     await sleep(100)
-    expect(await collect(orders.deadLetters('payment'))).toHaveLength(values.length)
+    expect(await Array.fromAsync(orders.deadLetters('payment'))).toHaveLength(values.length)
     expect(logger.events()).toEqual(values.flatMap(() => ['hook-failed', 'dead-letter']))
   }))
 
@@ -108,7 +107,7 @@ test('the dead letter of the largest event keeps the stack and the cause of the 
     })
     await orders.publish('.'.repeat(999_998))
     await sleep(100)
-    const [letter] = await collect(orders.deadLetters('payment'))
+    const [letter] = await Array.fromAsync(orders.deadLetters('payment'))
     expect(letter!.errorDetails).toMatchObject({
       name: 'TypeError',
       stack: expect.stringContaining('    at '),
@@ -160,7 +159,7 @@ test('malformed rows of a group are reported, and hold up only the slot whose po
       { state: 'failed', error: expect.stringContaining('position') },
     ])
     expect(await orders.groups()).toMatchObject([{ events: 1, deadLetters: 1 }])
-    const [letter] = await collect(orders.deadLetters('payment'))
+    const [letter] = await Array.fromAsync(orders.deadLetters('payment'))
     await expect(letter!.replay()).rejects.toMatchObject({ code: 'corrupt' })
     expect(await letter!.discard()).toBe(true)
 

@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../../app/dure.ts'
-import { collect } from '../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 
 const GROUPS = 40
@@ -60,7 +59,7 @@ test('idle groups apply a short keepMs on time', () =>
     await topic.subscribe('payment', () => {})
     for (const event of ['old', 'last']) await topic.publish(event)
     await sleep(16_000)
-    expect(await collect(topic.read({ follow: false }))).toEqual([])
+    expect(await Array.fromAsync(topic.read({ follow: false }))).toEqual([])
   }))
 
 /** Starts a group with one member in each process, and waits until it has rebalanced. */

@@ -30,7 +30,7 @@ export class ConflictQueue {
     let start: (runMs: number) => void = () => {}
     const ready = new Promise<number>((resolve) => (start = resolve))
     const ticket: QueuedTicket = { ready, keys: [...keys], order: ++this.#lastOrder, start }
-    for (const key of keys) this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(ticket))
+    for (const key of keys) this.#byKey.getOrInsert(key, new Set()).add(ticket)
     this.size++
     this.#startIfFirst(ticket, 0)
     return ticket

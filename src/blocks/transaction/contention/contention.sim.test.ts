@@ -2,7 +2,6 @@ import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../../app/dure.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { collect } from '../../../ports/key-value/conformance/conformance-case.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import type { TransactOptions } from '../transact.ts'
@@ -29,7 +28,7 @@ function startRemote({ start, sleep, runtime }: Processes, slowness = 1): Dure {
   store.getMany = delayed(store.getMany.bind(store), READ_MS)
   store.commit = delayed(store.commit.bind(store), COMMIT_MS)
   const range = store.range.bind(store)
-  const list = delayed((...args: Parameters<typeof range>) => collect(range(...args)), READ_MS)
+  const list = delayed((...args: Parameters<typeof range>) => Array.fromAsync(range(...args)), READ_MS)
   store.range = async function* (...args) {
     yield* await list(...args)
   }
@@ -105,7 +104,7 @@ test.for([1, 2, 16])('a slow transaction commits in its second run beside %i fas
     const { length } = await load
     expect((await slow.keyspace('counters').get('hits')).value).toBe(1_000_000 + length)
     await processes.sleep(3_000)
-    expect(await collect(processes.start().store.range(prefixRange(utf8('+'))))).toEqual([])
+    expect(await Array.fromAsync(processes.start().store.range(prefixRange(utf8('+'))))).toEqual([])
   }),
 )
 

@@ -104,7 +104,7 @@ export class CrossPartitionCommit {
     const locatorOf = new Map<GroupId, number[]>()
     for (const [at, key] of keys.entries()) {
       const group = ofKey(key)
-      locatorOf.set(group, [...(locatorOf.get(group) ?? []), at])
+      locatorOf.getOrInsert(group, []).push(at)
     }
     const readAll = async (): Promise<Stored[]> => {
       const all: Stored[] = []

@@ -113,12 +113,7 @@ export class Connections {
   }
 
   to(address: string): Endpoint {
-    let endpoint = this.#endpoints.get(address)
-    if (endpoint === undefined) {
-      endpoint = this.#runtime.network.connect(address)
-      this.#endpoints.set(address, endpoint)
-    }
-    return endpoint
+    return this.#endpoints.getOrInsertComputed(address, () => this.#runtime.network.connect(address))
   }
 
   request(

@@ -207,12 +207,10 @@ export class Authorizer {
   }
 
   #scopeOf(user: KnownUser): UserScope {
-    let own = this.#scopes.get(user)
-    if (own === undefined) {
-      own = { cipher: new UserIdCipher(user.secret), keys: new UserKeyScope(user.name) }
-      this.#scopes.set(user, own)
-    }
-    return own
+    return this.#scopes.getOrInsertComputed(user, () => ({
+      cipher: new UserIdCipher(user.secret),
+      keys: new UserKeyScope(user.name),
+    }))
   }
 
   #refusalOf(

@@ -117,12 +117,12 @@ export class UsageTracker {
   }
 
   #of(name: string): Taken {
-    let taken = this.#users.get(name)
-    if (taken === undefined) {
-      taken = { requests: 0, bytes: 0, refused: 0, held: new Map() }
-      this.#users.set(name, taken)
-    }
-    return taken
+    return this.#users.getOrInsertComputed(name, () => ({
+      requests: 0,
+      bytes: 0,
+      refused: 0,
+      held: new Map(),
+    }))
   }
 
   #refuse(name: string, what: string, retryAfterMs: number): ErrorResponse {

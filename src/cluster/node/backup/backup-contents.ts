@@ -188,8 +188,7 @@ export class ContentsCounter {
     const name = parts.slice(0, TWO_PART_NAMES.includes(first) ? 2 : 1).join('/')
     // Names that begin with a plus are internal: the queue of a saga, or the outbox of a topic.
     if (!Object.hasOwn(blockKinds, first) || name.startsWith('+')) return
-    const block = this.#blocks.get(first) ?? { count: 0, rows: 0, names: [] }
-    this.#blocks.set(first, block)
+    const block = this.#blocks.getOrInsertComputed(first, () => ({ count: 0, rows: 0, names: [] }))
     block.rows++
     if (name === block.last) return
     block.last = name

@@ -136,9 +136,7 @@ export class FeedChunks {
       found.length = 0
       this.#ranges.match(change.key, found)
       for (const range of found) {
-        const changes = byRange.get(range)
-        if (changes === undefined) byRange.set(range, [change])
-        else changes.push(change)
+        byRange.getOrInsert(range, []).push(change)
       }
     }
     const before = chunk.batches

@@ -94,11 +94,10 @@ export class RemoteWatches {
   }
 
   open(from: Endpoint, id: number, hub: WatchHub, request: WatchRequest): void {
-    let connection = this.#connections.get(from)
-    if (connection === undefined) {
-      connection = new Connection(from, this.#router, this.#filled, this.#sent)
-      this.#connections.set(from, connection)
-    }
+    const connection = this.#connections.getOrInsertComputed(
+      from,
+      () => new Connection(from, this.#router, this.#filled, this.#sent),
+    )
     // Ignore a request for a watch that is already open: the network has duplicated it.
     if (connection.held.has(id)) return
     if (connection.held.size >= CONNECTION_WATCHES_MAX) {

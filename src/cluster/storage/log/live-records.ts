@@ -145,12 +145,7 @@ export class LiveRecords {
   }
 
   #of(group: GroupId): GroupRecords {
-    let records = this.groups.get(group)
-    if (records === undefined) {
-      records = new GroupRecords(group)
-      this.groups.set(group, records)
-    }
-    return records
+    return this.groups.getOrInsertComputed(group, () => new GroupRecords(group))
   }
 
   #add(records: GroupRecords, run: Run, at: number): void {

@@ -80,12 +80,7 @@ export class Replay implements RecordVisitor {
   }
 
   #of(group: GroupId): ReplayedGroup {
-    let replayed = this.#groups.get(group)
-    if (replayed === undefined) {
-      replayed = new ReplayedGroup(group)
-      this.#groups.set(group, replayed)
-    }
-    return replayed
+    return this.#groups.getOrInsertComputed(group, () => new ReplayedGroup(group))
   }
 }
 

@@ -68,11 +68,7 @@ function collect(
   for (const { first, last } of runs) {
     for (const entry of entries) {
       if (entry.index < first || entry.index > last) continue
-      let kept = needed.get(group)
-      if (kept === undefined) {
-        kept = new Map()
-        needed.set(group, kept)
-      }
+      const kept = needed.getOrInsertComputed(group, () => new Map())
       // Overwrite any earlier entry with this index, because the later one in a segment wins. Copy the data, so that
       // the read buffer can be garbage-collected.
       kept.set(entry.index, { ...entry, data: entry.data.slice() })

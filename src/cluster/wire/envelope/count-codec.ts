@@ -8,7 +8,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 type WireRange = Pick<CountedRange, 'filters'> & { readonly from: string; readonly to: string }
 type Subtotal = readonly [range: number, filter: number, count: number, minimum: string | null]
 
-const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64')
+const base64 = (bytes: Uint8Array): string => bytes.toBase64()
 const bytesOf = (encoded: string): Uint8Array => Buffer.from(String(encoded), 'base64')
 
 /** Encodes the field `count` of a range request. */

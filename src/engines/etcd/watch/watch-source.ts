@@ -92,12 +92,9 @@ export class WatchSource implements WatchHost {
 
   /** Whether a member responds to a linearizable read. Concurrent callers share one request. */
   isServing(connection: Connection): Promise<boolean> {
-    let asked = this.#serving.get(connection)
-    if (asked === undefined) {
-      asked = this.#checkServing(connection).finally(() => this.#serving.delete(connection))
-      this.#serving.set(connection, asked)
-    }
-    return asked
+    return this.#serving.getOrInsertComputed(connection, () =>
+      this.#checkServing(connection).finally(() => this.#serving.delete(connection)),
+    )
   }
 
   forget(watch: EtcdWatch): void {

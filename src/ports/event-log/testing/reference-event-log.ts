@@ -77,12 +77,9 @@ export class ReferenceEventLog implements EventLog {
   }
 
   #topic(name: string): readonly Partition[] {
-    let topic = this.#topics.get(name)
-    if (topic === undefined) {
-      topic = Array.from({ length: this.#partitions }, () => ({ events: [], start: 0 }))
-      this.#topics.set(name, topic)
-    }
-    return topic
+    return this.#topics.getOrInsertComputed(name, () =>
+      Array.from({ length: this.#partitions }, () => ({ events: [], start: 0 })),
+    )
   }
 
   #change(signal: AbortSignal | undefined): Promise<void> {

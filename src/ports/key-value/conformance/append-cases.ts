@@ -4,14 +4,7 @@ import { limits } from '../limits.ts'
 import { numberedKey, numberOfKey } from '../numbered-key.ts'
 import { prefixRange } from '../prefix-range.ts'
 import { absent } from '../version.ts'
-import {
-  type ConformanceCase,
-  collect,
-  expectEqual,
-  expectError,
-  expectTrue,
-  withStore,
-} from './conformance-case.ts'
+import { type ConformanceCase, expectEqual, expectError, expectTrue, withStore } from './conformance-case.ts'
 
 const one = utf8('1')
 const guarantee = 'append: the store assigns numbers in commit order, without duplicates or gaps'
@@ -45,7 +38,7 @@ export const appendCases: readonly ConformanceCase[] = [
         expectEqual(await appendTo(store, log), [5], 'the number after them')
         const foundFrom = async (number: number) => {
           const range = { ...prefixRange(log), from: numberedKey(log, number) }
-          return (await collect(store.range(range))).map((row) => numberOfKey(row.key))
+          return (await Array.fromAsync(store.range(range))).map((row) => numberOfKey(row.key))
         }
         expectEqual(await foundFrom(1), [1, 4, 5], 'the rows from 1')
         for (const number of [2, 3, 4])
@@ -72,7 +65,7 @@ export const appendCases: readonly ConformanceCase[] = [
         expectEqual(numbersOf(result), [1, 0, 10, 3, 0, 0, 4], 'the numbers')
         const existed = result.committed && result.existed
         expectEqual(existed, [false, false, false, false, true, false, false], 'existed')
-        const rows = await collect(store.range(prefixRange(key('log/'))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key('log/'))))
         expectEqual(
           rows.map(({ value }) => text(value)),
           ['first', 'second', 'third'],
@@ -97,7 +90,7 @@ export const appendCases: readonly ConformanceCase[] = [
         for (const number of [2, 3]) {
           expectEqual(await store.delete(numberedKey(log, number)), { existed: true }, 'the deletion')
         }
-        expectEqual(await collect(store.range(prefixRange(log))), [], 'the rows that are left')
+        expectEqual(await Array.fromAsync(store.range(prefixRange(log))), [], 'the rows that are left')
         expectEqual(await appendTo(store, log), [4], 'the next number')
       }),
   },
@@ -235,7 +228,7 @@ export const appendCases: readonly ConformanceCase[] = [
             { ...append(log), ttlMs: 3_000 },
           ],
         })
-        expectEqual((await collect(store.range(prefixRange(log)))).length, 2, 'the rows at first')
+        expectEqual((await Array.fromAsync(store.range(prefixRange(log)))).length, 2, 'the rows at first')
         await lease.release()
         expectEqual((await store.get(numberedKey(log, 1))).exists, false, 'the row of the lease exists')
         const startedMs = context.clock.nowMs()

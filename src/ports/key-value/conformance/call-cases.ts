@@ -1,14 +1,7 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { prefixRange } from '../prefix-range.ts'
-import {
-  type ConformanceCase,
-  collect,
-  expectEqual,
-  expectError,
-  expectTrue,
-  withStore,
-} from './conformance-case.ts'
+import { type ConformanceCase, expectEqual, expectError, expectTrue, withStore } from './conformance-case.ts'
 
 const one = utf8('1')
 const abortable = 'every call takes an AbortSignal; a write aborted after it was sent has an unknown outcome'
@@ -26,7 +19,7 @@ export const callCases: readonly ConformanceCase[] = [
         await expectError(() => store.delete(key('a'), { signal }), aborted)
         await expectError(() => store.get(key('a'), { signal }), aborted)
         await expectError(() => store.commit({ operations: [] }, { signal }), aborted)
-        await expectError(() => collect(store.range(prefixRange(key('')), { signal })), aborted)
+        await expectError(() => Array.fromAsync(store.range(prefixRange(key('')), { signal })), aborted)
         expectEqual((await store.get(key('a'))).exists, false, 'whether the aborted write was applied')
       }),
   },
@@ -89,7 +82,7 @@ export const callCases: readonly ConformanceCase[] = [
       await expectError(() => store.put(key, one), closed)
       await expectError(() => store.delete(key), closed)
       await expectError(() => store.commit({ operations: [] }), closed)
-      await expectError(() => collect(store.range(prefixRange(key))), closed)
+      await expectError(() => Array.fromAsync(store.range(prefixRange(key))), closed)
       await withStore(context, async (other) => {
         expectEqual((await other.get(key)).value, one, 'the value, in another client')
       })

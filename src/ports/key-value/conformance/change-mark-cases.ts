@@ -6,13 +6,7 @@ import { limits } from '../limits.ts'
 import { numberedKey } from '../numbered-key.ts'
 import { prefixRange } from '../prefix-range.ts'
 import { absent } from '../version.ts'
-import {
-  type ConformanceCase,
-  type ConformanceContext,
-  collect,
-  expectEqual,
-  withStore,
-} from './conformance-case.ts'
+import { type ConformanceCase, type ConformanceContext, expectEqual, withStore } from './conformance-case.ts'
 import { eventually, within } from './waiting.ts'
 
 const one = utf8('1')
@@ -40,7 +34,7 @@ const tracked = (name: string, run: (tracked: Tracked) => Promise<void>): Confor
   run: (context) =>
     withStore(context, async (store) => {
       const keys = new IndexKeys(`${context.prefix.replaceAll('\0', '/').replace(/^\+/, '')}tracked`)
-      const rowsUnder = (prefix: Uint8Array) => collect(store.range(prefixRange(prefix)))
+      const rowsUnder = (prefix: Uint8Array) => Array.fromAsync(store.range(prefixRange(prefix)))
       await store.put(keys.definitions, utf8('{}'))
       await run({
         context,
@@ -135,7 +129,8 @@ export const changeMarkCases: readonly ConformanceCase[] = [
         ],
       })
       await lease.release()
-      const isEmpty = async () => (await collect(store.range(prefixRange(keys.keyspacePrefix)))).length === 0
+      const isEmpty = async () =>
+        (await Array.fromAsync(store.range(prefixRange(keys.keyspacePrefix)))).length === 0
       await eventually(context, 'the rows expire', isEmpty)
       expectEqual(await marked(), ['foreign'], 'the marked rows')
     },

@@ -8,7 +8,6 @@ import { absent, isNewer } from '../version.ts'
 import {
   type ConformanceCase,
   type ConformanceContext,
-  collect,
   expectEqual,
   expectError,
   expectTrue,
@@ -86,7 +85,7 @@ async function drain(
 }
 
 const rowsOf = async (context: ConformanceContext, store: KeyValueStore, name = ''): Promise<string[]> =>
-  namesAndValues(context, await collect(store.range(prefixRange(utf8(context.prefix + name)))))
+  namesAndValues(context, await Array.fromAsync(store.range(prefixRange(utf8(context.prefix + name)))))
 
 const numbered = (count: number, first = 0): string[] =>
   Array.from({ length: count }, (_, i) => `a/${String(first + i).padStart(3, '0')}`)
@@ -253,7 +252,11 @@ export const claimCases: readonly ConformanceCase[] = [
         await fill(store, context, [longest.replace('2', '0x'), longest, 'a/3'])
         const claims = await drain(context, store, requestOf(context, 1))
         expectEqual(claims.flat(2), [longest, 'a/3'], 'the claimed rows')
-        expectEqual((await collect(store.range(prefixRange(key('a/'))))).length, 2, 'the number of rows left')
+        expectEqual(
+          (await Array.fromAsync(store.range(prefixRange(key('a/'))))).length,
+          2,
+          'the number of rows left',
+        )
       }),
   },
   {

@@ -5,7 +5,6 @@ import { prefixRange } from '../prefix-range.ts'
 import {
   type ConformanceCase,
   type ConformanceContext,
-  collect,
   expectEqual,
   expectError,
   withStore,
@@ -30,7 +29,7 @@ async function commitAfter(
     for (const name of ['in/a', 'in/b', 'in/c']) await store.put(key(name), one)
     await store.delete(key('guarded'))
     const range = rangeOf(key)
-    const rows = await collect(store.range(range))
+    const rows = await Array.fromAsync(store.range(range))
     await happens(store, key)
     const result = await store.commit({
       ranges: [{ ...range, rows }],

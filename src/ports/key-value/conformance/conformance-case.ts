@@ -126,12 +126,6 @@ export async function expectError(
   throw new Error(`expected an error ${expected.code}, found ${show(result)}`)
 }
 
-export async function collect<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
-  const collected: Row[] = []
-  for await (const row of rows) collected.push(row)
-  return collected
-}
-
 /** Formats each row as `name = value`, without the case's key prefix. */
 export const namesAndValues = (context: ConformanceContext, rows: readonly StoredRow[]): string[] =>
   rows.map(({ key, value }) => `${text(key).slice(context.prefix.length)} = ${text(value)}`)

@@ -7,7 +7,6 @@ import { sourceOf } from './claim-cases.ts'
 import {
   type ConformanceCase,
   type ConformanceContext,
-  collect,
   expectEqual,
   expectTrue,
   withStore,
@@ -70,7 +69,9 @@ export const faultCases: readonly ConformanceCase[] = [
             returned[i] = error.outcome === 'failed' ? [] : undefined
           }
         })
-        const values = (await collect(store.range(prefixRange(key(''))))).map(({ value }) => text(value))
+        const values = (await Array.fromAsync(store.range(prefixRange(key(''))))).map(({ value }) =>
+          text(value),
+        )
         expectEqual(values.length, writes + 1, 'the number of rows')
         for (const [i, expected] of returned.entries()) {
           const moved = values

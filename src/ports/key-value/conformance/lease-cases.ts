@@ -4,7 +4,6 @@ import { prefixRange } from '../prefix-range.ts'
 import { isNewer } from '../version.ts'
 import {
   type ConformanceCase,
-  collect,
   expectEqual,
   expectError,
   expectTrue,
@@ -45,7 +44,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         await store.put(key('c'), one)
         expectEqual(await store.get(key('a')), { exists: true, value: one, version }, 'a key of the lease')
         await lease.release()
-        const rows = await collect(store.range(prefixRange(key(''))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['c = 1'], 'the rows after the release')
         const again = await store.put(key('a'), two)
         expectTrue(isNewer(again.version, version), 'versions keep increasing after a lease ends')
@@ -85,7 +84,11 @@ export const leaseCases: readonly ConformanceCase[] = [
         expectEqual((await store.get(key('a'))).value, one, 'the value')
         await store.put(key('b'), one, { lease })
         await lease.release()
-        expectEqual(await collect(store.range(prefixRange(key('')))), [], 'the rows after the release')
+        expectEqual(
+          await Array.fromAsync(store.range(prefixRange(key('')))),
+          [],
+          'the rows after the release',
+        )
       }),
     ),
   },
@@ -100,9 +103,17 @@ export const leaseCases: readonly ConformanceCase[] = [
         await context.clock.sleep(ttlMs * 2.5)
         const held = leases.filter(({ signal }) => !signal.aborted).length
         expectEqual(held, leases.length, 'the leases held')
-        expectEqual((await collect(store.range(prefixRange(key(''))))).length, leases.length, 'the rows')
+        expectEqual(
+          (await Array.fromAsync(store.range(prefixRange(key(''))))).length,
+          leases.length,
+          'the rows',
+        )
         await Promise.all(leases.map((lease) => lease.release()))
-        expectEqual((await collect(store.range(prefixRange(key(''))))).length, 0, 'the rows at the end')
+        expectEqual(
+          (await Array.fromAsync(store.range(prefixRange(key(''))))).length,
+          0,
+          'the rows at the end',
+        )
       }),
     ),
   },
@@ -128,7 +139,7 @@ export const leaseCases: readonly ConformanceCase[] = [
           { kind: 'put', key: key('a'), value: one, lease },
         ] as const
         await expectError(() => store.commit({ operations }), lost)
-        expectEqual(await collect(store.range(prefixRange(key('')))), [], 'the rows')
+        expectEqual(await Array.fromAsync(store.range(prefixRange(key('')))), [], 'the rows')
       }),
   },
   {
@@ -230,7 +241,8 @@ export const leaseCases: readonly ConformanceCase[] = [
         await store.put(key('moved'), two, { lease: second })
         await store.put(key('same'), two, { lease: first })
         await store.put(key('taken'), two, { lease: first })
-        const rows = async () => namesAndValues(context, await collect(store.range(prefixRange(key('')))))
+        const rows = async () =>
+          namesAndValues(context, await Array.fromAsync(store.range(prefixRange(key('')))))
         await first.release()
         expectEqual(await rows(), ['deleted = 2', 'for-good = 2', 'moved = 2'], 'the rows after the first')
         await second.release()
@@ -252,7 +264,7 @@ export const leaseCases: readonly ConformanceCase[] = [
           ],
         })
         await lease.release()
-        const rows = await collect(store.range(prefixRange(key(''))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['b = 1', 'c = 1'], 'the rows')
       }),
   },

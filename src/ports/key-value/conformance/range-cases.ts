@@ -2,7 +2,6 @@ import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
 import { prefixRange } from '../prefix-range.ts'
 import {
   type ConformanceCase,
-  collect,
   expectEqual,
   expectError,
   expectTrue,
@@ -22,9 +21,9 @@ export const rangeCases: readonly ConformanceCase[] = [
       withStore(context, async (store, key) => {
         await fill(store, context, ['a', 'bcd', 'efghij'])
         const range = prefixRange(key(''))
-        const whole = await collect(store.range(range))
+        const whole = await Array.fromAsync(store.range(range))
         for (const valueBytesMax of [0, 3]) {
-          const rows = await collect(store.range(range, { valueBytesMax, pageSize: 2 }))
+          const rows = await Array.fromAsync(store.range(range, { valueBytesMax, pageSize: 2 }))
           const leading = (all: typeof rows) =>
             all.map(({ key, value, version }) => [
               key.join(),
@@ -33,7 +32,7 @@ export const rangeCases: readonly ConformanceCase[] = [
             ])
           expectEqual(leading(rows), leading(whole), `the rows with valueBytesMax ${valueBytesMax}`)
         }
-        await expectError(() => collect(store.range(range, { valueBytesMax: -1 })), {
+        await expectError(() => Array.fromAsync(store.range(range, { valueBytesMax: -1 })), {
           code: 'invalid',
           outcome: 'failed',
           says: 'valueBytesMax',
@@ -61,7 +60,7 @@ export const rangeCases: readonly ConformanceCase[] = [
         const keys = suffixes.map((suffix) => Uint8Array.of(...key('k'), ...suffix))
         const versions = new Map<string, number>()
         for (const each of keys.toReversed()) versions.set(each.join(), (await store.put(each, each)).version)
-        const rows = await collect(store.range(prefixRange(key('k'))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key('k'))))
         expectEqual(
           rows,
           keys
@@ -78,7 +77,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       withStore(context, async (store, key) => {
         await fill(store, context, ['a', 'b', 'c', 'd'])
         const names = async (from: string, to: string) =>
-          namesAndValues(context, await collect(store.range({ from: key(from), to: key(to) })))
+          namesAndValues(context, await Array.fromAsync(store.range({ from: key(from), to: key(to) })))
         expectEqual(await names('b', 'd'), ['b = b', 'c = c'], 'from b to d')
         expectEqual(await names('aa', 'bb'), ['b = b'], 'bounds that are not existing keys')
         expectEqual(await names('b', 'b'), [], 'an empty range')
@@ -91,7 +90,7 @@ export const rangeCases: readonly ConformanceCase[] = [
     run: (context) =>
       withStore(context, async (store, key) => {
         await fill(store, context, ['a', 'b'])
-        const rows = await collect(store.range({ from: key('b') }, { limit: 1 }))
+        const rows = await Array.fromAsync(store.range({ from: key('b') }, { limit: 1 }))
         expectEqual(namesAndValues(context, rows), ['b = b'], 'the rows')
       }),
   },
@@ -101,7 +100,7 @@ export const rangeCases: readonly ConformanceCase[] = [
     run: (context) =>
       withStore(context, async (store, key) => {
         await fill(store, context, ['city', 'city:', 'city:a', 'city:z', 'city;', 'cit'])
-        const rows = await collect(store.range(prefixRange(key('city:'))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key('city:'))))
         expectEqual(
           namesAndValues(context, rows),
           ['city: = city:', 'city:a = city:a', 'city:z = city:z'],
@@ -116,7 +115,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       withStore(context, async (store, key) => {
         await fill(store, context, ['a', 'b', 'c'])
         await store.delete(key('b'))
-        const rows = await collect(store.range(prefixRange(key(''))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['a = a', 'c = c'], 'the rows')
       }),
   },
@@ -128,7 +127,7 @@ export const rangeCases: readonly ConformanceCase[] = [
         await fill(store, context, ['a', 'b', 'c', 'd', 'e'])
         for (const pageSize of [1, 2, 3, 100]) {
           for (const limit of [1, 2, 3, 4, 5, 6]) {
-            const rows = await collect(store.range(prefixRange(key('')), { limit, pageSize }))
+            const rows = await Array.fromAsync(store.range(prefixRange(key('')), { limit, pageSize }))
             const expected = ['a = a', 'b = b', 'c = c', 'd = d', 'e = e'].slice(0, limit)
             expectEqual(namesAndValues(context, rows), expected, `limit ${limit} by pages of ${pageSize}`)
           }
@@ -175,7 +174,7 @@ export const rangeCases: readonly ConformanceCase[] = [
           for (let i = 1; i <= 20; i++) await commit(`${i}`)
         })()
         for (let i = 0; i < 10; i++) {
-          const rows = await collect(store.range(prefixRange(key('')), { pageSize: 2 }))
+          const rows = await Array.fromAsync(store.range(prefixRange(key('')), { pageSize: 2 }))
           expectEqual(rows.length, names.length, 'the number of rows')
           expectEqual(
             new Set(rows.map(({ version }) => version)).size,
@@ -194,7 +193,7 @@ export const rangeCases: readonly ConformanceCase[] = [
         withStore(context, async (other) => {
           for (let i = 0; i < 10; i++) {
             const { version } = await store.put(key('a'), utf8(`${i}`))
-            const rows = await collect(other.range(prefixRange(key(''))))
+            const rows = await Array.fromAsync(other.range(prefixRange(key(''))))
             expectEqual(rows, [{ key: key('a'), value: utf8(`${i}`), version }], 'the rows')
           }
         }),
@@ -210,7 +209,11 @@ export const rangeCases: readonly ConformanceCase[] = [
           expectTrue(row.value.length === 1, 'the first row has a value')
           break
         }
-        expectEqual((await collect(store.range(prefixRange(key(''))))).length, 4, 'the rows of another range')
+        expectEqual(
+          (await Array.fromAsync(store.range(prefixRange(key(''))))).length,
+          4,
+          'the rows of another range',
+        )
       }),
   },
   {
@@ -221,11 +224,11 @@ export const rangeCases: readonly ConformanceCase[] = [
         for (const value of [0, -1, 1.5, Number.NaN]) {
           const invalid = { code: 'invalid', outcome: 'failed' } as const
           const range = prefixRange(key(''))
-          await expectError(() => collect(store.range(range, { limit: value })), {
+          await expectError(() => Array.fromAsync(store.range(range, { limit: value })), {
             ...invalid,
             says: 'limit',
           })
-          await expectError(() => collect(store.range(range, { pageSize: value })), {
+          await expectError(() => Array.fromAsync(store.range(range, { pageSize: value })), {
             ...invalid,
             says: 'pageSize',
           })

@@ -1,14 +1,7 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyRange, RangeOptions } from '../key-value-store.ts'
 import { prefixRange } from '../prefix-range.ts'
-import {
-  type ConformanceCase,
-  collect,
-  expectEqual,
-  expectError,
-  fill,
-  withStore,
-} from './conformance-case.ts'
+import { type ConformanceCase, expectEqual, expectError, fill, withStore } from './conformance-case.ts'
 
 const guarantee = 'range: backwards, the same rows from the last to the first'
 
@@ -20,7 +13,7 @@ export const reverseRangeCases: readonly ConformanceCase[] = [
       withStore(context, async (store, key) => {
         await fill(store, context, ['a', 'b', 'c', 'd', 'e'])
         const read = async (range: KeyRange, options: RangeOptions = {}) => {
-          const rows = await collect(store.range(range, { ...options, reverse: true }))
+          const rows = await Array.fromAsync(store.range(range, { ...options, reverse: true }))
           return rows.map(({ value }) => text(value)).join('')
         }
         const all = prefixRange(key(''))
@@ -39,7 +32,7 @@ export const reverseRangeCases: readonly ConformanceCase[] = [
         }
         const asText = { reverse: 'yes' as unknown as boolean }
         const refused = { code: 'invalid', outcome: 'failed', says: 'reverse is "yes"' } as const
-        await expectError(() => collect(store.range(all, asText)), refused)
+        await expectError(() => Array.fromAsync(store.range(all, asText)), refused)
       }),
   },
   {

@@ -4,7 +4,6 @@ import { prefixRange } from '../prefix-range.ts'
 import { absent, isNewer } from '../version.ts'
 import {
   type ConformanceCase,
-  collect,
   expectEqual,
   expectError,
   expectTrue,
@@ -38,7 +37,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         await eventually(context, 'the value expires', async () => !(await store.get(key('a'))).exists)
         const livedMs = clock.nowMs() - beganMs
         expectLived('the value', livedMs, ttlMs)
-        expectEqual(await collect(store.range(prefixRange(key('')))), [], 'the rows')
+        expectEqual(await Array.fromAsync(store.range(prefixRange(key('')))), [], 'the rows')
         expectEqual((await store.get(key('a'))).version, absent, 'the version')
         const stale = () => store.put(key('a'), two, { ifVersion: version })
         await expectError(stale, { code: 'comparison-failed', outcome: 'failed' })
@@ -62,7 +61,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         await store.put(key('again'), two)
         await eventually(context, 'the value expires', async () => !(await store.get(key('gone'))).exists)
         await context.clock.sleep(1_000)
-        const rows = await collect(store.range(prefixRange(key(''))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['again = 2', 'kept = 2'], 'the rows')
       }),
     ),
@@ -106,7 +105,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         if (!result.committed) throw new Error('expected the commit to succeed')
         for (const name of ['a', 'c'])
           await eventually(context, `${name} goes`, async () => !(await store.get(key(name))).exists)
-        const rows = await collect(store.range(prefixRange(key(''))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['b = 1'], 'the rows')
         const refused = await store.commit({
           comparisons: [{ key: key('a'), version: result.version }],

@@ -7,7 +7,6 @@ import type { Watch } from '../watch.ts'
 import {
   type ConformanceCase,
   type ConformanceContext,
-  collect,
   expectEqual,
   expectError,
   expectTrue,
@@ -280,7 +279,7 @@ export const watchCases: readonly ConformanceCase[] = [
         const writing = Promise.all([0, 1, 2].map((client) => writeMany(context, key, client, 20)))
         const from = await store.cursor()
         const copy = new Map<string, string>()
-        for (const row of await collect(store.range(prefixRange(key('k'))))) {
+        for (const row of await Array.fromAsync(store.range(prefixRange(key('k'))))) {
           copy.set(text(row.key), text(row.value))
         }
         await writing
@@ -292,7 +291,7 @@ export const watchCases: readonly ConformanceCase[] = [
           else copy.set(text(change!.key), text(change!.value))
           if (text(change!.key) === text(key('k-end'))) break
         }
-        const rows = await collect(store.range(prefixRange(key('k'))))
+        const rows = await Array.fromAsync(store.range(prefixRange(key('k'))))
         expectEqual(
           [...copy].toSorted(),
           rows.map((row) => [text(row.key), text(row.value)]).toSorted(),

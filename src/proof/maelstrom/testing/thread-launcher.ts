@@ -23,11 +23,7 @@ export class ThreadLauncher implements NodeLauncher {
   }
 
   start(node: string, hears: NodeEvents): LaunchedNode {
-    let process = this.#processes.get(node)
-    if (process === undefined) {
-      process = this.#world.spawn(node)
-      this.#processes.set(node, process)
-    }
+    const process = this.#processes.getOrInsertComputed(node, () => this.#world.spawn(node))
     const program = (runtime: Runtime, write: (line: string) => void) => this.#program(runtime, write, node)
     return new ThreadNode(process, program, hears)
   }

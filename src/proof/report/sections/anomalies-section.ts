@@ -33,7 +33,7 @@ export function anomaliesSection(subject: ReportSubject): Html {
   const { anomalies } = subject.record.results
   if (anomalies.length === 0) return html``
   const names = new Map<string, number[]>()
-  for (const [place, { name }] of anomalies.entries()) names.set(name, [...(names.get(name) ?? []), place])
+  for (const [place, { name }] of anomalies.entries()) names.getOrInsert(name, []).push(place)
   const open = [...names.values()].slice(0, OPEN_MAX).map(([first]) => first!)
   const others = [...anomalies.keys()].filter((place) => !open.includes(place))
   const drawn = others.slice(0, DRAWN_MAX)

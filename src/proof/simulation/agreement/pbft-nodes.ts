@@ -36,9 +36,7 @@ class Notary {
     return {
       sign: (statement) => {
         const key = `${signer} ${statement}`
-        const signature = this.#signed.get(key) ?? `${signer}/${this.#signed.size}`
-        this.#signed.set(key, signature)
-        return signature
+        return this.#signed.getOrInsertComputed(key, () => `${signer}/${this.#signed.size}`)
       },
       isValid: (by, statement, signature) => this.#signed.get(`${by} ${statement}`) === signature,
     }

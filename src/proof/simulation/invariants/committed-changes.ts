@@ -197,9 +197,7 @@ export class CommittedChanges implements Invariant {
       this.all.push(change)
       const key = text(change.key)
       const version = change.value === undefined ? 0 : change.version
-      const history = this.#versionsOf.get(key)
-      if (history === undefined) this.#versionsOf.set(key, [{ index, version }])
-      else history.push({ index, version })
+      this.#versionsOf.getOrInsert(key, []).push({ index, version })
     }
     if (command !== undefined && result !== undefined) {
       try {

@@ -11,7 +11,6 @@ import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { VirtualTimeDriver } from '../../clusters/simulated/virtual-time-driver.ts'
 import { withVirtualTime } from '../../clusters/simulated/with-virtual-time.ts'
-import { collect } from '../../workloads/testing/collect.ts'
 import { type ClusterShape, ScenarioCluster } from './testing/scenario-cluster.ts'
 
 const EVENTUAL = { consistency: 'eventual' } as const
@@ -186,7 +185,7 @@ test('transactions and locks keep reading from the leader', async () => {
 test('an eventual list reads all its pages on one node', async () => {
   const { data, load } = await setUp('ordinary')
   const { nodes } = await load(async () =>
-    expect(await collect(data.list({ ...EVENTUAL, pageSize: 8 }))).toHaveLength(KEYS.length),
+    expect(await Array.fromAsync(data.list({ ...EVENTUAL, pageSize: 8 }))).toHaveLength(KEYS.length),
   )
   expect(nodes).toHaveLength(5)
 })

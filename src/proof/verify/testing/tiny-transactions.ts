@@ -72,7 +72,7 @@ export function tinyTransactions(options: TinyTransactionsOptions): RecordedHist
       const { key } = step
       if (step.writes) {
         const value = values.get(step)!
-        own.set(key, [...(own.get(key) ?? []), value])
+        own.getOrInsert(key, []).push(value)
         return [write, key, value]
       }
       const found = read(transaction, key, own.get(key) ?? [], known.get(key))

@@ -153,7 +153,7 @@ async function allOf(
   }
   const topic = new Map<string, number[]>()
   for await (const { key, data } of one!.read({ follow: false })) {
-    topic.set(key, [...(topic.get(key) ?? []), data.event])
+    topic.getOrInsert(key, []).push(data.event)
   }
   for (const [key, events] of topic) found.set(`topic ${key}`, events)
   return found

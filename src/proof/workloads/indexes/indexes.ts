@@ -228,9 +228,7 @@ class Program {
   }
 
   async #scan(prefix: string, timeoutMs: number): Promise<Row[]> {
-    const rows: Row[] = []
-    for await (const row of this.#plain.list({ prefix, timeoutMs })) rows.push(row)
-    return rows
+    return Array.fromAsync(this.#plain.list({ prefix, timeoutMs }))
   }
 }
 

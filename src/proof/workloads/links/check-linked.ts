@@ -43,7 +43,7 @@ export function checkLinked(history: RecordedHistory, rule?: ConflictRule): Chec
   )
   const linkCalls = operationsOf(history, ['link'])
   const byKey = new Map<string, typeof calls>()
-  for (const each of calls) byKey.set(each.key, [...(byKey.get(each.key) ?? []), each])
+  for (const each of calls) byKey.getOrInsert(each.key, []).push(each)
 
   for (const [key, ofKey] of byKey) {
     const add = (name: (typeof names)[number], what: string, ...events: number[]): void =>

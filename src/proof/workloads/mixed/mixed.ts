@@ -65,11 +65,9 @@ class MixedClient implements WorkloadClient {
 
   invoke(...[request, options]: Parameters<WorkloadClient['invoke']>) {
     const { name, f } = parse(request.f)
-    let client = this.#clients.get(name)
-    if (client === undefined) {
-      client = this.#plans.find((part) => part.name === name)!.plan.open(this.#worker)
-      this.#clients.set(name, client)
-    }
+    const client = this.#clients.getOrInsertComputed(name, () =>
+      this.#plans.find((part) => part.name === name)!.plan.open(this.#worker),
+    )
     return client.invoke({ ...request, f }, options)
   }
 

@@ -44,8 +44,7 @@ export class FlakyLog implements EventLog {
     await sleep(this.#runtime, random.integer(0, random.next() < STALLED ? STALL_MS_MAX : DELAY_MS_MAX))
     if (random.next() < REFUSED) throw new Error('refused')
     if (random.next() < FORBIDDEN) throw new DureError('forbidden', 'no permission')
-    const log = this.#told.get(topic) ?? []
-    this.#told.set(topic, log)
+    const log = this.#told.getOrInsert(topic, [])
     const places = events.map((event) => ({ partition: 0, offset: log.push(event) - 1 }))
     if (random.next() < UNANSWERED) throw new Error('no answer')
     return places
@@ -59,7 +58,7 @@ export class FlakyLog implements EventLog {
       if (seen.has(id)) continue
       seen.add(id)
       const list = `told ${key}`
-      found.set(list, [...(found.get(list) ?? []), JSON.parse(text(data)) as number])
+      found.getOrInsert(list, []).push(JSON.parse(text(data)) as number)
     }
     return found
   }

@@ -106,7 +106,7 @@ class Teller {
     for await (const { key, value } of this.#changed.list({ timeoutMs })) {
       if (!key.includes('/')) continue
       const list = `changed ${key.split('/')[0]}`
-      found.set(list, [...(found.get(list) ?? []), value])
+      found.getOrInsert(list, []).push(value)
     }
     return found
   }

@@ -21,7 +21,6 @@ import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { collect } from './collect.ts'
 
 /** The defects that can be planted. Each has occurred in a real store. */
 export const defects = [
@@ -146,10 +145,10 @@ export class DefectiveStore implements KeyValueStore {
   }
 
   async *range(range: KeyRange, options: RangeOptions = {}): AsyncIterable<StoredRow> {
-    const rows = await collect(this.#store.range(range, options))
+    const rows = await Array.fromAsync(this.#store.range(range, options))
     if (this.#isWrong('torn-range')) {
       await this.#delay(MOMENT_MS)
-      const later = await collect(this.#store.range(range, options))
+      const later = await Array.fromAsync(this.#store.range(range, options))
       const half = Math.ceil(rows.length / 2)
       yield* rows.slice(0, half)
       yield* later.slice(half)

@@ -21,7 +21,6 @@ import type {
 import type { Lease, LeaseOptions } from '../../../ports/key-value/lease.ts'
 import type { Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { collect } from './collect.ts'
 
 /** The maximum one-way delay of a call. */
 const DELAY_MS_MAX = 10
@@ -85,7 +84,7 @@ export class DistantStore implements KeyValueStore {
   }
 
   async *range(range: KeyRange, options: RangeOptions = {}): AsyncIterable<StoredRow> {
-    yield* await this.#call(options.timeoutMs, () => collect(this.#store.range(range, options)))
+    yield* await this.#call(options.timeoutMs, () => Array.fromAsync(this.#store.range(range, options)))
   }
 
   watch(range: KeyRange, options?: WatchOptions): Watch {

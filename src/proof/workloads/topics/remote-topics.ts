@@ -122,7 +122,7 @@ class Server {
     const found = new Map<string, number[]>()
     const add = (list: string, value: number): void => {
       const name = `${list} ${keyOf(value)}`
-      found.set(name, [...(found.get(name) ?? []), value])
+      found.getOrInsert(name, []).push(value)
     }
     for await (const { data } of this.topic.read({ follow: false })) add('published', data)
     for await (const { data } of this.topic.deadLetters(GROUP)) add('dead', data)

@@ -204,8 +204,7 @@ class Member {
     const { start, end } = await this.#log.extent(name)
     const progress = await StoredProgress.read(this.#context.store, new GroupRows(name, GROUP), { timeoutMs })
     const found = new Map<string, number[]>()
-    const add = (name: string, value: number): void =>
-      void found.set(name, [...(found.get(name) ?? []), value])
+    const add = (name: string, value: number): void => void found.getOrInsert(name, []).push(value)
     let left = 0
     for await (const events of this.#log.read(name, { from: start, to: end })) {
       for (const event of events) {

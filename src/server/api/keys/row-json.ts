@@ -38,6 +38,6 @@ function asText(bytes: Uint8Array): { readonly text: string; readonly encoding?:
   try {
     return { text: utf8.decode(bytes) }
   } catch {
-    return { text: Buffer.from(bytes).toString('base64'), encoding: 'base64' }
+    return { text: bytes.toBase64(), encoding: 'base64' }
   }
 }

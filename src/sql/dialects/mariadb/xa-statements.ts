@@ -20,8 +20,7 @@ export async function withBoundedStatements<Result>(
   const given = pooled.connection as unknown as Connection &
     Partial<Pick<CheckedOutConnection, 'driverConnection'>>
   const connection = given.driverConnection ?? given
-  const texts = preparedTexts.get(connection) ?? new Set<string>()
-  preparedTexts.set(connection, texts)
+  const texts = preparedTexts.getOrInsertComputed(connection, () => new Set<string>())
   const result = await execute().finally(() => {
     texts.delete(text)
     texts.add(text)

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { recordingLogger } from '../../../../src/blocks/core/testing/recording-logger.ts'
 import { withProcesses } from '../../../../src/proof/test-dure/testing/with-processes.ts'
-import { collect } from '../../../../src/proof/workloads/testing/collect.ts'
 import { type Handler, KINDS, workersOf } from './blocks.ts'
 
 const MINUTE_MS = 60_000
@@ -216,7 +215,7 @@ test('an event that blocks its event loop and then fails uses its attempts, and 
     await exports.publish(1)
     await sleep(20 * MINUTE_MS)
     expect(attempts).toEqual([1, 2, 3])
-    expect(await collect(exports.deadLetters('print'))).toMatchObject([
+    expect(await Array.fromAsync(exports.deadLetters('print'))).toMatchObject([
       { error: 'out of paper', attempts: 3 },
     ])
   }))

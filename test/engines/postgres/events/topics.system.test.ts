@@ -2,7 +2,6 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../../../src/app/dure.ts'
 import { ReferenceEventLog } from '../../../../src/ports/event-log/testing/reference-event-log.ts'
-import { collect } from '../../../../src/proof/workloads/testing/collect.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 
 describe.runIf(requirePostgres())('topics on PostgreSQL', { timeout: 60_000 }, () => {
@@ -26,7 +25,8 @@ describe.runIf(requirePostgres())('topics on PostgreSQL', { timeout: 60_000 }, (
       await tx.query(end)
     }
     if (name === 'store') await topic.publish('outside', { idempotencyKey: 'a' })
-    const published = async () => (await collect(topic.read({ follow: false }))).map(({ data }) => data)
+    const published = async () =>
+      (await Array.fromAsync(topic.read({ follow: false }))).map(({ data }) => data)
     await expect.poll(published, { timeout: 20_000 }).toEqual(['keyed commit', 'commit', 'commit'])
   })
 })

@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { postgres } from '../../../../src/engines/postgres/postgres.ts'
 import { open } from '../../../../src/entries/index.ts'
-import { collect } from '../../../../src/ports/key-value/conformance/conformance-case.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
 import { eventually, until } from '../../../support/waiting.ts'
@@ -60,7 +59,7 @@ async function failOverRunningProcesses(cleanup: AsyncDisposableStack) {
   await until(() => isEverywhere('lost'))
   const resumed: { error?: unknown } = {}
   const watch = vi.spyOn(web.dure.store, 'watch')
-  collect(web.notes.read({ from: '2' })).catch((error: unknown) => (resumed.error = error))
+  Array.fromAsync(web.notes.read({ from: '2' })).catch((error: unknown) => (resumed.error = error))
   await until(async () => watch.mock.calls.length > 0)
   await worker.notes.get('a')
   let isLockAborted = false

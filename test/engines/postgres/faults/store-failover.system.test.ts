@@ -7,7 +7,6 @@ import { utf8 } from '../../../../src/foundation/bytes.ts'
 import { sessions } from '../../../../src/integrations/hono.ts'
 import { prefixRange } from '../../../../src/ports/key-value/prefix-range.ts'
 import { type TestPostgres, testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
-import { collect } from '../../../../src/proof/workloads/testing/collect.ts'
 import { requirePostgres } from '../../../support/servers/postgres-server.ts'
 
 const key = utf8('a')
@@ -52,8 +51,8 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL with a replica', { 
     const callAll = (call: typeof patient) => [
       store.get(key, call),
       store.getMany!([key, utf8('b')], call),
-      collect(store.range(prefixRange(key), call)),
-      collect(store.range(prefixRange(key), { ...call, limit: 1 })),
+      Array.fromAsync(store.range(prefixRange(key), call)),
+      Array.fromAsync(store.range(prefixRange(key), { ...call, limit: 1 })),
       store.cursor(call),
       store.put(key, utf8('1'), call),
       store.lease({ ttlMs: 120_000, ...call }),

@@ -44,9 +44,7 @@ export class GroupSessions {
   #members = 0
 
   static of(context: BlockContext, clientSession: ClaimSession): GroupSessions {
-    const pool = pools.get(clientSession) ?? new GroupSessions(context, clientSession)
-    pools.set(clientSession, pool)
-    return pool
+    return pools.getOrInsertComputed(clientSession, () => new GroupSessions(context, clientSession))
   }
 
   constructor(context: BlockContext, clientSession: ClaimSession) {

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import { collect } from '../../../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../../../core/testing/in-virtual-time.ts'
 
 const PATIENT = { withinMs: 20_000 }
@@ -18,7 +17,7 @@ test('an event that always fails becomes a dead letter, even if each member leav
       await retry(() => expect(attemptNumbers.length).toBeGreaterThanOrEqual(count), PATIENT)
     }
     expect(attemptNumbers).toEqual([1, 2, 3])
-    expect(await collect(orders.deadLetters('payment'))).toMatchObject([
+    expect(await Array.fromAsync(orders.deadLetters('payment'))).toMatchObject([
       { attempts: 3, firstError: 'try 1', error: 'try 3' },
     ])
   }))
@@ -29,7 +28,7 @@ test('a replayed event is handled by a member that released its slot and acquire
     const orders = dure.topic<number>('orders', { key: String })
     const all = Array.from({ length: 32 }, (_, i) => i)
     await Promise.all(all.map((each) => orders.publish(each)))
-    const letters = () => collect(orders.deadLetters('payment'))
+    const letters = () => Array.fromAsync(orders.deadLetters('payment'))
     let phase: 'dead-letter' | 'retry' | 'mended' = 'dead-letter'
     const attempted = new Set<string>()
     const handled = new Set<number>()
@@ -66,6 +65,6 @@ test('an event that the schema rejects is dead-lettered with its fields', () =>
     const orders = dure.topic('orders', { schema: z.object({ total: z.number() }) })
     await using _member = await orders.subscribe('payment', () => {})
     await retry(async () =>
-      expect(await collect(orders.deadLetters('payment'))).toMatchObject([{ data: { total: '40' } }]),
+      expect(await Array.fromAsync(orders.deadLetters('payment'))).toMatchObject([{ data: { total: '40' } }]),
     )
   }))

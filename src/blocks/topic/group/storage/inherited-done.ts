@@ -23,8 +23,7 @@ export class InheritedDone {
 
   async has(store: KeyValueStore, rows: GroupRows, slot: number, event: EventPlace): Promise<boolean> {
     const { partition, offset } = event
-    const reading = this.#windows.get(partition) ?? readWindow(store, rows, slot, event)
-    this.#windows.set(partition, reading)
+    const reading = this.#windows.getOrInsertComputed(partition, () => readWindow(store, rows, slot, event))
     const { first, last, offsets } = await reading.catch((error: unknown) => {
       this.#windows.delete(partition)
       throw error

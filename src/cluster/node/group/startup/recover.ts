@@ -113,9 +113,7 @@ function restoreGroups(
   const release = (group: GroupId): void => void logs.get(group)?.entries.splice(0)
   const opened = new Map<GroupId, Table>()
   const tableOf = (group: GroupId, voters: readonly NodeId[] = []): Table => {
-    const table = opened.get(group) ?? tables.open(group, membershipOf(voters))
-    opened.set(group, table)
-    return table
+    return opened.getOrInsertComputed(group, () => tables.open(group, membershipOf(voters)))
   }
   // The order of these two checks matters. `tableOf` opens the table as a side effect, but for a group in the log,
   // `restore` must be the first to open it, so that an empty table gets the group's initial voters.

@@ -234,9 +234,7 @@ export class LeaseShares {
   }
 
   #once(name: string, run: () => Promise<unknown>): Promise<unknown> {
-    const running = this.#running.get(name) ?? run().finally(() => this.#running.delete(name))
-    this.#running.set(name, running)
-    return running
+    return this.#running.getOrInsertComputed(name, () => run().finally(() => this.#running.delete(name)))
   }
 
   #commit(operations: readonly CommandOperation[]): Promise<CommandResult> {

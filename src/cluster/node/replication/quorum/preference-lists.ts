@@ -242,8 +242,7 @@ const masksOf = new WeakMap<Placement, Map<string, Uint8Array>>()
 
 /** Has a 1 for each slot of the node. It is cached, because each comparison of checksums asks about every slot. */
 function ownedSlots(placement: Placement, node: NodeId, copies: number): Uint8Array {
-  const masks = masksOf.get(placement) ?? new Map<string, Uint8Array>()
-  masksOf.set(placement, masks)
+  const masks = masksOf.getOrInsertComputed(placement, () => new Map<string, Uint8Array>())
   const known = masks.get(`${node} ${copies}`)
   if (known !== undefined) return known
   const mask = new Uint8Array(SLOTS)

@@ -172,7 +172,7 @@ export class LinkedKeyspaces {
   }
 
   #longKeyStamp({ prefix, name }: LinkedKeyspace, key: Uint8Array): Stamp {
-    const longKey = Buffer.from(key.subarray(prefix.length)).toString('base64')
+    const longKey = key.subarray(prefix.length).toBase64()
     const value = encodeTag({ stampMs: this.#wallMs, from: name, isDeleted: true, longKey })
     return { key: concatBytes([tagRows, prefix, LONG_KEY]), value }
   }

@@ -111,7 +111,7 @@ export class Machine {
 
   /** All rows, keys and values in hex. */
   rows(): [string, string][] {
-    const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
+    const hex = (bytes: Uint8Array) => bytes.toHex()
     return [...this.#table.scan(new Uint8Array(0), undefined)].map(({ key, value }) => [hex(key), hex(value)])
   }
 

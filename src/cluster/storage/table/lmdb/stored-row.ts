@@ -30,7 +30,7 @@ export function verifyRow(storedKey: Uint8Array, stored: Uint8Array): Uint8Array
 }
 
 function damaged(storedKey: Uint8Array, stored: Uint8Array): DureError {
-  const key = Buffer.from(storedKey.subarray(0, 64)).toString('hex')
+  const key = storedKey.subarray(0, 64).toHex()
   return new DureError(
     'corrupt',
     `a row of the table (key ${key}, ${stored.length} bytes) does not match its checksum: the table must be rebuilt from its peers. Stop this node, and ${REPLACE_NODE}`,

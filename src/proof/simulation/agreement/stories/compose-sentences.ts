@@ -44,7 +44,7 @@ function merge(groups: readonly Fact[][], keyOf: (group: readonly Fact[]) => unk
   const merged = new Map<string, Fact[]>()
   for (const group of groups) {
     const key = JSON.stringify([group[0]!.sentence.en, keyOf(group)])
-    merged.set(key, [...(merged.get(key) ?? []), ...group])
+    merged.getOrInsert(key, []).push(...group)
   }
   return [...merged.values()]
 }

@@ -53,11 +53,7 @@ export function splitByKey(history: RecordedHistory): readonly KeyHistory[] {
         advice: 'If the values of this history do not begin with keys, check it as a whole.',
       })
     const belongs = isCall ? key! : (called ?? key!)
-    let part = parts.get(belongs)
-    if (part === undefined) {
-      part = { key: pair![0], events: [], lines: [] }
-      parts.set(belongs, part)
-    }
+    const part = parts.getOrInsertComputed(belongs, () => ({ key: pair![0], events: [], lines: [] }))
     const value = pair !== undefined && key === belongs ? pair[1] : null
     part.events.push({ ...event, value })
     if (history.lines !== undefined) part.lines.push(history.lines[position]!)

@@ -105,12 +105,7 @@ export function checkLog(history: RecordedHistory, options: LogOptions = {}): Lo
 function buildLogs(operations: readonly LogOperation[]): ReadonlyMap<string, PartitionLog> {
   const logs = new Map<string, PartitionLog>()
   const logOf = (key: string): PartitionLog => {
-    let log = logs.get(key)
-    if (log === undefined) {
-      log = new PartitionLog(key)
-      logs.set(key, log)
-    }
-    return log
+    return logs.getOrInsertComputed(key, () => new PartitionLog(key))
   }
   for (const { operation, sends, polls } of operations) {
     const { call } = operation
@@ -231,9 +226,7 @@ function polledSpans(
       }
       const begun = { from: index, to: index, last: message }
       own.set(polled.key, begun)
-      const ofLog = spans.get(polled.key)
-      if (ofLog === undefined) spans.set(polled.key, [begun])
-      else ofLog.push(begun)
+      spans.getOrInsert(polled.key, []).push(begun)
     }
   }
   return spans

@@ -48,11 +48,11 @@ export function followClients(
   let interleavedSends = 0
   for (const { operation, sends, polls, assigned } of operations) {
     const { process, f, outcome, call } = operation
-    let client = clients.get(process)
-    if (client === undefined) {
-      client = { polled: new Map(), sent: new Map(), isSubscribed: false }
-      clients.set(process, client)
-    }
+    const client = clients.getOrInsertComputed(process, () => ({
+      polled: new Map(),
+      sent: new Map(),
+      isSubscribed: false,
+    }))
     if (outcome === 'failed') continue
     if (assigned !== undefined) {
       client.isSubscribed = f === 'subscribe'

@@ -43,11 +43,7 @@ export function checkPredicateG2(history: RecordedHistory, options: CheckOptions
   for (const operation of operations) {
     const key = keyOf(history, operation)
     const id = elementKey(key)
-    let inserts = keys.get(id)
-    if (inserts === undefined) {
-      inserts = { key, tried: 0, done: [] }
-      keys.set(id, inserts)
-    }
+    const inserts = keys.getOrInsertComputed(id, () => ({ key, tried: 0, done: [] }))
     inserts.tried++
     if (operation.outcome === 'ok') inserts.done.push(operation.call)
   }

@@ -41,11 +41,7 @@ export function accessesByObject(history: RecordedHistory): {
     operation: RecordedOperation,
   ): void => {
     const name = elementKey(key)
-    let object = objects.get(name)
-    if (object === undefined) {
-      object = { key, accesses: [], failed: new Map() }
-      objects.set(name, object)
-    }
+    const object = objects.getOrInsertComputed(name, () => ({ key, accesses: [], failed: new Map() }))
     count++
     const id = elementKey(told.value)
     if (didNotHappen(operation)) object.failed.set(id, operation)

@@ -225,8 +225,7 @@ function checkValues(check: Check, register: Register, sets: readonly (readonly 
   const accesses: Access[] = []
   const known = new Map<number | string, { read?: Access; wrote?: Access }>()
   for (const access of check.object.accesses) {
-    const own = known.get(access.session) ?? {}
-    known.set(access.session, own)
+    const own = known.getOrInsert(access.session, {})
     if (access.kind === 'write') {
       accesses.push(access)
       if (own.read !== undefined || own.wrote !== undefined) check.compared++

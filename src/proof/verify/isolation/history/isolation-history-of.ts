@@ -39,9 +39,7 @@ function historyOfTransactions(
   for (const transaction of transactions) {
     switch (transaction.outcome) {
       case 'ok': {
-        const session = bySession.get(transaction.process)
-        if (session === undefined) bySession.set(transaction.process, [transaction])
-        else session.push(transaction)
+        bySession.getOrInsert(transaction.process, []).push(transaction)
         break
       }
       case 'unknown':

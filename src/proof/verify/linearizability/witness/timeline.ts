@@ -13,9 +13,7 @@ export function timelineOf(operations: readonly WitnessOperation[], blockedCall:
       text,
       isBlocked: call === blockedCall,
     }
-    const row = rows.get(process)
-    if (row === undefined) rows.set(process, [bar])
-    else row.push(bar)
+    rows.getOrInsert(process, []).push(bar)
   }
   return { events, rows: [...rows].map(([process, bars]) => ({ process, bars })) }
 }

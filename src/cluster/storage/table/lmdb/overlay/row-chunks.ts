@@ -40,9 +40,7 @@ export class ChunkPool {
     this.clear()
     for (const chunk of chunks) {
       const { byteLength } = chunk.memory
-      const alike = this.#free.get(byteLength)
-      if (alike === undefined) this.#free.set(byteLength, [chunk])
-      else alike.push(chunk)
+      this.#free.getOrInsert(byteLength, []).push(chunk)
     }
   }
 
