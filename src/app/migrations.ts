@@ -1,0 +1,4 @@
+import type { Migration } from '../blocks/core/migration.ts'
+
+/** The migrations of all formats, in the order in which they run. */
+export const migrations: readonly Migration[] = []
