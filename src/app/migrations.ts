@@ -1,4 +1,5 @@
 import type { Migration } from '../blocks/core/migration.ts'
+import { jobsMigration } from '../blocks/queue/migration.ts'
 
 /** The migrations of all formats, in the order in which they run. */
-export const migrations: readonly Migration[] = []
+export const migrations: readonly Migration[] = [jobsMigration]

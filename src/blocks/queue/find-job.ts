@@ -1,12 +1,11 @@
 import { text } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Stored, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { displacedId, isEarlierJobId, type Location, locationInId, originOf } from './job-id.ts'
+import { displacedId, type Location, locationInId, originOf } from './job-id.ts'
 import { possibleKeys } from './job-moves.ts'
-import { partRange, positionOf, rowKey } from './job-rows.ts'
+import { positionOf, rowKey } from './job-rows.ts'
 
 /** The rows of one job, from one snapshot. */
 export interface JobRows {
@@ -30,21 +29,16 @@ export const isOfEarlierJob = (
   ...others: readonly (Pick<Stored, 'version'> | undefined)[]
 ): boolean => others.some((other) => other !== undefined && other.version > version)
 
-/**
- * Finds a job by its id, with one read, or with two if the id does not contain the job's position in the queue. A job
- * added by an older Dure version needs a scan, which `scannedRowsMax` bounds.
- */
+/** Finds a job by its id, with one read, or with two if the id does not contain the job's position in the queue. */
 export async function findJob(
   context: BlockContext,
   queue: string,
   id: string,
   options?: CallOptions,
-  scannedRowsMax?: number,
 ): Promise<JobRows> {
   const fixed = (['used', 'dead', 'end', 'checkpoint'] as const).map((kind) => rowKey(queue, kind, id))
   let location = locationInId(id)
   let locatorVersion: number | undefined
-  let scans = 0
   for (;;) {
     const keys = [...fixed, ...(location === undefined ? [] : possibleKeys(queue, location, location.hash))]
     const stored = await getMany(context.store, keys, options)
@@ -64,10 +58,7 @@ export async function findJob(
     }
     if (stored.every(({ exists }) => !exists) && originOf(id) !== undefined)
       return { ...rows, dead: await findDeadLetter(context, queue, id, options) }
-    const mayBeUnindexed = locator === undefined ? isEarlierJobId(id) : !locator.hasEnded
-    if (dead !== undefined || end !== undefined || !mayBeUnindexed || scans++ === 2) return rows
-    if (scannedRowsMax === 0) return rows
-    location = await scanFor(context, queue, id, { ...options, limit: scannedRowsMax })
+    return rows
   }
 }
 
@@ -99,44 +90,13 @@ export function decodeLocator({ value }: StoredRow): {
   readonly hasEnded?: boolean
 } {
   try {
-    const { at, hash, hasEnded } = JSON.parse(text(value)) as {
-      at?: string
-      hash?: string
-      hasEnded?: boolean
-    }
-    const position = at === undefined ? undefined : positionOf(Buffer.from(`\0${at}`))
-    return { location: position && { ...position, hash }, hasEnded }
+    const { at, hash } = JSON.parse(text(value)) as { at?: string; hash?: string }
+    // The row of an idempotency key outlives its job, and then has no position.
+    if (at === undefined) return { hasEnded: true }
+    const position = positionOf(Buffer.from(`\0${at}`))
+    return { location: position && { ...position, hash } }
   } catch {
-    // Ignore a malformed record of the job's position. The job is then found by scanning, like one from an older Dure
-    // version.
+    // A malformed locator must not hide the job's outcome or its dead letter.
     return {}
   }
-}
-
-/**
- * Finds a job added by an older Dure version, which did not record job positions, by scanning the queue's row keys. If
- * the first `limit` rows include no job from an older version, the queue is assumed to have no such jobs.
- */
-export async function scanFor(
-  { store }: BlockContext,
-  queue: string,
-  id: string,
-  options: CallOptions & { readonly limit: number | undefined },
-): Promise<Location | undefined> {
-  let isInconclusive = false
-  for (const kind of ['job', 'run'] as const) {
-    let [rows, hasEarlierJobs] = [0, false]
-    for await (const { key } of store.range(partRange(queue, kind), { ...options, valueBytesMax: 0 })) {
-      const position = positionOf(key)
-      if (position?.id === id) return position
-      hasEarlierJobs ||= position?.order === 0 && isEarlierJobId(position.id)
-      rows++
-    }
-    isInconclusive ||= hasEarlierJobs && rows === options.limit
-  }
-  if (!isInconclusive) return undefined
-  throw new DureError(
-    'unsupported',
-    `the job ${JSON.stringify(id)} is not among the first ${options.limit} of the queue ${queue}, and jobs of an earlier release have no index: use queue.get(id) in the library, which scans the whole queue`,
-  )
 }

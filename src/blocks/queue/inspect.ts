@@ -33,8 +33,6 @@ export interface QueueSummary extends JobCounts {
   readonly name: string
 }
 
-const SCANNED_ROWS_MAX = 2_000
-
 /** Counts the jobs of each queue, in name order. `after` skips the names up to this one. */
 export const countQueues = (
   context: BlockContext,
@@ -124,15 +122,11 @@ export async function readPerKey(
   return concurrency === undefined && perSecond === undefined ? undefined : { concurrency, perSecond }
 }
 
-/**
- * Creates a `QueueReader` for a queue whose options this process does not know. It limits how many rows are scanned to
- * find one job.
- */
+/** Creates a `QueueReader` for a queue whose options this process does not know. */
 const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
   context,
   queue,
   keepMs: undefined,
-  scannedRowsMax: SCANNED_ROWS_MAX,
   read: (bytes) => readJobData(queue, bytes),
 })
 
@@ -143,10 +137,7 @@ export const listJobPage = (
   options: JobPageOptions,
 ): Promise<JobPage> => readJobPage(readerOf(context, queue), options)
 
-/**
- * Returns a handle to a job, like `queue.get(id)`, but without the queue's options, and with a limit on the rows
- * scanned to find it.
- */
+/** Returns a handle to a job, like `queue.get(id)`, but without the queue's options. */
 export const jobHandleOf = (context: BlockContext, queue: string, id: string): JobHandle =>
   new JobHandle(
     {
@@ -164,7 +155,7 @@ export async function readJob(
   options?: CallOptions,
 ): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
   const id = storedKey(givenId)
-  const rows = await findJob(context, queue, id, options, SCANNED_ROWS_MAX)
+  const rows = await findJob(context, queue, id, options)
   const state = await stateOf(readerOf(context, queue), id, rows, options)
   // A client that saw `done` would stop polling, and take the missing result for the handler's.
   if (state && (await isResultPending(readerOf(context, queue), id, rows, options)))

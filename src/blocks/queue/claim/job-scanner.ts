@@ -1,4 +1,4 @@
-import { compareBytes, prefixEnd, utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, prefixEnd } from '../../../foundation/bytes.ts'
 import type { KeyRange, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
@@ -54,8 +54,6 @@ export interface ScanResult {
   isGated?: boolean
   /** The rows from a job that is not due soon to the end of its priority. No scan reads past that job until it is due. */
   distant?: KeyRange
-  /** Jobs claimed by a dead worker of an older Dure version, which marks a job's row instead of moving it. */
-  readonly abandoned: StoredJob[]
   readonly malformed: MalformedRow[]
 }
 
@@ -63,7 +61,6 @@ interface Scan {
   readonly result: ScanResult
   readonly limit: number
   sizeBytes: number
-  readonly isAlive: (session: string) => Promise<boolean>
 }
 
 /**
@@ -135,24 +132,17 @@ export class JobScanner {
     return compareBytes(head, recent) < 0 ? head : recent
   }
 
-  /** Finds up to `limit` claimable rows. `session` is the key of this process's session, which is known to be alive. */
-  async scan(session: string, limit: number): Promise<ScanResult> {
-    const { store, runtime } = this.#context
+  /** Finds up to `limit` claimable rows. */
+  async scan(limit: number): Promise<ScanResult> {
+    const { runtime } = this.#context
     const result: ScanResult = {
       claimable: [],
-      abandoned: [],
       malformed: [],
       isFull: false,
       rescanInMs: Number.POSITIVE_INFINITY,
       dueInMs: Number.POSITIVE_INFINITY,
     }
-    const isAliveBySession = new Map([[session, Promise.resolve(true)]])
-    const isAlive = (holder: string): Promise<boolean> => {
-      return isAliveBySession.getOrInsertComputed(holder, () =>
-        store.get(utf8(holder)).then(({ exists }) => exists),
-      )
-    }
-    const scan: Scan = { result, limit, sizeBytes: 0, isAlive }
+    const scan: Scan = { result, limit, sizeBytes: 0 }
     const startMs = runtime.clock.monotonicMs()
     // Scan the whole queue when that is due, or when no priority is known yet, because an incremental scan reads only
     // known priorities.
@@ -195,11 +185,7 @@ export class JobScanner {
         if (result.malformed.length < PAGE_ROWS.max) result.malformed.push({ row, error: job })
         continue
       }
-      if (
-        job.dueAt <= nowMs &&
-        job.by === undefined &&
-        this.#breaker?.holdsBack({ ...job, counted: job.begun })
-      ) {
+      if (job.dueAt <= nowMs && this.#breaker?.holdsBack({ ...job, counted: job.begun })) {
         const isBetter = result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe)
         if (isBetter && this.#breaker.canProbe({ ...job, counted: job.begun })) result.probe = job
         result.rescanInMs = Math.min(result.rescanInMs, HELD_BACK_CHECK_MS)
@@ -218,13 +204,9 @@ export class JobScanner {
         if (dueInMs > DISTANT_MS) result.distant = { from: job.key, to: this.#afterPriority(priority) }
         return this.#afterPriority(priority)
       }
-      if (job.by === undefined) result.claimable.push(job)
-      else if (await scan.isAlive(job.by.session))
-        result.rescanInMs = Math.min(result.rescanInMs, HOLDER_POLL_MS)
-      else result.abandoned.push(job)
+      result.claimable.push(job)
       scan.sizeBytes += job.data.length
-      const count = result.claimable.length + result.abandoned.length
-      result.isFull = count >= scan.limit || (count > 0 && scan.sizeBytes > READ_BYTES_MAX)
+      result.isFull = result.claimable.length >= scan.limit || scan.sizeBytes > READ_BYTES_MAX
       if (result.isFull) return undefined
     }
     return undefined

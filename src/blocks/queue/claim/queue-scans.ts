@@ -82,14 +82,12 @@ export class QueueScans {
     return this.#jobs.isFullScanDue
   }
 
-  async scan(session: string, free: number): Promise<Scan> {
+  async scan(free: number): Promise<Scan> {
     const { breaker, mayProbe, onMalformed } = this.#dependencies
     const limit = Math.min(free + 1, SCAN_ROWS_MAX)
     const [jobs, [turns, hasNotices]] = await Promise.all([
-      breaker.isOpen
-        ? this.#firstAttempts.scan(session, Math.min(free, NAMED_JOBS_MAX))
-        : this.#jobs.scan(session, limit),
-      this.#scanKeys(session, limit),
+      breaker.isOpen ? this.#firstAttempts.scan(Math.min(free, NAMED_JOBS_MAX)) : this.#jobs.scan(limit),
+      this.#scanKeys(limit),
     ])
     if (jobs.probe !== undefined && mayProbe()) jobs.claimable.push(jobs.probe)
     const malformed = [...jobs.malformed, ...(turns?.malformed ?? [])]
@@ -106,24 +104,17 @@ export class QueueScans {
     const isRateLimited =
       turns !== undefined &&
       (turns.isGated === true || turns.rescanInMs <= (batches?.waitMs ?? 0) || turns.dueInMs <= gateMs)
-    const hasAbandoned = jobs.abandoned.length > 0
-    if (hasAbandoned) await this.recovery.releaseInPlace(jobs.abandoned)
     return {
-      state: found.isFull ? 'backlog' : hasWork || hasAbandoned ? 'unknown' : 'empty',
+      state: found.isFull ? 'backlog' : hasWork ? 'unknown' : 'empty',
       found: hasWork ? found : undefined,
       distant: jobs.distant,
       isRateLimited,
       dueInMs: Math.min(jobs.dueInMs, turns?.dueInMs ?? Number.POSITIVE_INFINITY),
-      rescanInMs: hasAbandoned
-        ? 0
-        : Math.max(1, Math.min(jobs.rescanInMs, turns?.rescanInMs ?? Number.POSITIVE_INFINITY)),
+      rescanInMs: Math.max(1, Math.min(jobs.rescanInMs, turns?.rescanInMs ?? Number.POSITIVE_INFINITY)),
     }
   }
 
-  async #scanKeys(
-    session: string,
-    limit: number,
-  ): Promise<readonly [ScanResult | undefined, hasNotices: boolean]> {
+  async #scanKeys(limit: number): Promise<readonly [ScanResult | undefined, hasNotices: boolean]> {
     const { queue } = this.#dependencies
     const hasRow = async (to: Uint8Array | undefined): Promise<boolean> => {
       const options = { limit: 1, pageSize: 1, valueBytesMax: 0 }
@@ -133,7 +124,7 @@ export class QueueScans {
     }
     this.hasKeys ||= await hasRow(partRange(queue, 'next').to)
     if (!this.hasKeys) return [undefined, false]
-    return Promise.all([this.#turns.scan(session, limit), hasRow(partRange(queue, 'new').to)])
+    return Promise.all([this.#turns.scan(limit), hasRow(partRange(queue, 'new').to)])
   }
 
   /**

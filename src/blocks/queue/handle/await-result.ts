@@ -5,7 +5,7 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../../core/rows/await-row.ts'
 import type { SharedWatch } from '../../core/rows/shared-watch.ts'
-import { findJob, type JobRows, scanFor } from '../find-job.ts'
+import { findJob, type JobRows } from '../find-job.ts'
 import { identityOf, locationInId } from '../job-id.ts'
 import {
   cancelledMessage,
@@ -81,10 +81,10 @@ class OutcomePoller {
   }
 
   /** Returns the job's outcome, or undefined if it is yet to come. */
-  async poll(call: CallOptions, hasScanned = false): Promise<JobOutcome | undefined> {
-    const { context, queue, scannedRowsMax } = this.#reader
+  async poll(call: CallOptions): Promise<JobOutcome | undefined> {
+    const { context, queue } = this.#reader
     const { id, identity, isAdded } = this.#job
-    const rows = await findJob(context, queue, id, call, isAdded ? scannedRowsMax : 0)
+    const rows = await findJob(context, queue, id, call)
     const { live, dead, end, earlierEnd } = rows
     this.isPending = false
     this.expiresAt = undefined
@@ -107,11 +107,8 @@ class OutcomePoller {
     // A generated id is never added again. Its time also tells it apart from an idempotency key of the same form.
     const ageMs = context.runtime.clock.wallMs() - (locationInId(id)?.dueAt ?? 0)
     const isGenerated = ageMs > UNCOMMITTED_MS_MAX && ageMs < limits.ttlMsMax
-    if (rows.hasEnded || hasScanned) throw unknownJob(queue, id)
-    if (!isAdded && !isGenerated) return undefined
-    // A process of 0.2 moves a job without recording where. If the scan misses it, it may have ended meanwhile.
-    const location = await scanFor(context, queue, id, { ...call, limit: scannedRowsMax })
-    return location === undefined ? this.poll(call, true) : undefined
+    if (rows.hasEnded || isAdded || isGenerated) throw unknownJob(queue, id)
+    return undefined
   }
 
   async #pollLive(

@@ -68,8 +68,7 @@ export async function readHeld(
 
 /**
  * Reads the `run` row of each ticket (a job id and fencing token). Finding that row requires the job's queue position.
- * Most job ids encode it; otherwise it comes from the job's locator row, which is written before a remote worker
- * receives the job.
+ * Most job ids encode it; otherwise it comes from the job's locator row.
  */
 async function readRunRows(
   { context, queue }: QueueRef,

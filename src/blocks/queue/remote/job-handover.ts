@@ -11,9 +11,8 @@ import { AttemptsUsed, refuseIfExhausted } from '../claim/crashed-jobs.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
 import { needsPreparation, prepareJob } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
-import { identityOf, locationInId } from '../job-id.ts'
-import { putLocator, putRunning, unclaim } from '../job-moves.ts'
-import { encodePosition, type Holder, withoutLabel, withoutRun } from '../job-rows.ts'
+import { putRunning, unclaim } from '../job-moves.ts'
+import { type Holder, withoutLabel, withoutRun } from '../job-rows.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
@@ -111,18 +110,10 @@ export class JobHandover {
     await this.#store(claimed, { operations: unclaim(this.#dependencies.queue, claimed) })
   }
 
-  /**
-   * Returns the operations that make the remote worker the holder of a job. The job must later be found by its id
-   * alone, so if the id does not encode the job's queue position, they also write a locator row with that position.
-   */
+  /** Returns the operations that make the remote worker the holder of a job. */
   #relabel(claimed: ClaimedJob, holder: Holder): Operation[] {
-    const { queue } = this.#dependencies
     const job = { ...claimed, begun: claimed.begun - 1, isRecovering: false }
-    if (hasPositionInId(job)) return [putRunning(queue, job, holder)]
-    return [
-      putRunning(queue, { ...job, identity: identityOf(job), isMoved: true }, holder),
-      putLocator(queue, job),
-    ]
+    return [putRunning(this.#dependencies.queue, job, holder)]
   }
 
   /**
@@ -139,7 +130,7 @@ export class JobHandover {
     const leaseRow = putLease(utf8(holder.session), lease)
     let batch = all
     const transferred = ({ offer: { claimed, job } }: (typeof all)[number], version: Version): Offer => ({
-      claimed: { ...claimed, version, isMoved: claimed.isMoved || !hasPositionInId(claimed) || undefined },
+      claimed: { ...claimed, version },
       job,
     })
     const offers = await this.#task.retryUntilStopped(all[0]!.offer.claimed.lease.signal, async () => {
@@ -182,9 +173,4 @@ export class JobHandover {
     for (const operation of operations)
       if (operation.kind === 'put') this.#dependencies.onWritten(operation.key)
   }
-}
-
-function hasPositionInId(job: ClaimedJob): boolean {
-  const inId = locationInId(job.id)
-  return inId !== undefined && encodePosition(inId) === encodePosition(job)
 }
