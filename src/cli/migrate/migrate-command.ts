@@ -1,4 +1,6 @@
 import type { Command } from 'commander'
+import { isCurrentFormat, STORE_FORMAT } from '../../ports/key-value/store-format.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { NoStoreError } from '../store-advice.ts'
@@ -24,7 +26,7 @@ async function migrate(context: CommandContext, options: MigrateOptions): Promis
   }
   const { postgres: url, role, timeoutMs, json } = options
   const schema = options.schema ?? (context.shell.env.DURE_POSTGRES_SCHEMA || 'dure')
-  const { applyMigration, migrationSql } = await import('../../engines/postgres/migrate.ts')
+  const { migrationSql, openPostgresTarget } = await import('../../engines/postgres/migrate.ts')
   if (options.sql) {
     const sql = migrationSql({ schema, role })
     return json ? writeJson(context, { sql }) : writeData(context, sql)
@@ -33,12 +35,17 @@ async function migrate(context: CommandContext, options: MigrateOptions): Promis
     const advice = 'name one with --engine postgres://…, or print the SQL with --sql'
     throw new NoStoreError('invalid', 'migrate needs a PostgreSQL database', advice)
   }
-  const { before, revision } = await applyMigration(url, { schema, role }, timeoutMs)
-  if (json) return writeJson(context, { schema, before, revision })
-  const verb = before === 0 ? 'created' : before < revision ? 'upgraded' : 'unchanged'
+  const { checkMigration, migrateStore } = await import('../../app/migrate-store.ts')
+  const call = { timeoutMs, signal: context.shell.interrupted }
+  await using target = await openPostgresTarget({ url, schema })
+  const found = await checkMigration(target, `the schema "${schema}"`, call)
+  await migrateStore(target, { runtime: nodeTime, call })
+  if (role !== undefined) await target.grant(role, call)
+  if (json) return writeJson(context, { schema, before: found?.format ?? 0, format: STORE_FORMAT })
+  const verb = found === undefined ? 'created' : isCurrentFormat(found) ? 'unchanged' : 'upgraded'
   const grants = role === undefined ? '' : `, and ${role} may use it`
   say(
     context,
-    `${context.styles.stderr('good', verb)}  the schema ${schema} has revision ${revision}${grants}`,
+    `${context.styles.stderr('good', verb)}  the schema ${schema} has format ${STORE_FORMAT}${grants}`,
   )
 }

@@ -206,7 +206,9 @@ export class Expiry {
 
   /** Returns the rank of `caller`, and the time until the next row expires. A null caller takes no rank. */
   async #ask(caller: string | null): Promise<PollResult> {
-    const text = `select own_rank, left_ms from ${this.#connections.schema}.poll_expiry($1)`
+    const { schema, hasFormatSql } = this.#connections
+    // Reads do not look at the stored format, so this also ends them when it has changed.
+    const text = `select own_rank, left_ms from ${schema}.poll_expiry($1) where ${hasFormatSql}`
     const [row] = await this.#connections.query(new Call(CALL_MS), { text, values: [caller] })
     return this.#record({ rank: row!.own_rank as number | null, leftMs: row!.left_ms as number | null })
   }

@@ -4,6 +4,7 @@ import { outsideTrace } from '../../tracing/own-io.ts'
 import { aborted, Call, type Calls } from '../core/call.ts'
 import { HeldLease } from '../core/held-lease.ts'
 import type { Connections } from './connections.ts'
+import { ofFormat } from './schema/format.ts'
 import type { Writes } from './write/writes.ts'
 
 const RELEASE_MS = 5_000
@@ -46,8 +47,8 @@ export class Leases {
   isOwn = (lease: Lease): boolean => lease instanceof HeldLease && lease.owner === this
 
   async grant({ ttlMs, signal, timeoutMs }: LeaseOptions): Promise<Lease> {
-    const { schema } = this.#connections
-    const text = `select ${schema}.grant_lease($1 * interval '1 millisecond') as id`
+    const { schema, hasFormatSql } = this.#connections
+    const text = `select ${schema}.${ofFormat('grant_lease')}($1 * interval '1 millisecond') as id where ${hasFormatSql}`
     let sentMs = 0
     const id = await this.#calls.run({ signal, timeoutMs }, async (call) => {
       sentMs = performance.now()

@@ -1,11 +1,12 @@
+import { STORE_FORMAT } from '../../ports/key-value/store-format.ts'
 import { revisionSql } from './schema/migration.ts'
 import { isRenamedSql, storeIdsSql } from './schema/origin.ts'
-import { FORMAT, REVISION } from './schema/schema-sql.ts'
+import { REVISION } from './schema/schema-sql.ts'
 import type { Row } from './server.ts'
 
 /**
  * Reads the ids of a store in the application's transaction. Returns undefined if the schema must first be created,
- * upgraded or marked as a copy, which would hold the store's locks until that transaction ends.
+ * repaired or marked as a copy, which would hold the store's locks until that transaction ends.
  */
 export async function readStoreIds(
   select: (text: string) => Promise<readonly Row[]>,
@@ -21,6 +22,6 @@ export async function readStoreIds(
   )
   if (current.length === 0) return undefined
   const [row] = await select(`select ${storeIdsSql(schema)} as ids
-    where ${schema}.compare_origin() in ('original', 'empty') and not exists (select from ${schema}.state where format <> ${FORMAT})`)
+    where ${schema}.compare_origin() in ('original', 'empty') and not exists (select from ${schema}.state where format <> ${STORE_FORMAT})`)
   return row?.ids as string | undefined
 }

@@ -117,7 +117,7 @@ describe.runIf(requirePostgres())('bursts on PostgreSQL', { timeout }, () => {
     const queue = client().queue('mails')
     using query = vi.spyOn(pg.Client.prototype, 'query')
     await burst((at) => queue.add(at, PATIENT), 10_000)
-    const batches = query.mock.calls.filter(([sent]) => /^call .*\.send\(/.test(Object(sent).text ?? sent))
+    const batches = query.mock.calls.filter(([sent]) => /^call .*\.send_9\(/.test(Object(sent).text ?? sent))
     expect(batches.length).toBeGreaterThanOrEqual(10)
     expect(batches.length).toBeLessThanOrEqual(25)
     expect((await queue.count(PATIENT)).waiting).toBe(10_000)

@@ -244,13 +244,13 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     const request = JSON.stringify({ compare: [[key, version]], operations: [{ kind: 'delete', key }] })
     const submit = async (upTo: unknown) =>
       (
-        await sql.query(`select dure.submit(gen_random_uuid(), 1, '[${request}]', 1000, $1) as result`, [
+        await sql.query(`select dure.submit_9(gen_random_uuid(), 1, '[${request}]', 1000, $1) as result`, [
           upTo,
         ])
       ).rows[0].result
     await sql.query(`select dure.add_job('q', '1') from generate_series(1, 2500)`)
     const { backlog } = await submit(null)
-    await sql.query(`begin; select dure.stage('[]', '${request}', 1000)`)
+    await sql.query(`begin; select dure.stage_9('[]', '${request}', 1000)`)
     await sql.query('commit')
     expect(await submit(backlog)).toMatchObject({ answers: [{ committed: false }] })
   })
@@ -262,7 +262,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     let done = 0
     await using _worker = await dure!.queue('q').work(() => void done++, { concurrency: 1 })
     await expect.poll(() => done, POLL).toBe(200)
-    expect(sent('.send(')).toBeLessThan(240)
+    expect(sent('.send_9(')).toBeLessThan(240)
   })
 
   /** Returns a function that counts the statements of this process that contain a text. */
@@ -286,7 +286,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     })
     await expect.poll(() => done, POLL).toBe(100)
     // The other commit of each job replaces its pending result.
-    expect(sent('.send(')).toBeLessThan(260)
+    expect(sent('.send_9(')).toBeLessThan(260)
   })
 
   test('a waiting worker starts a job that a transaction has staged, and not one that it has rolled back', async () => {
@@ -343,7 +343,7 @@ describe.runIf(requirePostgres())('group commit on PostgreSQL', { timeout: 120_0
     const all = Array.from({ length: 600 }, (_, n) => n)
     const sent = spyOnStatements()
     await queue.addMany(all)
-    expect(sent('.send(')).toBeLessThan(3)
+    expect(sent('.send_9(')).toBeLessThan(3)
     const started: number[] = []
     await using _worker = await queue.work(({ data }) => void started.push(data), { concurrency: 100 })
     await expect.poll(() => started.length, POLL).toBe(all.length)

@@ -98,7 +98,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
       set auto_explain.log_nested_statements = on; set parallel_setup_cost = 0; set parallel_tuple_cost = 0;
       set min_parallel_index_scan_size = 0; set min_parallel_table_scan_size = 0`)
     const request = { compare: [], ranges: [], operations: [{ kind: 'put', key: 'Yg==', value: 'MQ==' }] }
-    await client.query(`select ${schema}.commit(null, 0, $1)`, [JSON.stringify([request])])
+    await client.query(`select ${schema}.commit(9, null, 0, $1)`, [JSON.stringify([request])])
     expect(plans.filter((plan) => plan.includes('pg_notify('))).toHaveLength(1)
     expect(plans.filter((plan) => plan.includes('Gather'))).toEqual([])
   })
@@ -164,7 +164,7 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     cleanup.defer(() => writer.end())
     const operations = [{ kind: 'put', key: btoa('a'), value: '' }]
     await writer.query('begin')
-    await writer.query(`select ${schema}.commit(null, 0, $1)`, [
+    await writer.query(`select ${schema}.commit(9, null, 0, $1)`, [
       JSON.stringify([{ compare: [], ranges: [], operations }]),
     ])
     const keys = await follow(store, prefixRange(utf8('a')))

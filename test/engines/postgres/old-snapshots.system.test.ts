@@ -13,7 +13,7 @@ const pass = (time: string): string => `update dure.moment set at = at - interva
 
 /** A commit that writes the keys that the SQL expression `key` gives for each `i`. */
 const put = (key: string, { count = 1, ttlMs = 3_600_000 } = {}): string =>
-  `select dure.commit(null, 0, jsonb_build_array(jsonb_build_object('compare', '[]'::jsonb, 'operations', jsonb_agg(
+  `select dure.commit(9, null, 0, jsonb_build_array(jsonb_build_object('compare', '[]'::jsonb, 'operations', jsonb_agg(
     jsonb_build_object('kind', 'put', 'key', encode(convert_to(${key}, 'utf8'), 'base64'), 'value', 'MQ==', 'ttl', ${ttlMs})))))
   from generate_series(1, ${count}) as i`
 const COMMIT = put('gen_random_uuid()::text')
@@ -98,7 +98,7 @@ describe.runIf(requirePostgres())('expiry and clean-up on PostgreSQL', { timeout
 
   test('beside an old snapshot, a new lease does not step over released ones', async () => {
     const { run, usualReadsOf } = await storeBesideSnapshot()
-    const grant = "select dure.grant_lease('1 hour')"
+    const grant = "select dure.grant_lease_9('1 hour')"
     await run(`${grant} from generate_series(1, 1000)`)
     const grantAndRelease = `${grant}; delete from dure.lease where id = currval('dure.lease_id_seq')`
     await run('delete from dure.lease')

@@ -78,7 +78,7 @@ describe.runIf(requirePostgres())('the settings of a PostgreSQL server', { timeo
         compare: [[key.toString('base64'), version]],
         operations: [{ kind: 'delete', key: key.toString('base64') }],
       })
-      for (const tx of [first, second]) await tx.query(`begin; select dure.stage('[]', '${request}', 1000)`)
+      for (const tx of [first, second]) await tx.query(`begin; select dure.stage_9('[]', '${request}', 1000)`)
       const commit = (way: string) => (way === 'staged' ? 'commit' : 'set constraints all immediate; commit')
       await first.query(commit(ways[0]!))
       await expect(second.query(commit(ways[1]!))).rejects.toMatchObject({

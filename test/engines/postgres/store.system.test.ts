@@ -38,7 +38,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     const send = async (batch: number) => {
       const operation = { kind: 'append', key: Buffer.from(key).toString('base64'), value: '', count: 1 }
       const requests = JSON.stringify([{ compare: [], ranges: [], operations: [operation] }])
-      await client.query('select dure.commit($1, $2, $3)', [id, batch, requests])
+      await client.query('select dure.commit(9, $1, $2, $3)', [id, batch, requests])
     }
     for (const batch of [1, 1, 2, 1]) await send(batch)
     const rows = []
@@ -46,20 +46,20 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect(rows).toHaveLength(2)
   })
 
-  test('a user without the right to create schemas can use one that belongs to it, also after an update', async () => {
+  test('a user without the right to create schemas can use one that belongs to it, also without its revision', async () => {
     await client.query('create role guest login')
     await client.query('create schema given authorization guest')
     const engine = postgres({ url: server.url.replace('app@', 'guest@'), schema: 'given' })
     const guest = await engine.open()
     await guest.put(utf8('a'), utf8('1'))
     await guest.close()
-    // Recreates the state that an earlier release left.
-    await client.query('comment on function given.commit is null')
+    // A restore without comments leaves this state.
+    await client.query('comment on function given.commit(uuid, bigint, jsonb) is null')
     const next = await engine.open()
     expect(await next.get(utf8('a'))).toMatchObject({ exists: true })
     await next.close()
     const { rows } = await client.query(
-      "select obj_description('given.commit'::regproc, 'pg_proc') as revision",
+      "select obj_description('given.commit(uuid, bigint, jsonb)'::regprocedure, 'pg_proc') as revision",
     )
     expect(rows).toEqual([{ revision: `${REVISION}` }])
   })

@@ -23,7 +23,7 @@ export interface SchemaAddress {
   readonly schema: string
 }
 
-/** A dedicated connection to the primary. Unlike `Connections`, it neither migrates the schema nor retries. */
+/** A dedicated connection to the primary. Unlike `Connections`, it neither sets up the schema nor retries. */
 export class CopySession {
   readonly #client: Client
   readonly #servers: readonly Server[]

@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { compareBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { formatError, isCurrentFormat, STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { StoreRecord } from '../../../ports/key-value/store-records.ts'
+import { UNFINISHED_FORMAT } from '../schema/format.ts'
 import { lockKeySql } from '../schema/lock-function.ts'
-import { migrate } from '../schema/migration.ts'
-import { FORMAT } from '../schema/schema-sql.ts'
+import { readSchemaState, setUpSchema } from '../schema/migration.ts'
+import { storedFormatOf } from '../schema/stored-format.ts'
 import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
-import { UNFINISHED_FORMAT } from './unfinished-copy.ts'
 
 /**
  * How long to wait for other clients of the target schema to disconnect. A client can still appear connected for 3
@@ -57,13 +58,15 @@ export class PostgresSink {
     }
   }
 
-  /** Creates or upgrades the schema, and checks that this role may fill it. */
+  /** Creates the schema, and checks that this role may fill it. */
   async prepare(): Promise<void> {
     const session = this.#session
     const { schema } = session
-    await migrate(session.run, this.#schemaName).catch((cause: unknown) => {
-      throw serverError(session.name, cause)
-    })
+    await readSchemaState(session.run, this.#schemaName)
+      .then((found) => setUpSchema(session.run, this.#schemaName, found))
+      .catch((cause: unknown) => {
+        throw serverError(session.name, cause)
+      })
     await session.query(`select ${schema}.check_origin()`)
     await session.query(`insert into ${schema}.entry select * from ${schema}.entry where false`)
   }
@@ -176,7 +179,7 @@ export class PostgresSink {
   async #unmark(): Promise<void> {
     const { schema } = this.#session
     await this.#session.query(
-      `update ${schema}.state set format = ${FORMAT}, history = gen_random_uuid()::text`,
+      `update ${schema}.state set format = ${STORE_FORMAT}, history = gen_random_uuid()::text`,
     )
   }
 
@@ -194,13 +197,14 @@ export class PostgresSink {
     if (format === UNFINISHED_FORMAT) return
     const rows =
       (await session.count('entry')) + (await session.count('sequence')) + (await session.count('staged'))
-    if (rows > 0 || format !== FORMAT) {
+    if (rows > 0) {
       const advice = 'name an empty database, or a new schema with --to-schema'
       throw new DureError(
         'invalid',
         `${name} is not empty (rows: ${rows}), and is never overwritten: ${advice}`,
       )
     }
+    if (!isCurrentFormat(storedFormatOf(format))) throw formatError(name, storedFormatOf(format))
     const deadlineMs = performance.now() + DISCONNECT_MS
     while ((await session.count('expirer', 'due > clock_timestamp()')) > 0) {
       if (performance.now() > deadlineMs)

@@ -1,15 +1,17 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { formatError, isCurrentFormat } from '../../../ports/key-value/store-format.ts'
 import {
   idempotencyRecordsLeft,
   type RecordSnapshot,
   type RecordSource,
 } from '../../../ports/key-value/store-records.ts'
-import { FORMAT } from '../schema/schema-sql.ts'
+import { UNFINISHED_FORMAT } from '../schema/format.ts'
+import { storedFormatOf } from '../schema/stored-format.ts'
 import { CopySession, type SchemaAddress } from './copy-session.ts'
-import { UNFINISHED_FORMAT, unfinishedCopy } from './unfinished-copy.ts'
+import { unfinishedCopy } from './unfinished-copy.ts'
 
 /**
- * Opens a schema of any revision as the source of a copy, and reads it in one repeatable-read transaction. Before
+ * Opens a schema as the source of a copy, and reads it in one repeatable-read transaction. Before
  * reading, it applies the pending writes in the table `staged`; it changes nothing else.
  */
 export async function openPostgresSource(address: SchemaAddress): Promise<RecordSource> {
@@ -37,11 +39,7 @@ async function requireStore(session: CopySession): Promise<void> {
     throw new DureError('invalid', `there is no Dure store in ${name}: check the database and --from-schema`)
   const format = await session.number(`select format from ${schema}.state`)
   if (format === UNFINISHED_FORMAT) throw new DureError('data-directory', unfinishedCopy(name))
-  if (format !== FORMAT)
-    throw new DureError(
-      'data-directory',
-      `${name} has format ${format}, and this release supports ${FORMAT}: upgrade Dure`,
-    )
+  if (!isCurrentFormat(storedFormatOf(format))) throw formatError(name, storedFormatOf(format))
 }
 
 async function snapshotOf(session: CopySession): Promise<RecordSnapshot> {

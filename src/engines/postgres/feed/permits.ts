@@ -16,8 +16,6 @@ const RETRY_MS = 1_000
 const OWN_BATCH_INTERVAL_MS = 1_000
 /** How long a client takes no offers after it was too far from the server to accept one in time. */
 const TOO_FAR_MS = 60_000
-/** The functions of revision 10, which a restored dump can bring back, take a permit's request for an empty commit. */
-const EMPTY_COMMIT = { compare: [], operations: [] }
 
 /** A permit that may be open on the server. */
 interface Granted {
@@ -241,6 +239,6 @@ export class Permits {
   }
 
   #request({ id }: Subscriber, fields: object): string {
-    return JSON.stringify({ channel: this.#channel, subscription: id, ...fields, ...EMPTY_COMMIT })
+    return JSON.stringify({ channel: this.#channel, subscription: id, ...fields })
   }
 }

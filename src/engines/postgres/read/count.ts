@@ -11,6 +11,7 @@ import { HEADER_BYTES_MAX, HEADER_DIGITS_MAX, spanOf } from '../../../ports/key-
 import type { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { bytesOfHex, hexOf, storedRow } from '../entry-row.ts'
+import { isReadableSql } from '../schema/format.ts'
 import type { Writes } from '../write/writes.ts'
 import { readFirstPage } from './first-page.ts'
 
@@ -105,7 +106,7 @@ class Statement {
         concat_ws(',', ${minimums.join()}) as minimums, ${listed} as listed
       from (select *, case ${cases.join(' ')} end as matched
         from (select key, value, version${derived} from ${schema}.entry
-          where key >= ${this.#bytes(from)} and key < ${this.#bytes(to)} and ${schema}.leads()
+          where key >= ${this.#bytes(from)} and key < ${this.#bytes(to)} and ${isReadableSql(schema)}
           offset 0) as found offset 0) as classified`
   }
 

@@ -6,6 +6,7 @@ import type { Call, Calls } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { EXPIRY_COLUMNS, entryColumns, hexOf, rowWithExpiry, storedRow } from '../entry-row.ts'
 import type { Expiry } from '../expiry.ts'
+import { isReadableSql } from '../schema/format.ts'
 import type { Writes } from '../write/writes.ts'
 import { readFirstPage } from './first-page.ts'
 import { SHORT_RANGE_ROWS_MAX, type ShortRanges } from './short-ranges.ts'
@@ -51,7 +52,7 @@ export async function* readRange(
   const decode = withExpiry ? rowWithExpiry : storedRow
   const select = (isThisStore: string): string => `select ${columns} from ${connections.schema}.entry
     where key >= $1::text::bytea and ($2::text is null or key < $2::text::bytea) and ${isThisStore} order by key ${order}`
-  const text = select(`${connections.schema}.leads()`)
+  const text = select(isReadableSql(connections.schema))
   // The bounds are text, because the application's driver may not know how to send bytes.
   const values = [from, to].map((bound) => (bound === undefined ? null : `\\x${hexOf(bound)}`))
   const first = Math.min(limit ?? Number.POSITIVE_INFINITY, pageSize + (isShort ? 0 : 1))

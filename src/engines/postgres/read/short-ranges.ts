@@ -5,6 +5,7 @@ import type { Connections } from '../connections.ts'
 import { ENTRY_COLUMNS, storedRow } from '../entry-row.ts'
 import { removeOverdueRows } from '../overdue-rows.ts'
 import { base64 } from '../requests.ts'
+import { ofFormat } from '../schema/format.ts'
 import type { Writes } from '../write/writes.ts'
 
 /** A range read whose `limit` is at most this many rows is batched with concurrent range reads into one statement. */
@@ -65,7 +66,7 @@ export class ShortRanges {
   }
 
   async #readPages(call: Call, ranges: readonly ShortRange[]): Promise<Page[]> {
-    const text = `select range_index, ${ENTRY_COLUMNS} from ${this.#connections.schema}.read_ranges($1::text::jsonb)`
+    const text = `select range_index, ${ENTRY_COLUMNS} from ${this.#connections.schema}.${ofFormat('read_ranges')}($1::text::jsonb)`
     const encoded = ranges.map((range) => ({
       ...range,
       from: base64(range.from),

@@ -1,5 +1,7 @@
 import { WIDE_NAME_ADVICE, WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
+import { ofFormat } from './format.ts'
 import { isSerializableSql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { STAGED_NOTIFICATION } from './watchers.ts'
@@ -195,7 +197,8 @@ begin
     when unique_key is not null and idempotency_key is not null then 'the job has both unique_key and idempotency_key: use one of them'
   end;
   if problem is not null then raise invalid_parameter_value using message = 'add_job: ' || problem; end if;
-  perform ${schema}.check_job_key('idempotency_key', idempotency_key, ${KEY_CHARACTERS_MAX}),
+  perform ${schema}.require_format(${STORE_FORMAT}),
+    ${schema}.check_job_key('idempotency_key', idempotency_key, ${KEY_CHARACTERS_MAX}),
     ${schema}.check_job_key('unique_key', unique_key, ${KEY_CHARACTERS_MAX}),
     ${schema}.check_job_key('key', key, ${KEY_CHARACTERS_MAX}),
     ${schema}.check_job_key('name', name, ${JOB_NAME_CHARACTERS_MAX});
@@ -248,14 +251,14 @@ begin
     operations := operations || ${schema}.staged_put(absent_key, job_id);
     unique_row := jsonb_build_object('queue', encode(queue_prefix, 'base64'), 'key', encode(absent_key, 'base64'), 'addedAt', added_ms);
     if ${isSerializableSql} then
-      -- The function's reads could abort this transaction, so the drain calls it. Earlier revisions apply an empty commit.
+      -- The function's reads could abort this transaction, so the drain calls it.
       requests := requests || ('{"compare": [], "ranges": [], "operations": []}'::jsonb || jsonb_build_object('uniqueKey', unique_row));
     else
       requests := requests || coalesce(${schema}.free_stale_key(unique_row), '[]');
     end if;
   end if;
   if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;
-  perform ${schema}.stage(
+  perform ${schema}.${ofFormat('stage')}(
     requests || jsonb_build_object('compare', comparisons, 'ranges', '[]'::jsonb, 'operations', operations), 'null', 0);
 
   -- No client follows this transaction. The notification is delivered at its COMMIT, and asks for a drain.

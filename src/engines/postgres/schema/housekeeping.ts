@@ -71,7 +71,6 @@ if not is_clean then
       -- This finds rows that were written below the watermarks from outside the store.
       marks.entry_due := '-infinity';
       marks.cleaned_at := '-infinity';
-      ${remove('client', "at < now_at - interval '1 day'")}
       ${remove('last_batch', "at < now_at - interval '1 day'")}
       ${remove('token', `id < (select max(id) from ${schema}.token)`)}
       -- The batches and replies of clients that died while they waited.

@@ -1,9 +1,14 @@
 import { codeOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { STORE_FORMAT, type StoredFormat, UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
+import { MIGRATING_FORMAT, OTHER_FORMAT, UNFINISHED_FORMAT } from './format.ts'
 import { grantsSql } from './grants.ts'
 import { isRenamedSql } from './origin.ts'
+import { hasUnnumberedRoutinesSql } from './retire-format.ts'
 import { REVISION, schemaSql } from './schema-sql.ts'
 import { catalogNameOf } from './store-schemas.ts'
+import { countSessionsSql, NEEDS_MIGRATION, storedFormatOf } from './stored-format.ts'
+import { stateSql } from './tables.ts'
 
 /** Runs SQL. Without bind parameters (`values`), `text` can hold several statements, which run in one transaction. */
 export type RunSql = (
@@ -13,6 +18,7 @@ export type RunSql = (
 
 const LOCK_NOT_AVAILABLE = '55P03'
 const INSUFFICIENT_PRIVILEGE = '42501'
+const LIVE_SESSIONS = 'DU007'
 
 const lockKey = (name: string): string => `hashtextextended('dure ${name}', 0)`
 
@@ -42,57 +48,126 @@ end $lock$;
 select pg_advisory_xact_lock(${lockKey(name)});
 set local lock_timeout = ${tableLockMs};`
 
+/**
+ * Refuses a newer store, and an older one on which a process works. It follows `lockSql`, so no session can start meanwhile.
+ * It also waits for the transactions that have staged rows, because those must be there before the rows are migrated.
+ */
+const guardSql = (name: string): string => {
+  const schema = `"${name}"`
+  return `do $guard$ begin
+  if to_regclass('${schema}.state') is null then return; end if;
+  if (${revisionSql(name)}) > ${REVISION} or exists (select from ${schema}.state where abs(format) > ${STORE_FORMAT}) then
+    raise sqlstate '${OTHER_FORMAT}' using message = 'the schema ${schema} belongs to a newer release of Dure than this script, which has format ${STORE_FORMAT}: upgrade Dure';
+  end if;
+  if ${hasUnnumberedRoutinesSql(schema)} or exists (select from ${schema}.state where ${NEEDS_MIGRATION}) then
+    if (${countSessionsSql(schema)}) > 0 then
+      raise sqlstate '${LIVE_SESSIONS}' using message =
+        'a process is still working on the schema ${schema}, so nothing was changed: stop the applications, and try again';
+    end if;
+    if to_regclass('${schema}.staged') is not null then lock table ${schema}.staged, ${schema}.fence in share mode; end if;
+  end if;
+end $guard$;`
+}
+
+const upgradeSql = (name: string): string => `${guardSql(name)}\n${schemaSql(`"${name}"`, `'${name}'`)}`
+
 /** Builds the script that `dure migrate --sql` prints. `name` is a validated schema name. */
 export const migrationScript = (name: string, role: string | undefined): string =>
-  `-- Creates the schema "${name}" of Dure, or upgrades it to revision ${REVISION}. It is safe to run again.
+  `-- Creates the schema "${name}" of Dure, or begins its migration to format ${STORE_FORMAT}. It is safe to run again.
 -- Run it in one transaction (psql --single-transaction). After a lock timeout, run it again.
+-- For a store of an older format, stop the applications first. Afterwards run dure migrate, which then needs no DDL privileges.
 ${lockSql(name, 10_000, 500)}
-${schemaSql(`"${name}"`, `'${name}'`)}${role === undefined ? '' : grantsSql(name, role)}`
+${upgradeSql(name)}${role === undefined ? '' : grantsSql(name, role)}`
+
+/** What a database has of a store. */
+export interface SchemaState {
+  /** Undefined if the schema is missing. */
+  readonly stored: StoredFormat | undefined
+  /** Whether a copy or a restore is filling the schema. */
+  readonly isUnfinished: boolean
+  readonly isRenamed: boolean
+  readonly revision: number
+}
+
+/** Changes nothing, and works on every revision. Like every read, it fails on a replica and in a sealed store. */
+export async function readSchemaState(run: RunSql, name: string): Promise<SchemaState> {
+  const schema = `"${name}"`
+  const select = (text: string): ReturnType<RunSql> =>
+    run(text).catch((error: unknown) => {
+      throw explainPrivileges(error, name)
+    })
+  const [row] = await select(`select ${revisionSql(name)} as revision, ${isRenamedSql(schema)} as is_renamed,
+    ${hasUnnumberedRoutinesSql(schema)} as is_unnumbered`)
+  const found = { revision: Number(row!.revision), isRenamed: row!.is_renamed === true }
+  if (found.revision === 0) return { ...found, stored: undefined, isUnfinished: false }
+  const [state] = await select(`select (select format from ${stateSql(schema)}) where ${schema}.leads()`)
+  const value = state!.format as number | null
+  const isUnfinished = value === UNFINISHED_FORMAT
+  // Without a number, as after a truncation, the routines decide.
+  const fallback = row!.is_unnumbered ? UNNUMBERED_FORMAT : STORE_FORMAT
+  return { ...found, stored: storedFormatOf(value === null || isUnfinished ? fallback : value), isUnfinished }
+}
+
+const needsScript = ({ revision, isRenamed }: SchemaState): boolean => revision < REVISION || isRenamed
 
 /**
- * Creates or upgrades the schema if necessary, and returns the revision that it found. If another session holds a lock
- * that it needs, it throws a transient error that names the session.
+ * Creates a missing schema, and repairs the functions of one that was renamed, or restored without comments. The caller has
+ * checked the format. If another session holds a lock that it needs, it throws a transient error that names the session.
  */
-export async function migrate(run: RunSql, name: string, missingSchemaError?: () => Error): Promise<number> {
-  const isRenamed = isRenamedSql(`"${name}"`)
-  const [row] = await run(`select ${revisionSql(name)} as revision, ${isRenamed} as is_renamed`).catch(
-    (error: unknown) => {
-      throw explainPrivileges(error, name)
-    },
-  )
-  const found = Number(row!.revision)
-  if (found >= REVISION && !row!.is_renamed) return found
-  if (found > REVISION) {
-    const problem = `the schema "${name}" was renamed, and its functions still use the old name`
-    throw new DureError(
-      'data-directory',
-      `${problem}: open it once with the newer release of Dure that created it`,
-    )
-  }
-  if (found === 0 && missingSchemaError !== undefined) throw missingSchemaError()
-  if (found === 0) await refuseStoreOfCatalog(run, name)
-  // The revision is read again under the lock, because another process may have migrated in the meantime.
-  const text = `set transaction isolation level read committed; ${lockSql(name, 1_500, 100)}
-    do $migration$ begin
-      if (${revisionSql(name)}) < ${REVISION} or ${isRenamed} then execute $script$${schemaSql(`"${name}"`, `'${name}'`)}$script$; end if;
-    end $migration$`
+export async function setUpSchema(run: RunSql, name: string, found: SchemaState): Promise<void> {
+  if (!needsScript(found)) return
+  // Another process may have done it in the meantime. An older store that has appeared since is left to `dure migrate`.
+  const isDue = `((${revisionSql(name)}) < ${REVISION} or ${isRenamedSql(`"${name}"`)})`
+  const isAllowed = found.isUnfinished ? 'true' : `not ${hasUnnumberedRoutinesSql(`"${name}"`)}`
+  await change(run, name, found, conditionalSql(`${isDue} and ${isAllowed}`, upgradeSql(name)))
+}
+
+/** Brings the objects of an existing store up to date, and marks it as migrating, in one transaction. */
+export function markMigrating(run: RunSql, name: string, found: SchemaState): Promise<void> {
+  const schema = `"${name}"`
+  const script = needsScript(found) ? upgradeSql(name) : guardSql(name)
+  const mark = `select ${schema}.check_origin(); update ${schema}.state set format = ${MIGRATING_FORMAT}`
+  return change(run, name, found, `${script}\n${mark}`)
+}
+
+export async function markMigrated(run: RunSql, name: string): Promise<void> {
+  await run(`set transaction isolation level read committed; select pg_advisory_xact_lock(${lockKey(name)});
+    update "${name}".state set format = ${STORE_FORMAT} where format = ${MIGRATING_FORMAT}`)
+}
+
+const conditionalSql = (condition: string, script: string): string =>
+  `do $migration$ begin if ${condition} then execute $script$${script}$script$; end if; end $migration$`
+
+async function change(run: RunSql, name: string, found: SchemaState, script: string): Promise<void> {
+  const { stored, isRenamed } = found
+  if (stored === undefined) await refuseStoreOfCatalog(run, name)
+  // Without DDL, the commit lock is enough, and the role may lack the privileges to lock some tables.
+  const locks = needsScript(found)
+    ? lockSql(name, 1_500, 100)
+    : `set local lock_timeout = 1500; select pg_advisory_xact_lock(${lockKey(name)}); set local lock_timeout = 100;`
   try {
-    await run(text)
-    return found
+    await run(`set transaction isolation level read committed; ${locks}\n${script}`)
   } catch (cause) {
-    const state = row!.is_renamed
-      ? 'was renamed'
-      : found === 0
-        ? 'is missing'
-        : `has revision ${found}, and this release needs ${REVISION}`
-    if (codeOf(cause) === LOCK_NOT_AVAILABLE) {
-      const message = `the schema "${name}" ${state}, and the migration is waiting for ${await findBlocker(run, name)}`
-      throw Object.assign(new Error(message, { cause }), { code: LOCK_NOT_AVAILABLE })
+    const { message } = cause as Error
+    const state = `the schema "${name}" ${isRenamed ? 'was renamed' : stored === undefined ? 'is missing' : `has format ${stored.format}`}`
+    switch (codeOf(cause)) {
+      case LOCK_NOT_AVAILABLE: {
+        const waiting = `${state}, and the migration is waiting for ${await findBlocker(run, name)}`
+        throw Object.assign(new Error(waiting, { cause }), { code: LOCK_NOT_AVAILABLE })
+      }
+      case LIVE_SESSIONS:
+        throw new DureError('unavailable', message, { cause })
+      case OTHER_FORMAT:
+        throw new DureError('data-directory', message, { cause })
+      case INSUFFICIENT_PRIVILEGE: {
+        const advice = `${adviceFor(name)}. Leave out --role if this role should only read`
+        throw new DureError('invalid', `${state}, but this role may not change it (${message}): ${advice}`, {
+          cause,
+        })
+      }
+      default:
+        throw cause
     }
-    if (codeOf(cause) !== INSUFFICIENT_PRIVILEGE) throw cause
-    const problem = `the schema "${name}" ${state}, but this role may not change it (${(cause as Error).message})`
-    const advice = `${adviceFor(name)}. Leave out --role if this role should only read`
-    throw new DureError('invalid', `${problem}: ${advice}`, { cause })
   }
 }
 

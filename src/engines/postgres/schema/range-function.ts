@@ -1,3 +1,4 @@
+import { ofFormat } from './format.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { drainedSql } from './staging.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
@@ -18,7 +19,7 @@ $function$;
 
 -- Returns the rows of several ranges from one snapshot, each with the index of its range. If a range is strong and
 -- overlaps a staged row, it gets one row without a key instead.
-create or replace function ${schema}.read_ranges(ranges jsonb)
+create or replace function ${schema}.${ofFormat('read_ranges')}(ranges jsonb)
 returns table (range_index int, key bytea, value bytea, version bigint) language plpgsql stable
 ${PLAN_SETTINGS}
 as $function$

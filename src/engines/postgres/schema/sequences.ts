@@ -1,3 +1,4 @@
+import { ofFormat } from './format.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { HIGH_CHURN_OPTIONS } from './staging.ts'
 import { CLOCK_VERSION_SQL } from './timeline.ts'
@@ -32,7 +33,7 @@ $function$;
 -- The latest ids of leases, which are fencing tokens. A crash empties the table, but then the tokens jump ahead.
 create unlogged table if not exists ${schema}.token (id bigint primary key) with (${HIGH_CHURN_OPTIONS});
 
-create or replace function ${schema}.grant_lease(lease_ttl interval) returns bigint language plpgsql ${PLAN_SETTINGS} as $function$
+create or replace function ${schema}.${ofFormat('grant_lease')}(lease_ttl interval) returns bigint language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   granted bigint;
   issued bigint;

@@ -21,7 +21,7 @@ create unlogged table if not exists ${schema}.swept (
   cleaned_at timestamptz not null,
   cleaned_commit bigint not null
 ) with (${HIGH_CHURN_OPTIONS});
--- The dump of an earlier revision may have replaced the other tables.
+-- A dump may have replaced the other tables.
 delete from ${schema}.swept;
 `
 

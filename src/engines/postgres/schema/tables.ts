@@ -18,6 +18,7 @@ export const stateSql = (schema: string): string =>
 /** The tables and indexes of the store. `schema` is a quoted identifier. */
 export const tablesSql = (schema: string): string => `
 create table if not exists ${schema}.state (
+  -- The store's format. It is negative during a migration to that format.
   format int not null,
   -- Identifies this store. Cursors of another store are rejected.
   history text not null,
@@ -79,8 +80,6 @@ create table if not exists ${schema}.last_batch (
   at timestamptz not null,
   primary key (id, batch)
 );
--- The same for batches before revision 7. The functions of those revisions may still write it during the upgrade.
-create table if not exists ${schema}.client (id uuid primary key, batch bigint not null, results jsonb not null, at timestamptz not null);
 
 -- Each ALTER runs only if it is needed, because it takes a table lock, and because operators may have tuned the options.
 do $tables$ declare target regclass; begin

@@ -4,7 +4,7 @@ import { bytesOfHex } from '../entry-row.ts'
 import { base64 } from '../requests.ts'
 import type { CommitResponse } from './commit-response.ts'
 
-/** Encodes a request for `schema/cancel-jobs.ts`. The functions of a restored older dump take it for an empty commit. */
+/** Encodes a request for `schema/cancel-jobs.ts`. */
 export function encodeBulkCancellation({
   range,
   limit,
@@ -24,7 +24,7 @@ export function encodeBulkCancellation({
       outcome?.ttlMs,
     ]),
   }
-  return JSON.stringify({ compare: [], operations: [], cancel })
+  return JSON.stringify({ cancel })
 }
 
 export const decodeBulkCancelled = ({ cancelled = 0, lastKey }: CommitResponse): BulkCancelled => ({

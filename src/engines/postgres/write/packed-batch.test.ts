@@ -20,10 +20,3 @@ test.each([
     {},
   ])
 })
-
-test('a schema of revision 9 gives the commits of a run one version', () => {
-  const responses = packBatch(KEYED_ADDS.map(commitOf)).decode([
-    { committed: true, version: 7, present: '000100' },
-  ])
-  expect(responses.map(({ version }) => version)).toEqual([7, 7, 7])
-})

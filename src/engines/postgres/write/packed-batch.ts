@@ -70,12 +70,10 @@ function packRun(run: readonly BatchedRequest[]): Packed | undefined {
   return {
     json: packed.request,
     decode(response) {
-      const { version, existed } = packed.decode(response)
-      // The functions of revision 9, which a restored dump can bring back, apply the whole run as one commit.
-      const { firstVersion = version! } = response
+      const { existed } = packed.decode(response)
       return run.map((_, at) => ({
         committed: true,
-        version: Math.min(firstVersion + at, version!),
+        version: response.firstVersion! + at,
         existed: existed!.slice(at * rowsEach, (at + 1) * rowsEach),
       }))
     },

@@ -56,7 +56,7 @@ describe.runIf(requirePostgres())('the idle stores of a server', { timeout: 120_
     const { handled, expectShared } = await startIdle(server.url)
     await expectShared(SCHEMAS)
     await ask(server.url, `select dure_1.add_job('mails', '"quiet"', wake_workers => false)`)
-    await ask(server.url, `select dure_2.grant_lease('700 milliseconds')`)
+    await ask(server.url, `select dure_2.grant_lease_9('700 milliseconds')`)
     await expect.poll(() => handled, PATIENTLY).toEqual(['quiet'])
     await expect
       .poll(() => ask(server.url, `select from dure_2.lease where ttl < '1 second'`), PATIENTLY)

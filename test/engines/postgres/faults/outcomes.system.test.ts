@@ -67,7 +67,7 @@ describe.runIf(requirePostgres())('the outcome of an error from PostgreSQL', { t
     await client.query('begin')
     const tx = {
       query: (text: string, values: unknown[] = []) => {
-        const config = { text, values, ...(text.includes('.stage(') && { query_timeout: 100 }) }
+        const config = { text, values, ...(text.includes('.stage_9(') && { query_timeout: 100 }) }
         return client.query(config as pg.QueryConfig)
       },
     }

@@ -190,7 +190,7 @@ describe.runIf(requirePostgres())('claims and batched statements on PostgreSQL',
       await sql('begin')
       cleanup.defer(async () => void (await sql('rollback')))
       const before = await entriesRead()
-      await client.query('select dure.commit(null, 0, $1)', [sent])
+      await client.query('select dure.commit(9, null, 0, $1)', [sent])
       expect((await entriesRead()) - before).toBeLessThan(20)
     })
   })

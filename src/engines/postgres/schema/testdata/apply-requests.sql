@@ -553,9 +553,6 @@ begin
         -- This finds rows that were written below the watermarks from outside the store.
         marks.entry_due := '-infinity';
         marks.cleaned_at := '-infinity';
-        delete from dure.client where ctid = any(array(select ctid from dure.client where at < now_at - interval '1 day' limit rows_max));
-        get diagnostics removed = row_count;
-        is_complete := is_complete and removed < rows_max;
         delete from dure.last_batch where ctid = any(array(select ctid from dure.last_batch where at < now_at - interval '1 day' limit rows_max));
         get diagnostics removed = row_count;
         is_complete := is_complete and removed < rows_max;
