@@ -198,7 +198,6 @@ export class LinkScenario {
       [this.#near, near],
       [this.#far, far],
     ] as const) {
-      while (!(await store.stampsLinkedWrites())) await this.#world.sleep(100)
       await putLink(store, await getLink(store, link, {}), link, {})
     }
     return near

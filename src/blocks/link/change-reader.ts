@@ -87,7 +87,7 @@ export class ChangeReader {
       // The change feed was compacted, or the stored position is malformed.
       const isLost = hasCode(error, 'compacted') || hasCode(error, 'invalid')
       this.#isPositionLost ||= isLost
-      const waitingSinceMs = this.#failure.waitingSinceMs ?? this.#notBeforeMs
+      const waitingSinceMs = this.#failure.waitingSinceMs ?? this.#position.notBeforeMs
       this.#failure = { waitingSinceMs, problem: isLost ? undefined : errorText(error) }
       // Compaction needs no backoff, during which new writes would be left to the scan.
       if (!hasCode(error, 'compacted')) throw error
@@ -114,10 +114,6 @@ export class ChangeReader {
       this.#position = { ...before, cursor, notBeforeMs }
   }
 
-  get #notBeforeMs(): number {
-    return this.#position.notBeforeMs ?? this.#options.context.runtime.clock.wallMs()
-  }
-
   #received(change: Change): void {
     const { prefix, originOf, keys, scans } = this.#options
     const { cursor, version } = change
@@ -139,7 +135,7 @@ export class ChangeReader {
     if (origin?.isLocal)
       return Math.min(isOld ? (this.#position.startedMs ?? nowMs) : origin.writtenMs, nowMs)
     if (this.isCaughtUp) return nowMs
-    return Math.min(Math.max(origin?.writtenMs ?? 0, this.#notBeforeMs), nowMs)
+    return Math.min(Math.max(origin?.writtenMs ?? 0, this.#position.notBeforeMs), nowMs)
   }
 
   /** Continues at the end of the feed, and leaves the rows that changed in between to a scan. */
@@ -147,7 +143,7 @@ export class ChangeReader {
     const { context, signal, scans } = this.#options
     const notBeforeMs = context.runtime.clock.wallMs()
     const cursor = await context.store.cursor({ signal })
-    scans.add({ from: '', afterVersion: this.#position.version, sinceMs: this.#notBeforeMs })
+    scans.add({ from: '', afterVersion: this.#position.version, sinceMs: this.#position.notBeforeMs })
     this.#position = { ...this.#position, cursor, notBeforeMs }
     this.#isPositionLost = false
   }

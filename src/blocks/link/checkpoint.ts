@@ -1,8 +1,7 @@
-import { assert } from '../../foundation/assert.ts'
-import { utf8 } from '../../foundation/bytes.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
-import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type OnMalformed, parseRow } from '../core/rows/parse-row.ts'
 import { checkpointKey } from './link-rows.ts'
 
@@ -24,9 +23,9 @@ export interface FeedPosition {
   readonly cursor: Cursor
   /** No change up to this version still has to be read. Unlike the cursor, it outlasts the feed's retention. */
   readonly version: number
-  /** No change after the cursor is older than this time. Unknown for a position that 0.7.0 or earlier has stored. */
-  readonly notBeforeMs?: number | undefined
-  /** When the keys were first followed. Unknown if 0.7.0 or earlier did that. */
+  /** No change after the cursor is older than this time. */
+  readonly notBeforeMs: number
+  /** When the keys were first followed. Unknown if the position began as a bare cursor. */
   readonly startedMs?: number | undefined
 }
 
@@ -38,44 +37,48 @@ export interface Checkpoint extends FeedPosition {
 const isScan = ({ from, afterVersion, sinceMs }: Scan): boolean =>
   typeof from === 'string' && Number.isFinite(afterVersion) && Number.isFinite(sinceMs)
 
-const isCheckpoint = ({ cursor, version, scans }: Checkpoint): boolean =>
+type StoredCheckpoint = Omit<Checkpoint, 'notBeforeMs'> & Partial<Checkpoint>
+
+const isCheckpoint = ({ cursor, version, scans }: StoredCheckpoint): boolean =>
   typeof cursor === 'string' && Number.isFinite(version) && scans.every(isScan)
 
-/** Reads the checkpoint, or the bare cursor if an earlier release has stored one since. */
+/**
+ * Releases up to 0.7.0 stored a bare cursor in the position's row, and 0.8.0 continued it without `notBeforeMs`. The
+ * cursor counts only until the first checkpoint is stored.
+ */
+function upgradeCheckpoint(stored: StoredCheckpoint | Uint8Array, nowMs: number): Checkpoint {
+  if (stored instanceof Uint8Array)
+    return { cursor: cursorFromText(text(stored)), version: 0, scans: [], notBeforeMs: nowMs }
+  return { notBeforeMs: nowMs, ...stored }
+}
+
+/** Returns undefined if there is no checkpoint, or if it is malformed. All keys must then be scanned. */
 export async function loadCheckpoint(
   store: KeyValueStore,
   positionKey: Uint8Array,
-  options: CallOptions,
-  onMalformed: OnMalformed,
+  {
+    nowMs,
+    onMalformed,
+    ...options
+  }: CallOptions & { readonly nowMs: number; readonly onMalformed: OnMalformed },
 ): Promise<Checkpoint | undefined> {
   const key = checkpointKey(positionKey)
   const [position, checkpoint] = await getMany(store, [positionKey, key], options)
   try {
-    if (checkpoint!.exists && checkpoint!.version >= position!.version)
-      return parseRow(key, checkpoint!.value, isCheckpoint)
+    const stored = checkpoint!.exists ? parseRow(key, checkpoint!.value, isCheckpoint) : position!.value
+    return stored && upgradeCheckpoint(stored, nowMs)
   } catch (error) {
     onMalformed(error)
+    return undefined
   }
-  if (!position!.exists) return undefined
-  return { cursor: cursorFromText(new TextDecoder().decode(position!.value)), version: 0, scans: [] }
 }
 
-/**
- * Stores a checkpoint. Releases up to 0.7.0 read only the cursor in `positionKey`, and assume that everything before it
- * is handled, so that row does not advance while a scan is unfinished. Returns the version of the commit.
- */
+/** Returns the version of the write. */
 export async function storeCheckpoint(
   store: KeyValueStore,
   positionKey: Uint8Array,
   checkpoint: Checkpoint,
   options: CallOptions,
 ): Promise<number> {
-  const operations: Operation[] = [
-    { kind: 'put', key: checkpointKey(positionKey), value: utf8(JSON.stringify(checkpoint)) },
-  ]
-  if (checkpoint.scans.length === 0)
-    operations.push({ kind: 'put', key: positionKey, value: utf8(checkpoint.cursor) })
-  const result = await store.commit({ operations }, options)
-  assert(result.committed, 'a commit without comparisons is applied')
-  return result.version
+  return (await store.put(checkpointKey(positionKey), utf8(JSON.stringify(checkpoint)), options)).version
 }

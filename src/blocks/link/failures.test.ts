@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -9,7 +8,8 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
 import { replicateChanges, sendChanges, tagUnstampedRows } from './replicate-changes.ts'
-import { type LinkedStore, TaggedRows } from './tagged-row.ts'
+import { TaggedRows } from './tagged-row.ts'
+import { writeStamped } from './write-stamped.ts'
 
 test('keys that cannot be replicated are reported, block no others, and are replicated once repaired', () =>
   inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
@@ -24,7 +24,7 @@ test('keys that cannot be replicated are reported, block no others, and are repl
       await here.put(key, 1)
       await remote.put(tagKey(key), utf8('{'))
     }
-    await store.put(utf8('+linked\0items\0tagged'), utf8('not a cursor'))
+    await store.put(utf8('+linked\0items\0to us'), utf8('not a cursor'))
     const logger = recordingLogger()
     const monitor = new Monitor(logger)
     const ending = new AbortController()
@@ -33,7 +33,8 @@ test('keys that cannot be replicated are reported, block no others, and are repl
     const to = { ...side, name: 'us', store: remote }
     const copying = replicateChanges({ runtime, monitor, from, to, signal: ending.signal })
     const copied = async () => (await Array.fromAsync(there.list())).length
-    for (let i = 0; i < 300; i++) await here.put(`good-${i}`, i)
+    for (let i = 0; i < 300; i++)
+      await writeStamped(from, { key: `good-${i}`, value: i, nowMs: runtime.clock.wallMs() })
     await eventually(copied, 300)
     expect(logger.events().toSorted()).toEqual(['failed', ...bad.map(() => 'link-key-failed'), 'recovered'])
     for (const key of bad.slice(0, 10)) await remote.delete(tagKey(key))
@@ -74,47 +75,29 @@ test.for([false, true])(
         store,
         isPreferred: isPreferred && at === 0,
       }))
-      const run = (half: typeof sendChanges): AbortController => {
+      const run = (): AbortController => {
         const ending = new AbortController()
         for (const [at, from] of sides.entries())
-          void half({ runtime, from, to: sides[1 - at]!, signal: ending.signal })
+          void sendChanges({ runtime, from, to: sides[1 - at]!, signal: ending.signal })
         return ending
       }
       const [eu, us] = [new Keyspace(store, 'eu'), new Keyspace(store, 'us')]
       const keysOf = async (side: typeof eu) =>
         (await Array.fromAsync(side.list())).map(({ key }) => key).join()
-      run(tagUnstampedRows)
-      const connection = run(sendChanges)
-      for (const key of ['deleted', 'expired', 'renewed']) await eu.put(key, 1, { ttlMs: 10_000 })
+      const write = (at: number, key: string, value?: number, ttlMs?: number) =>
+        writeStamped(sides[at]!, { key, value, ttlMs, nowMs: runtime.clock.wallMs() })
+      const connection = run()
+      for (const key of ['deleted', 'expired', 'renewed']) await write(0, key, 1, 10_000)
       await eventually(() => keysOf(us), 'deleted,expired,renewed')
       connection.abort()
       await sleep(1_000)
-      for (const key of ['deleted', 'renewed']) await us.put(key, 2, { ttlMs: 60_000 })
+      for (const key of ['deleted', 'renewed']) await write(1, key, 2, 60_000)
       await sleep(1_000)
-      await eu.delete('deleted')
+      await write(0, 'deleted')
       await sleep(10_000)
       expect(await keysOf(us)).toBe('deleted,renewed')
-      run(sendChanges)
+      run()
       await sleep(2_000)
       expect([await keysOf(eu), await keysOf(us)]).toEqual(['renewed', 'renewed'])
     }),
 )
-
-test('a cluster of an earlier release gets no TTL, because it would send the expiry back as a deletion', () =>
-  inVirtualTime(async ({ start, runtime, sleep }) => {
-    const { store } = start().dure
-    const earlier: LinkedStore = {
-      getMany: (keys) => store.getMany!(keys),
-      commit: (transaction) => store.commit(transaction),
-      range() {
-        throw new DureError('unsupported', 'this cluster cannot report TTLs yet')
-      },
-    }
-    const rowsOf = (name: string, store: LinkedStore) =>
-      new TaggedRows({ name, keyspace: name, store, isPreferred: false }, () => runtime.clock.wallMs())
-    const [eu, us, key] = [rowsOf('eu', store), rowsOf('us', earlier), utf8('session')]
-    await new Keyspace(store, 'eu').put('session', 1, { ttlMs: 1_000 })
-    await us.replace(key, await us.read(key), await eu.read(key))
-    await sleep(5_000)
-    expect((await us.read(key)).value.exists).toBe(true)
-  }))

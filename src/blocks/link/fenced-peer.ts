@@ -31,7 +31,6 @@ export function fencedPeer(peer: PeerStore, link: Link, local?: KeyValueStore): 
       linkVersion = row!.version
       return rows
     },
-    stampsLinkedWrites: async (options) => (await peer.stampsLinkedWrites?.(options)) === true,
     // A range only prepares a commit, which is fenced.
     range: (range, options) => peer.range(range, options),
     commit: (transaction, options) =>

@@ -19,7 +19,7 @@ interface FollowOptions {
   readonly signal: AbortSignal
   /** The prefix of the keys to watch. It is stripped from each key before it is handled. */
   readonly prefix: Uint8Array
-  /** The row that stores the position in the change feed. The rest of the checkpoint is stored beside it. */
+  /** Names the position in the change feed. See `checkpointKey`. */
   readonly positionKey: Uint8Array
   /** Changes and scans each get a handler of their own, so that they share no queue. */
   readonly createHandler: () => HandleKeys
@@ -27,7 +27,7 @@ interface FollowOptions {
   readonly originOf?: (value: Uint8Array) => Origin | undefined
   /** Yields the keys of a range that may have been deleted, which a scan of `prefix` cannot find. */
   readonly deletedKeys?: (range: Pick<Scan, 'from' | 'to'>) => AsyncIterable<string>
-  /** Handles only the keys that exist, and ends once that is recorded in `positionKey`. */
+  /** Handles only the keys that exist, and ends once its checkpoint records that. */
   readonly isScanOnly?: boolean
   /** Called several times a second with everything that is not handled yet, once that is known. */
   readonly onBacklog?: ((backlog: Backlog) => void) | undefined
@@ -51,7 +51,8 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   const startedMs = Math.floor(runtime.clock.wallMs())
   const loading = new BackgroundTask(context, { where, action: 'read its position' })
   const checkpoint = await loading.retryUntilStopped(signal, async (): Promise<Checkpoint> => {
-    const stored = await loadCheckpoint(store, positionKey, { signal }, logMalformed(context, where))
+    const onMalformed = logMalformed(context, where)
+    const stored = await loadCheckpoint(store, positionKey, { signal, nowMs: startedMs, onMalformed })
     if (stored !== undefined) return stored
     const cursor = await store.cursor({ signal })
     const position = { cursor, version: 0, notBeforeMs: startedMs, startedMs }

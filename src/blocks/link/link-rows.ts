@@ -51,11 +51,11 @@ const isLink = ({ keyspace, own, other, addresses }: Link): boolean =>
 
 export const parseLink = (key: Uint8Array, value: Uint8Array): Link => parseRow(key, value, isLink)
 
-/** The row that stores the position up to which changes have been replicated to the other cluster. */
+/** Names the position up to which changes have been replicated to the other cluster. */
 export const linkPositionKey = (link: Pick<Link, 'keyspace' | 'other' | 'generation'>): Uint8Array =>
   utf8(`+linked\0${link.keyspace}\0to ${link.other}${link.generation ? `\0${link.generation}` : ''}`)
 
-/** The row that stores the rest of a position's checkpoint, including its unfinished scans. */
+/** The row that stores a position, with its unfinished scans. */
 export const checkpointKey = (positionKey: Uint8Array): Uint8Array =>
   concatBytes([positionKey, utf8('\0checkpoint')])
 

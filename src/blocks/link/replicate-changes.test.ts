@@ -6,6 +6,7 @@ import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.t
 import { Keyspace } from '../keyspace/keyspace.ts'
 import type { LinkProgress } from './link-progress.ts'
 import { replicateChanges } from './replicate-changes.ts'
+import { writeStamped } from './write-stamped.ts'
 
 /** Two linked clusters whose network can be partitioned. */
 function linked({ runtime, separateStore }: Processes, preferred?: string) {
@@ -35,12 +36,21 @@ function linked({ runtime, separateStore }: Processes, preferred?: string) {
         progress[from] = found
       },
     })
+  const region = (name: string, store: KeyValueStore) => {
+    const put = (key: string, value?: number) =>
+      writeStamped({ ...side(name), store }, { key, value, nowMs: runtime.clock.wallMs() })
+    return {
+      put,
+      delete: (key: string) => put(key),
+      list: () => new Keyspace<number>(store, 'catalogue').list(),
+    }
+  }
   const running = [copy('eu', eu, 'us', us), copy('us', us, 'eu', eu)]
   return {
     network,
     progress,
-    eu: new Keyspace<number>(eu, 'catalogue'),
-    us: new Keyspace<number>(us, 'catalogue'),
+    eu: region('eu', eu),
+    us: region('us', us),
     async [Symbol.asyncDispose]() {
       ending.abort()
       await Promise.all(running)
@@ -48,7 +58,7 @@ function linked({ runtime, separateStore }: Processes, preferred?: string) {
   }
 }
 
-async function contents(keyspace: Keyspace<number>): Promise<Record<string, number>> {
+async function contents(keyspace: Pick<Keyspace<number>, 'list'>): Promise<Record<string, number>> {
   const found: Record<string, number> = {}
   for await (const { key, value } of keyspace.list()) found[key] = value
   return found

@@ -2,8 +2,7 @@ import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { isTag, LONG_KEY, type Tag, tagPrefix } from '../../ports/key-value/link-tags.ts'
-import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockRuntime, pause } from '../core/block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
@@ -16,7 +15,7 @@ import { keyFromText, keyToText } from './key-text.ts'
 import type { Backlog, LinkProgress } from './link-progress.ts'
 import { linkPositionKey } from './link-rows.ts'
 import { rangeUnder } from './scan-page.ts'
-import { type LinkSide, stampsWrites, TaggedRows, UPGRADE_POLL_MS } from './tagged-row.ts'
+import { type LinkSide, TaggedRows } from './tagged-row.ts'
 
 export interface LinkOptions {
   readonly runtime: BlockRuntime
@@ -57,22 +56,23 @@ const TAG_PAGE_ROWS = 1_000
 
 /**
  * Gives a tag to the rows that the cluster did not stamp, so that `sendChanges` finds them: those from before the link,
- * and those from before its upgrade. One scan finds them all, and then this function returns. While the cluster has a
- * member of 0.4.0, it stamps nothing, so its changes are followed instead.
+ * and those from before its upgrade. One scan finds them all, and then this function returns.
  */
-export async function tagUnstampedRows(options: TagOptions): Promise<void> {
+export function tagUnstampedRows(options: TagOptions): Promise<void> {
   const { from, to, runtime, generation, signal, onBacklog } = options
   const local = new TaggedRows(from, () => runtime.clock.wallMs())
   const keyBytesMax = limits.keyBytesMax - tagPrefix(from.keyspace).length
-  const common = {
+  return followKeys({
     ...followOptions(options),
     action: 'tag changes',
     prefix: keyspacePrefix(from.keyspace),
+    positionKey: utf8(`+linked\0${from.keyspace}\0scanned for ${to.name}\0${generation ?? ''}`),
+    isScanOnly: true,
     onBacklog,
     createHandler: () => async (keys: readonly Uint8Array[]) => {
       for (const key of keys) if (key.length > keyBytesMax) await refuseIfExists(from, key)
       const taggable = keys.filter((key) => key.length <= keyBytesMax)
-      await local.tag(taggable, { isReported: true })
+      await local.tag(taggable)
       return []
     },
     async *deletedKeys(range: Pick<Scan, 'from' | 'to'>) {
@@ -87,24 +87,7 @@ export async function tagUnstampedRows(options: TagOptions): Promise<void> {
           yield keyToText(key.subarray(prefix.length))
         }
     },
-  }
-  const upgraded = new AbortController()
-  const untilUpgraded = AbortSignal.any([signal, upgraded.signal])
-  const asking = new BackgroundTask(common.context, {
-    where: `link ${common.name}`,
-    action: 'read the version',
   })
-  let following: Promise<void> | undefined
-  await asking.loop(untilUpgraded, async () => {
-    if (await stampsWrites(from)) return upgraded.abort()
-    asking.succeeded()
-    const positionKey = utf8(`+linked\0${from.keyspace}\0tagged`)
-    following ??= followKeys({ ...common, positionKey, signal: untilUpgraded }).then(() => upgraded.abort())
-    await pause(runtime, UPGRADE_POLL_MS, untilUpgraded)
-  })
-  await following
-  const positionKey = utf8(`+linked\0${from.keyspace}\0scanned for ${to.name}\0${generation ?? ''}`)
-  if (!signal.aborted) await followKeys({ ...common, positionKey, isScanOnly: true })
 }
 
 /**

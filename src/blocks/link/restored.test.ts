@@ -12,9 +12,9 @@ const key = utf8('lamp')
 function cluster(isPreferred: boolean) {
   const store = new ReferenceStore(new ReferenceModel({ nowMs: () => 0, timer: nodeTime.timer }))
   const items = new Keyspace<number>(store, 'items')
-  const tagAt = async (nowMs: number, restoredVersion?: number, isReported = false) => {
+  const tagAt = async (nowMs: number, restoredVersion?: number) => {
     const side = { name: 'eu', store, keyspace: 'items', isPreferred, restoredVersion }
-    return (await new TaggedRows(side, () => nowMs).read(key, { isReported })).tag!
+    return (await new TaggedRows(side, () => nowMs).read(key)).tag!
   }
   return { items, tagAt }
 }
@@ -36,12 +36,3 @@ test.each([
     expect(isNewer(restored, { ...(isPreferred && { rank: 2 }), stampMs: 300, from: 'us' })).toBe(false)
   },
 )
-
-test('a deletion after the restore is newer than what the preferred original wrote after the backup', async () => {
-  const { items, tagAt } = cluster(true)
-  await items.put('lamp', 1)
-  await tagAt(100)
-  await items.delete('lamp')
-  const tag = await tagAt(9_000, 1_000, true)
-  expect([tag.stampMs, isNewer(tag, { rank: 50, stampMs: 300, from: 'eu' })]).toEqual([9_000, true])
-})

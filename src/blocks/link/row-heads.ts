@@ -12,14 +12,17 @@ export type RowHead = Pick<StoredRow, 'version' | 'ttlMs'>
 export async function readHeads(
   store: Pick<KeyValueStore, 'range'>,
   keys: readonly Uint8Array[],
-  { withExpiry }: { readonly withExpiry: boolean },
 ): Promise<(RowHead | undefined)[]> {
   const heads = new Map<string, RowHead>()
   for (let left = keys.toSorted(compareBytes); left.length > 0;) {
     const range = { from: left[0]!, to: keyAfter(left.at(-1)!) }
     const limit = left.length
     const page: Uint8Array[] = []
-    for await (const { key, version, ttlMs } of store.range(range, { limit, valueBytesMax: 0, withExpiry })) {
+    for await (const { key, version, ttlMs } of store.range(range, {
+      limit,
+      valueBytesMax: 0,
+      withExpiry: true,
+    })) {
       heads.set(keyToText(key), { version, ttlMs })
       page.push(key)
     }

@@ -11,21 +11,17 @@ import {
   type Writer,
 } from '../../ports/key-value/link-tags.ts'
 import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
-import { hasCode } from '../core/classify-error.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
-import { type RowHead, readHeads } from './row-heads.ts'
+import { readHeads } from './row-heads.ts'
 
-export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit' | 'stampsLinkedWrites'>
+export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'range' | 'commit'>
 
 /** Each key has two rows, and a request to the other cluster also names the row of the link. */
 export const BATCH_KEYS_MAX = Math.floor((limits.commitOperationsMax - 1) / 2)
 
 /** A key that disappears at most this long before its expiry time counts as expired, because clocks differ. */
 const CLOCK_SKEW_MS = 1_000
-
-/** How long to assume that a cluster still has members of an earlier release, before asking again. */
-export const UPGRADE_POLL_MS = 1_000
 
 /** One of the two clusters that replicate a keyspace to each other. */
 export interface LinkSide extends Writer {
@@ -34,10 +30,6 @@ export interface LinkSide extends Writer {
   /** See `Link.isStampedFromStart`. */
   readonly isStampedFromStart?: boolean | undefined
 }
-
-/** Whether the cluster stamps each write in its commit, which it does once all its members run 0.5.0 or later. */
-export const stampsWrites = async ({ isStampedFromStart, store }: LinkSide): Promise<boolean> =>
-  isStampedFromStart === true || (await store.stampsLinkedWrites?.()) === true
 
 /** The tag of a key in one cluster (the metadata for conflict resolution), and the versions of the key's two rows. */
 export interface RowState {
@@ -74,9 +66,6 @@ export class TaggedRows {
   readonly #nowMs: () => number
   readonly #valuePrefix: Uint8Array
   readonly #tagPrefix: Uint8Array
-  /** Set once the cluster has shown that it can report TTLs, so that none of its members has an earlier release. */
-  #reportsTtls = false
-  #notUpgradedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(side: LinkSide, nowMs: () => number) {
     this.#side = side
@@ -86,15 +75,12 @@ export class TaggedRows {
   }
 
   /** `readMany` for one key. */
-  async read(key: Uint8Array, options?: { readonly isReported?: boolean }): Promise<TaggedRow> {
-    return (await this.readMany([key], options))[0]!
+  async read(key: Uint8Array): Promise<TaggedRow> {
+    return (await this.readMany([key]))[0]!
   }
 
   /** Reads values and their tags. If the cluster did not stamp the last write of a key, `tag` is called first. */
-  async readMany(
-    keys: readonly Uint8Array[],
-    options?: { readonly isReported?: boolean },
-  ): Promise<TaggedRow[]> {
+  async readMany(keys: readonly Uint8Array[]): Promise<TaggedRow[]> {
     const tagKeys = keys.map((key) => this.#tagKeyOf(key))
     const found = await this.#getMany([...keys.map((key) => this.#keyOf(key)), ...tagKeys])
     const rows = tagKeys.map((tagKey, at): TaggedRow => {
@@ -103,8 +89,8 @@ export class TaggedRows {
     })
     const untagged = keys.filter((_, at) => needsTag(rows[at]!))
     if (untagged.length === 0) return rows
-    await this.tag(untagged, options)
-    const tagged = await this.readMany(untagged, options)
+    await this.tag(untagged)
+    const tagged = await this.readMany(untagged)
     return rows.map((row) => (needsTag(row) ? tagged.shift()! : row))
   }
 
@@ -122,17 +108,18 @@ export class TaggedRows {
 
   /**
    * Gives a tag to each key whose last write the cluster did not stamp, and returns the states of all keys. It reads no
-   * values. Set `isReported` if the keys came from the change feed.
+   * values.
    */
-  async tag(keys: readonly Uint8Array[], { isReported = false } = {}): Promise<RowState[]> {
+  async tag(keys: readonly Uint8Array[]): Promise<RowState[]> {
     const states = new Map<Uint8Array, RowState>()
     for (let left = keys; left.length > 0;) {
-      const [tags, heads] = await Promise.all([this.readTags(left), this.#readHeads(left)])
+      const valueKeys = left.map((key) => this.#keyOf(key))
+      const [tags, heads] = await Promise.all([this.readTags(left), readHeads(this.#side.store, valueKeys)])
       const writes: TagWrite[] = []
       for (const [at, key] of left.entries()) {
         const row = { ...tags[at]!, valueVersion: heads[at]?.version ?? absent }
         if (!needsTag(row)) states.set(key, row)
-        else writes.push({ key, row, tag: await this.#newTag(row, heads[at]?.ttlMs, isReported) })
+        else writes.push({ key, row, tag: this.#newTag(row, heads[at]?.ttlMs) })
       }
       const { written, conflicts } = await this.#commit(writes)
       for (const [key, state] of written) states.set(key, state)
@@ -148,10 +135,6 @@ export class TaggedRows {
 
   /** Returns the replacements that were not applied, because their keys have changed. */
   async replaceMany(replacements: readonly Replacement[]): Promise<Replacement[]> {
-    // An earlier release would replicate the expiry as a new deletion, which overrides a renewal, so it gets no TTL.
-    const expiring = replacements.find(({ by }) => by.tag!.expiresAtMs !== undefined)
-    if (expiring !== undefined && !this.#reportsTtls)
-      await this.#readHeadsWithTtls([this.#keyOf(expiring.key)])
     const writes = replacements.map((replacement) => {
       const { of: _, ...tag } = replacement.by.tag!
       return { ...replacement, tag, operation: this.#operationOf(replacement) }
@@ -162,7 +145,7 @@ export class TaggedRows {
   #operationOf({ key, by: { tag, value } }: Replacement): Operation {
     if (!value.exists) return { kind: 'delete', key: this.#keyOf(key) }
     const leftMs = tag!.expiresAtMs && Math.max(Math.ceil(tag!.expiresAtMs - this.#nowMs()), limits.ttlMsMin)
-    const expiry = this.#reportsTtls && leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
+    const expiry = leftMs !== undefined && { ttlMs: Math.min(leftMs, limits.ttlMsMax) }
     return { kind: 'put', key: this.#keyOf(key), value: value.value, ...expiry }
   }
 
@@ -173,22 +156,13 @@ export class TaggedRows {
     return store.getMany(keys)
   }
 
-  async #newTag(row: RowState, ttlMs: number | undefined, isReported: boolean): Promise<Tag> {
-    const { valueVersion, tag: previous } = row
+  #newTag({ valueVersion, tag: previous }: RowState, ttlMs: number | undefined): Tag {
     const exists = valueVersion !== absent
     if (!exists && previous?.expiresAtMs && previous.expiresAtMs <= this.#nowMs() + CLOCK_SKEW_MS)
       return tagOfExpiry(previous)
-    // A restored value is recognized by its version. A deleted key has no version: its deletion counts as restored if
-    // its tag is from the backup and the change feed did not report the deletion.
-    const { restoredVersion = 0 } = this.#side
-    const isRestored = exists
-      ? valueVersion < restoredVersion
-      : !isReported && row.tagVersion < restoredVersion
     const expiresAtMs = ttlMs && Math.ceil(this.#nowMs()) + ttlMs
     return {
-      ...(isRestored || (await this.#stampsWrites())
-        ? this.#tagOfOldWrite(previous)
-        : tagOfWrite(previous, this.#side, this.#nowMs())),
+      ...this.#tagOfOldWrite(previous),
       ...(exists ? { of: valueVersion, expiresAtMs } : { isDeleted: true }),
     }
   }
@@ -201,33 +175,6 @@ export class TaggedRows {
     const { name, isPreferred, isStampedFromStart = false } = this.#side
     const tag = tagOfWrite(previous, { name, isPreferred: isPreferred && !isStampedFromStart }, 0)
     return isPreferred ? { ...tag, stampMs: tag.stampMs + 1 } : tag
-  }
-
-  async #stampsWrites(): Promise<boolean> {
-    if (Math.abs(this.#nowMs() - this.#notUpgradedAtMs) < UPGRADE_POLL_MS) return false
-    if (await stampsWrites(this.#side)) return true
-    this.#notUpgradedAtMs = this.#nowMs()
-    return false
-  }
-
-  async #readHeads(keys: readonly Uint8Array[]): Promise<(RowHead | undefined)[]> {
-    const valueKeys = keys.map((key) => this.#keyOf(key))
-    return (
-      (await this.#readHeadsWithTtls(valueKeys)) ??
-      readHeads(this.#side.store, valueKeys, { withExpiry: false })
-    )
-  }
-
-  async #readHeadsWithTtls(valueKeys: readonly Uint8Array[]): Promise<(RowHead | undefined)[] | undefined> {
-    try {
-      const heads = await readHeads(this.#side.store, valueKeys, { withExpiry: true })
-      this.#reportsTtls = true
-      return heads
-    } catch (error) {
-      // A cluster with members of an earlier release cannot report TTLs. Its expiries are replicated as deletions.
-      if (!hasCode(error, 'unsupported')) throw error
-      return undefined
-    }
   }
 
   /** Commits the writes whose keys have not changed. Returns the new states of their tags, and the other writes. */

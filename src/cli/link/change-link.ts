@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
@@ -19,10 +18,6 @@ import { pausedLink } from '../../ports/key-value/restore-markers.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { inSteps } from '../in-steps.ts'
 import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'
-
-/** A new cluster needs a moment to agree on its protocol version. */
-const UPGRADE_POLLS = 30
-const UPGRADE_POLL_MS = 100
 
 interface ChangeOptions extends PairOptions {
   readonly conflicts?: Link['conflicts']
@@ -65,8 +60,7 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
   const isNew = sides.every(({ link }) => link === undefined)
   if (isNew && others.length === 0)
     for (const { store } of sides) await forgetRanks(store, keyspace, { timeoutMs })
-  const isStampedFromStart = (await stampWrites(context, sides, options)) && sides.every(hasOnlyStampedWrites)
-  await connectSides(context, clusters, sides, { ...options, conflicts, isStampedFromStart })
+  await connectSides(context, clusters, sides, { ...options, conflicts })
   // This is only a warning, because the rule of a keyspace is changed one link at a time.
   const created = { own: one.name, other: other.name, conflicts }
   for (const link of others.filter((link) => contradicts(link, created) || contradicts(created, link))) {
@@ -76,29 +70,6 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
       `${context.styles.stderr('warn', 'warning')}  ${found}: create all links of ${keyspace} with one rule`,
     )
   }
-}
-
-/** Whether both clusters stamp writes in their commits. Warns of one that does not. */
-async function stampWrites(
-  context: CommandContext,
-  sides: readonly Side[],
-  { timeoutMs }: ChangeOptions,
-): Promise<boolean> {
-  const found = await Promise.all(
-    sides.map(async ({ store, cluster }) => {
-      for (let polls = 0; store.stampsLinkedWrites !== undefined && polls < UPGRADE_POLLS; polls++) {
-        if (await store.stampsLinkedWrites({ timeoutMs })) return true
-        await sleep(UPGRADE_POLL_MS)
-      }
-      const effect = `until all members of ${cluster.name} run 0.5.0 or later, an earlier write can win against a later one`
-      say(
-        context,
-        `${context.styles.stderr('warn', 'warning')}  ${effect}: upgrade them, and start any that are down`,
-      )
-      return false
-    }),
-  )
-  return found.every(Boolean)
 }
 
 type LinkRule = Pick<Link, 'own' | 'other' | 'conflicts'>
@@ -115,11 +86,7 @@ export async function resumeLink(context: CommandContext, pair: Pair, options: C
   const sides = await readSides(clusters, pair, options)
   const { conflicts } = requireLink(sides[0], pair[1], options)
   requireLink(sides[1], pair[0], options)
-  await connectSides(context, clusters, sides, {
-    ...options,
-    conflicts,
-    isStampedFromStart: sides.every(hasOnlyStampedWrites),
-  })
+  await connectSides(context, clusters, sides, { ...options, conflicts })
 }
 
 export async function pauseLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
@@ -179,9 +146,10 @@ async function connectSides(
   context: CommandContext,
   clusters: LinkedClusters,
   sides: readonly [Side, Side],
-  options: ChangeOptions & Pick<Link, 'conflicts'> & { readonly isStampedFromStart: boolean },
+  options: ChangeOptions & Pick<Link, 'conflicts'>,
 ): Promise<void> {
-  const { keyspace, conflicts, isStampedFromStart } = options
+  const { keyspace, conflicts } = options
+  const isStampedFromStart = sides.every(hasOnlyStampedWrites)
   const [one, other] = sides
   const isSamePair =
     sides.every((side) => side.link !== undefined && !isRestored(side)) &&

@@ -129,7 +129,6 @@ function overTheLine(store: KeyValueStore, isCut: () => boolean): LinkedStore {
   return {
     getMany: (keys) => (isCut() ? cut() : getMany(store, keys)),
     range: (range, options) => store.range(range, options),
-    stampsLinkedWrites: async () => (isCut() ? cut() : (await store.stampsLinkedWrites?.()) === true),
     commit: (transaction) => (isCut() ? cut() : store.commit(transaction)),
   }
 }

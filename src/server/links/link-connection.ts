@@ -49,10 +49,6 @@ export class LinkConnection implements PeerStore, AsyncDisposable {
   readonly commit: PeerStore['commit'] = async (transaction, options) =>
     (await this.#store()).commit(transaction, options)
 
-  async stampsLinkedWrites(): Promise<boolean> {
-    return (await this.#store()).stampsLinkedWrites()
-  }
-
   async *range(range: KeyRange, options?: RangeOptions): AsyncIterable<StoredRow> {
     yield* (await this.#store()).range(range, options)
   }

@@ -142,7 +142,7 @@ test('a first sync that is paused until the feed drops its position compares eac
     expect([await countOf(link.us), link.progress?.copied]).toEqual([3_000, 3_000])
   }))
 
-test('a scan resumes after a restart, and an earlier release finds no position until it has ended', () =>
+test('a scan resumes after a restart', () =>
   withSimulatedLink(async (link) => {
     await link.create()
     await fill(link.eu, 5_000)
@@ -150,13 +150,11 @@ test('a scan resumes after a restart, and an earlier release finds no position u
     const stop = link.start()
     await link.until(() => (link.progress?.copied ?? 0) > 3_000, 600_000)
     await stop()
-    expect((await link.eu.store.get(positionKey)).exists).toBe(false)
     link.path.bytesPerSecond = Number.POSITIVE_INFINITY
     link.start()
     await link.caughtUp()
     expect(await countOf(link.us)).toBe(5_000)
     expect(link.progress?.copied).toBeLessThanOrEqual(3_000)
-    expect((await link.eu.store.get(positionKey)).exists).toBe(true)
   }))
 
 test('a transient error does not restart a scan', () =>
@@ -177,13 +175,14 @@ test('a transient error does not restart a scan', () =>
     expect([await countOf(link.us), link.progress?.copied]).toEqual([3_500, 3_500])
   }))
 
-test('a position that an earlier release has stored since the checkpoint is continued', () =>
+test('a position that was stored as a bare cursor is continued', () =>
   withSimulatedLink(async (link) => {
     await link.create()
     const stop = link.start()
     await link.caughtUp()
     await stop()
     await fill(link.eu, 200)
+    await link.eu.store.delete(checkpointKey(positionKey))
     await link.eu.store.put(positionKey, utf8(await link.eu.store.cursor()))
     await link.eu.items.put('unsent', 1)
     link.start()

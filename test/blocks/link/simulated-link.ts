@@ -58,7 +58,6 @@ export class SimulatedLink {
       [this.eu, 'eu', 'us'],
       [this.us, 'us', 'eu'],
     ] as const) {
-      await this.until(() => store.stampsLinkedWrites())
       const link: Link = {
         keyspace,
         own,

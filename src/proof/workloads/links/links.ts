@@ -57,9 +57,7 @@ export const links: Workload = {
             const [side, key, number] = value as LinkedCall
             const keyspace = regions.keyspace(pairOf(key), side)
             if (f === 'read') return ok((await keyspace.get(key, { timeoutMs })).value ?? null)
-            await (f === 'write'
-              ? keyspace.put(key, number, { timeoutMs })
-              : keyspace.delete(key, { timeoutMs }))
+            await regions.write(side, key, f === 'write' ? number : undefined, { timeoutMs })
             return ok(value)
           },
           close: () => regions.close(),

@@ -4,6 +4,7 @@ import { getLink } from '../../../blocks/link/admin.ts'
 import { type Link, linkKey } from '../../../blocks/link/link-rows.ts'
 import { replicateChanges } from '../../../blocks/link/replicate-changes.ts'
 import { type LinkedStore, type LinkSide, TaggedRows } from '../../../blocks/link/tagged-row.ts'
+import { writeStamped } from '../../../blocks/link/write-stamped.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
@@ -45,16 +46,33 @@ export class Regions {
     return new Keyspace(this.#context.store, this.#idOf(pair, side).keyspace)
   }
 
-  /** Links a pair unless it is linked. Returns whether the store has stamped its writes since it was linked. */
+  /** Puts a value, or deletes the key if there is none. Only Dure's own store stamps the write by itself. */
+  async write(side: number, key: string, value: number | undefined, call: InvokeOptions): Promise<void> {
+    const { store, runtime } = this.#context
+    if (store.stampsLinkedWrites === undefined) {
+      const writer = { ...this.#sidesOf(pairOf(key))[side]!, store }
+      return writeStamped(writer, { key, value, nowMs: runtime.clock.wallMs() }, call)
+    }
+    const keyspace = this.keyspace(pairOf(key), side)
+    await (value === undefined ? keyspace.delete(key, call) : keyspace.put(key, value, call))
+  }
+
+  /** Links a pair unless it is linked. Returns whether the store itself stamps its writes. */
   async link(pair: number, call: InvokeOptions): Promise<boolean> {
     const { store } = this.#context
+    const isStamping = store.stampsLinkedWrites !== undefined
     const { link: found } = await getLink(store, this.#idOf(pair, 0), call)
-    if (found !== undefined) return found.isStampedFromStart === true
-    const isStampedFromStart = (await store.stampsLinkedWrites?.(call)) || undefined
+    if (found !== undefined) return isStamping
     const preferred = preferredSideOf(pair)
     const conflicts = preferred === undefined ? 'newest' : (`prefer:${NAMES[preferred]}` as const)
     const operations = NAMES.map((own, side) => {
-      const link: Link = { ...this.#idOf(pair, side), own, addresses: [], conflicts, isStampedFromStart }
+      const link: Link = {
+        ...this.#idOf(pair, side),
+        own,
+        addresses: [],
+        conflicts,
+        isStampedFromStart: true,
+      }
       // The link is stored as paused, because this workload replicates it instead of the nodes.
       return {
         kind: 'put',
@@ -64,7 +82,7 @@ export class Regions {
     })
     const comparisons = operations.map(({ key }) => ({ key, version: absent }))
     const { committed } = await store.commit({ comparisons, operations }, call)
-    return committed ? isStampedFromStart === true : this.link(pair, call)
+    return committed ? isStamping : this.link(pair, call)
   }
 
   /** Replicates the linked pairs until `close`, as a process that crashes and restarts. */
@@ -80,8 +98,7 @@ export class Regions {
         const copies = Array.from({ length: PAIRS }, async (_, pair) => {
           // A link that cannot be read now is read again at the next start.
           const stored = await getLink(store, this.#idOf(pair, 0), { signal: running }).catch(() => undefined)
-          if (stored?.link !== undefined)
-            await this.#copy(pair, stored.link.isStampedFromStart === true, running)
+          if (stored?.link !== undefined) await this.#copy(pair, running)
         })
         await wait(RUNS_MS)
         crash.abort()
@@ -93,11 +110,9 @@ export class Regions {
 
   /** Links every pair, and returns the values of each key on both sides once nothing is left to replicate. */
   async drained(call: InvokeOptions): Promise<Ends> {
-    const isStamped: boolean[] = []
     for (let pair = 0; pair < PAIRS; pair++) {
-      isStamped.push(await this.link(pair, call))
-      if (!this.#draining.has(pair))
-        this.#running.push(this.#copy(pair, isStamped[pair]!, this.#ending.signal))
+      await this.link(pair, call)
+      if (!this.#draining.has(pair)) this.#running.push(this.#copy(pair, this.#ending.signal))
       this.#draining.add(pair)
     }
     const ends = new Map<string, (number | null)[]>()
@@ -109,11 +124,12 @@ export class Regions {
     }
     const different = [...ends].filter(([, [eu, us]]) => eu !== us)
     for (const [key] of different) {
-      if (!(await this.#staysApart(key, isStamped[pairOf(key)]!)))
-        throw new UnfinishedWork({ keys: different.length })
+      if (!(await this.#staysApart(key))) throw new UnfinishedWork({ keys: different.length })
     }
     // Leave no link behind in a cluster that outlives the run.
-    const keys = isStamped.flatMap((_, pair) => NAMES.map((_, side) => linkKey(this.#idOf(pair, side))))
+    const keys = Array.from({ length: PAIRS }, (_, pair) =>
+      NAMES.map((_, side) => linkKey(this.#idOf(pair, side))),
+    ).flat()
     await this.#context.store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) }, call)
     return ends
   }
@@ -127,17 +143,17 @@ export class Regions {
     return { keyspace: `${this.#place}${NAMES[side]}-${pair}`, other: NAMES[1 - side]! }
   }
 
-  #sidesOf(pair: number, isStampedFromStart: boolean): LinkSide[] {
+  #sidesOf(pair: number): LinkSide[] {
     return NAMES.map((name, side) => ({
       name,
       store: this.#context.store,
       keyspace: this.#idOf(pair, side).keyspace,
       isPreferred: side === preferredSideOf(pair),
-      isStampedFromStart,
+      isStampedFromStart: true,
     }))
   }
 
-  #copy(pair: number, isStampedFromStart: boolean, signal: AbortSignal): Promise<unknown> {
+  #copy(pair: number, signal: AbortSignal): Promise<unknown> {
     const { runtime, store } = this.#context
     const overTheLine = async <Result>(call: () => Promise<Result>): Promise<Result> => {
       if (runtime.clock.monotonicMs() % CYCLE_MS < CYCLE_MS / 3)
@@ -148,9 +164,8 @@ export class Regions {
       getMany: (keys) => overTheLine(() => getMany(store, keys)),
       range: (range, options) => store.range(range, options),
       commit: (transaction) => overTheLine(() => store.commit(transaction)),
-      stampsLinkedWrites: async () => (await store.stampsLinkedWrites?.()) === true,
     }
-    const sides = this.#sidesOf(pair, isStampedFromStart)
+    const sides = this.#sidesOf(pair)
     return Promise.all(
       sides.map((from, side) =>
         replicateChanges({
@@ -167,9 +182,9 @@ export class Regions {
    * Whether the two keyspaces have different values for the key although the link considers them equal, so that they
    * will never converge.
    */
-  async #staysApart(key: string, isStampedFromStart: boolean): Promise<boolean> {
+  async #staysApart(key: string): Promise<boolean> {
     const nowMs = (): number => this.#context.runtime.clock.wallMs()
-    const sides = this.#sidesOf(pairOf(key), isStampedFromStart)
+    const sides = this.#sidesOf(pairOf(key))
     const [eu, us] = await Promise.all(sides.map((side) => new TaggedRows(side, nowMs).read(utf8(key))))
     if (eu?.tag === undefined || us?.tag === undefined) return false
     return (
