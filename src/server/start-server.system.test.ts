@@ -4,6 +4,7 @@ import { connect } from 'node:net'
 import { text as readText } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { NodeStatus } from '../cluster/wire/node-status.ts'
+import { keyspaceInState } from '../cluster/wire/testing/keyspace-in-state.ts'
 import { unreachable } from '../foundation/assert.ts'
 import { DureError } from '../foundation/errors.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
@@ -41,12 +42,18 @@ const status: NodeStatus = {
     peer_address: `127.0.0.1:${7000 + node_id}`,
     http_address: `127.0.0.1:${8079 + node_id}`,
     match_index: 10,
+    zone: null,
+    down: false,
+    dead: false,
   })),
   version: '0.0.0',
   compared_index: 9,
   copies_differ: false,
   protocol_version: 3,
   protocol_version_max: 3,
+  system_group: keyspaceInState('+system', 'healthy', { kind: 'system' }),
+  maintenance: false,
+  catching_up: [],
 }
 
 let store: KeyValueStore

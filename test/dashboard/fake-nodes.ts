@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { KeyspaceStatus, LaggingReplica, PartitionsStatus } from '../../src/cluster/wire/node-status.ts'
+import { nodeInState } from '../../src/cluster/wire/testing/node-in-state.ts'
 import type { ClusterAction } from '../../src/dashboard/action.ts'
 import type { ObservedNode } from '../../src/server/observer/cluster-observer.ts'
 import type { ProcessStateChange } from '../../src/server/observer/dashboard-state.ts'
@@ -66,21 +67,19 @@ const serverOf = (node: number, fake: FakeNodes): Server =>
     response.end(JSON.stringify(body ?? {}))
   })
 
-const statusOf = (
-  node: number,
-  { lastIndex = Date.now(), partitions, keyspaces, catchingUp }: FakeNodes,
-) => ({
-  node_id: node,
-  cluster_id: 'fake',
-  applied_index: 9,
-  log_bytes: 1,
-  last_index: lastIndex,
-  version: '1.0.0',
-  partitions,
-  keyspaces,
-  catching_up: catchingUp,
-  members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
-})
+const statusOf = (node: number, { lastIndex = Date.now(), partitions, keyspaces, catchingUp }: FakeNodes) =>
+  nodeInState({
+    node_id: node,
+    cluster_id: 'fake',
+    applied_index: 9,
+    log_bytes: 1,
+    last_index: lastIndex,
+    version: '1.0.0',
+    partitions,
+    keyspaces,
+    catching_up: catchingUp,
+    members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
+  })
 
 function timelineOf(node: number, { lists, blocks, commitIndex }: FakeNodes): TimelineJson {
   const now_ms = Date.now()
@@ -135,7 +134,7 @@ function partOf(
 
 const answers: Readonly<Record<string, (node: number, fake: FakeNodes) => unknown>> = {
   status: statusOf,
-  'v1/timeline': timelineOf,
+  'v1/timeline': (node, fake) => ({ ...timelineOf(node, fake), status: statusOf(node, fake) }),
   'v1/traces': (): TracesJson => ({ traces: [trace], dropped_spans: 0 }),
   'v1/traces/': (_, { hasTrace }) => (hasTrace ? trace : undefined),
   'v1/service-graph': (): ServiceGraphJson => ({

@@ -1,20 +1,21 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import type { BackgroundWork, NodeStatus } from '../../cluster/wire/node-status.ts'
+import type { BackgroundWork } from '../../cluster/wire/node-status.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { renderTable } from '../../terminal/table.ts'
 import { backgroundColumns, backgroundRows } from './background-table.ts'
 
 const node = (node_id: number, work: Record<string, BackgroundWork | undefined>) =>
-  ({
+  nodeInState({
     node_id,
     keyspaces: Object.entries(work).map(([name, background]) =>
       keyspaceInState(name, 'healthy', background && { background }),
     ),
-  }) as unknown as NodeStatus
+  })
 
-test('idle nodes and nodes of older releases add no rows', () => {
-  expect(backgroundRows([node(1, { carts: undefined }), { node_id: 2 } as NodeStatus])).toEqual([])
+test('idle nodes add no rows', () => {
+  expect(backgroundRows([node(1, { carts: undefined }), node(2, {})])).toEqual([])
   expect(backgroundRows([])).toEqual([])
 })
 

@@ -1,6 +1,5 @@
 import { byNode, describePlaces, isOnlyCatchingUp } from '../../cluster/wire/catching-up.ts'
 import { keyspacesOf, type LaggingReplica, type NodeStatus } from '../../cluster/wire/node-status.ts'
-import { SELF_HEALING_VERSION } from '../../cluster/wire/protocol-version.ts'
 import { namedList } from '../../foundation/text/counted.ts'
 import type { Cell } from '../../terminal/table.ts'
 
@@ -15,10 +14,6 @@ export function healthNotices(status: NodeStatus, lagging: readonly LaggingRepli
     )
   if (status.maintenance)
     warnings.push('maintenance is on, so no rebuild starts: end it with dure member maintenance off')
-  if (status.protocol_version < SELF_HEALING_VERSION && status.unreachable.length > 0)
-    warnings.push(
-      'self-healing is off until all members are up with this version: start, upgrade or remove the others',
-    )
   warnings.push(...zoneWarnings(status))
   const outages: string[] = []
   for (const [node, replicas] of byNode(lagging)) {
@@ -44,7 +39,7 @@ function zoneWarnings({ members, system_group, keyspaces = [] }: NodeStatus): st
     warnings.push(
       `no --zone is set on ${namedList('node', unzoned)}: such a node counts as a zone of its own`,
     )
-  if (system_group?.survives_zone_loss === false)
+  if (system_group.survives_zone_loss === false)
     warnings.push(
       'the cluster would not survive the loss of a zone: keep fewer than half of the voters in each zone',
     )

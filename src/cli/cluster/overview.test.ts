@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { type NodeOverview, overviewNotices, overviewSummary } from './overview.ts'
 import { statusExitCode } from './status-command.ts'
 
@@ -10,7 +10,7 @@ const running = (node: number, version: string, copiesDiffer?: boolean): NodeOve
   process: 'running',
   ending: null,
   reason: null,
-  status: { node_id: node, version, copies_differ: copiesDiffer, members: [] } as unknown as NodeStatus,
+  status: nodeInState({ node_id: node, version, copies_differ: copiesDiffer, members: [] }),
   lag: 0,
 })
 const dead = (node: number, reason: string | null): NodeOverview => ({
@@ -65,7 +65,7 @@ test('partitions are reported by leader, including those without one', () => {
     const partitions = { total: 4, kept: [1, 2, 3, 4], led, without_leader: withoutLeader }
     return {
       ...running(node, '0.2.0'),
-      status: { version: '0.2.0', members: [], unreachable: [], partitions } as unknown as NodeStatus,
+      status: nodeInState({ version: '0.2.0', members: [], unreachable: [], partitions }),
     }
   }
   expect(textsOf(keeps(1, [1, 2]), keeps(2, [3], [4]), keeps(3, [], [3, 4]))).toEqual([
@@ -79,7 +79,7 @@ test('a node on the minority side of a network partition is not shown as a leade
   const keeps = (node: number, led: number[], unreachable: number[], state = 'follower'): NodeOverview => {
     const partitions = { total: 3, kept: [1, 2, 3], led, without_leader: [] }
     const status = { node_id: node, state, term: 1, cluster_size: 5, members, unreachable, partitions }
-    return { ...running(node, '0.5.0'), status: status as unknown as NodeStatus }
+    return { ...running(node, '0.5.0'), status: nodeInState(status) }
   }
   const cutOff = keeps(1, [1, 2], [3, 4, 5], 'leader')
   expect(textsOf(cutOff)).toEqual(['3 partitions: node 1 cannot reach a majority'])
@@ -91,7 +91,7 @@ test('a node on the minority side of a network partition is not shown as a leade
 
 test('partitions whose nodes are all down are counted', () => {
   const partitions = { total: 3, kept: [1], led: [1], without_leader: [] }
-  const status = { version: '0.2.0', members: [], unreachable: [], partitions } as unknown as NodeStatus
+  const status = nodeInState({ version: '0.2.0', members: [], unreachable: [], partitions })
   expect(textsOf({ ...running(1, '0.2.0'), status }, dead(2, null))).toEqual([
     '3 partitions: node 1 leads 1',
     '2 partitions are on no node that answers: dure keyspace distribution names their nodes',
@@ -105,7 +105,7 @@ test('a node that died says why', () => {
 function leading(other: object): NodeOverview {
   const members = [{ node_id: 1, role: 'voter' }]
   const status = { state: 'leader', leader_id: 1, term: 2, unreachable: [], members, ...other }
-  return { ...running(1, '0.4.0'), status: status as unknown as NodeStatus }
+  return { ...running(1, '0.4.0'), status: nodeInState(status) }
 }
 
 test.for([
@@ -147,12 +147,6 @@ test('dead nodes, maintenance, zones and keyspaces are reported, the worst last'
   ])
 })
 
-test('a member that keeps self-healing off by never starting is reported', () => {
-  expect(textsOf(leading({ protocol_version: 2, unreachable: [3] }))).toEqual([
-    expect.stringContaining('self-healing is off'),
-  ])
-})
-
 test('no keyspace is called unavailable on the word of one side of a network partition', () => {
   const side = (node: number, leader_id: number | null): NodeOverview => {
     const keyspaces = [keyspaceInState('products', 'unavailable')]
@@ -165,21 +159,20 @@ test('no keyspace is called unavailable on the word of one side of a network par
 
 test('a learner does not count towards the majority', () => {
   const members = [1, 2, 3, 4].map((node_id) => ({ node_id, role: node_id < 4 ? 'voter' : 'learner' }))
-  const status = { node_id: 1, state: 'follower', cluster_size: 4, members } as unknown as NodeStatus
+  const status = nodeInState({ node_id: 1, state: 'follower', cluster_size: 4, members })
   const nodes = [{ ...running(1, '0.6.0'), status }, ...[2, 3, 4].map((node) => dead(node, null))]
   expect(overviewSummary(nodes)).toBe('no leader: 1 of 4 nodes answer, 2 voters are needed')
 })
 
-test('--strict fails while a node is catching up, also if the leader runs an older release', () => {
-  const older = { node_id: 1, commit_index: 5_000, applied_index: 5_000 }
+test('--strict fails while a node is catching up', () => {
+  const common = { node_id: 1, commit_index: 5_000, applied_index: 5_000 }
   const codeWith = (third: object, leader: object = {}) => {
-    const follower = leading({ ...older, node_id: 3, state: 'follower', ...third })
-    return statusExitCode([leading({ ...older, ...leader }), follower], { strict: true })
+    const follower = leading({ ...common, node_id: 3, state: 'follower', ...third })
+    return statusExitCode([leading({ ...common, ...leader }), follower], { strict: true })
   }
   const catching_up = [{ node: 3, keyspace: '+system', behind: 12, unit: 'entries', stalled_seconds: 0 }]
   expect(codeWith({ catching_up })).toBe(1)
   expect(codeWith({ catching_up }, { members: [{ node_id: 3, role: 'learner' }] })).toBe(0)
-  // A node that measures its lag may be many entries behind under load. For an older one, only the count is known.
+  // A node may be many entries behind under load.
   expect(codeWith({ applied_index: 9, catching_up: [] })).toBe(0)
-  expect(codeWith({ applied_index: 9 })).toBe(1)
 })

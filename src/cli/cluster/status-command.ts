@@ -113,10 +113,11 @@ export function statusExitCode(
   nodes: readonly NodeOverview[],
   { strict }: Pick<StatusOptions, 'strict'>,
 ): number {
-  const keyspaces = keyspacesOf(clusterStatus(nodes) ?? {})
+  const status = clusterStatus(nodes)
+  const keyspaces = status === undefined ? [] : keyspacesOf(status)
   const lacksLeader = servingLeader(nodes) === undefined || partitionsWithoutLeader(nodes).length > 0
   if (lacksLeader || keyspaces.some(({ state }) => state === 'unavailable')) return exitCodes.unavailable
-  // A leader of an older release counts a replica that is catching up as complete.
+  // A replica may know that it is catching up before the leader does.
   const isWeakened = keyspaces.some(({ warning }) => warning !== null) || neededLagging(nodes).length > 0
   return strict && isWeakened ? exitCodes.no : exitCodes.fine
 }

@@ -5,7 +5,7 @@ import { untilReportsAgree } from './until-reports-agree.ts'
 const behind = [{ node: 2, keyspace: 'carts', behind: 10, unit: 'entries', stalled_seconds: 0 }]
 
 /** What the nodes 1 and 2 report as catching up. */
-const reports = (...lists: readonly (readonly object[] | undefined)[]) =>
+const reports = (...lists: readonly (readonly object[])[]) =>
   lists.map((catching_up, at) => ({
     node: at + 1,
     status: { node_id: at + 1, commit_index: 1, applied_index: 1, members: [], catching_up },
@@ -32,7 +32,6 @@ test('the wait ends if the others insist', async () => {
 test.for([
   ['no node is behind', reports([], [])],
   ['the node says that it is behind', reports(behind, behind)],
-  ['the node does not measure its lag', reports(behind, undefined)],
 ] as const)('there is no wait if %s', async ([, nodes]) => {
   expect(await countPolls(nodes)).toBe(1)
 })

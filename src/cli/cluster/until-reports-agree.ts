@@ -23,8 +23,7 @@ export async function untilReportsAgree<Nodes extends readonly NodeOverview[]>(
   }
 }
 
-/** A node of a release before 0.8.0 makes no such claim. */
 function claimsToBeReady(nodes: readonly NodeOverview[], id: number): boolean {
   const status = nodes.find(({ node }) => node === id)?.status
-  return status?.catching_up !== undefined && ownLag(status).length === 0
+  return status ? ownLag(status).length === 0 : false
 }

@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import type { LaggingReplica, NodeStatus } from '../../cluster/wire/node-status.ts'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { untilSafeToStop } from './until-safe-to-stop.ts'
-
-const COMMITTED = 50_000
 
 /** Waits on a cluster in which node 3 has the fields that `third` gives for each second. */
 async function waitFor(third: (seconds: number) => Partial<NodeStatus>) {
@@ -11,10 +10,9 @@ async function waitFor(third: (seconds: number) => Partial<NodeStatus>) {
   await inVirtualTime(async ({ runtime }) => {
     const beganMs = runtime.clock.monotonicMs()
     const seconds = () => Math.floor((runtime.clock.monotonicMs() - beganMs) / 1_000)
-    const common = { leader_id: 1, unreachable: [], commit_index: COMMITTED, applied_index: COMMITTED }
     const statuses = async () =>
-      [1, 2, 3].map(
-        (node_id) => ({ ...common, node_id, ...(node_id === 3 && third(seconds())) }) as NodeStatus,
+      [1, 2, 3].map((node_id) =>
+        nodeInState({ leader_id: 1, node_id, ...(node_id === 3 && third(seconds())) }),
       )
     const show = (problem: string) => void result.shown.add(problem)
     const { signal } = new AbortController()
@@ -48,16 +46,5 @@ test('it gives up a minute after the last progress', async () => {
   expect(error).toMatchObject({
     code: 'unavailable',
     message: expect.stringContaining('after 60 s without progress, because node 3 is catching up'),
-  })
-})
-
-test('a node of an older release makes progress while its applied index grows', async () => {
-  expect(await waitFor((second) => ({ applied_index: 500 * second }))).toMatchObject({
-    seconds: 98,
-    error: undefined,
-  })
-  expect(await waitFor(() => ({ applied_index: 500 }))).toMatchObject({
-    seconds: 60,
-    error: { code: 'unavailable' },
   })
 })

@@ -24,13 +24,13 @@ interface Wait {
 export async function untilSafeToStop({ nodes, statuses, show, runtime, signal }: Wait): Promise<void> {
   const beganMs = runtime.clock.monotonicMs()
   let progressMs = beganMs
-  for (let before: readonly NodeStatus[] = []; ;) {
+  for (;;) {
     const found = await statuses()
     const problem = problemOf(nodes, found)
     if (problem === undefined) return
     if (signal.aborted) throw new DureError('aborted', `interrupted while ${problem}`)
     const nowMs = runtime.clock.monotonicMs()
-    if (hasProgressed(before, found)) progressMs = nowMs
+    if (found.some(isProgressing)) progressMs = nowMs
     if (nowMs - progressMs >= STALLED_MS_MAX) {
       throw new DureError(
         'unavailable',
@@ -38,7 +38,6 @@ export async function untilSafeToStop({ nodes, statuses, show, runtime, signal }
       )
     }
     if (nowMs - beganMs >= SHOWN_AFTER_MS) show(problem)
-    before = found
     await new Promise<void>((resolve) => void runtime.timer(POLL_INTERVAL_MS, resolve))
   }
 }
@@ -60,12 +59,5 @@ function problemOf(nodes: readonly number[], found: readonly NodeStatus[]): stri
   return undefined
 }
 
-function hasProgressed(before: readonly NodeStatus[], found: readonly NodeStatus[]): boolean {
-  const lagging = catchingUpOf(found)
-  return found.some(({ node_id, applied_index, catching_up }) => {
-    if (catching_up !== undefined) return catching_up.some(({ stalled_seconds }) => stalled_seconds === 0)
-    // Older releases report no progress.
-    const earlier = before.find((status) => status.node_id === node_id)?.applied_index ?? applied_index
-    return applied_index > earlier && lagging.some(({ node }) => node === node_id)
-  })
-}
+const isProgressing = ({ catching_up }: NodeStatus): boolean =>
+  catching_up.some(({ stalled_seconds }) => stalled_seconds === 0)

@@ -99,7 +99,6 @@ async function writeLines(
     !isLeaderless &&
     !(settings?.copy === 'consensus' && consistency === 'eventual')
   const progress = new Progress(context.shell.stderr)
-  let withExpiry = true
   for (let attempt = 1; ; attempt++) {
     let [records, expiring, leased] = [0, 0, 0]
     try {
@@ -109,7 +108,6 @@ async function writeLines(
         consistency,
         hasSiblings,
         read,
-        withExpiry,
       })) {
         await lines.appendFile(entries.map(entryLine).join(''))
         records += entries.length
@@ -118,16 +116,9 @@ async function writeLines(
         progress.update(() => `exporting ${keyspace}  ${counted(records, 'record')}`)
       }
       progress.abandon()
-      if (!withExpiry && !isLeaderless)
-        warn(context, 'TTLs are not exported until every member is upgraded: imported keys will not expire')
       return { records, isSnapshot, expiring, leased }
     } catch (error) {
       progress.abandon()
-      // An older cluster refuses `withExpiry` before the first row. Any other refusal recurs in the next attempt.
-      if (error instanceof DureError && error.code === 'unsupported' && attempt === 1 && records === 0) {
-        withExpiry = false
-        continue
-      }
       if (!(error instanceof DureError) || error.code !== 'snapshot-expired' || attempt === SCAN_ATTEMPTS)
         throw error
       warn(

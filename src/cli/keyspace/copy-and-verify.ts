@@ -85,7 +85,7 @@ export async function copyAndVerify(
     name: to,
     shape: shapeOf(after),
     call,
-    deadlinesMs: other ? other.deadlinesMs : NO_DEADLINES,
+    deadlinesMs: other.deadlinesMs,
   }
   const indexAdvice =
     targetStore.guarantees.commit === 'key'
@@ -94,7 +94,7 @@ export async function copyAndVerify(
   const { unique } = await indexWarnings(targetStore, to, call.signal)
   const warnings = [
     ...(unique === undefined ? [] : [unique]),
-    ...(mayExpire ? lostExpiries(own, { from, to, holdsTtls }) : []),
+    ...(own ? lostExpiries(own, { from, to, holdsTtls }) : []),
     ...((await store.get(new IndexKeys(from).definitions, call)).exists
       ? [`the indexes of ${from} are not copied: ${indexAdvice}`]
       : []),
@@ -126,13 +126,9 @@ export async function copyAndVerify(
 
 /** Returns warnings about source keys that have a TTL or a lease, but whose copies in the target will never expire. */
 function lostExpiries(
-  found: Expiries | undefined,
+  found: Expiries,
   { from, to, holdsTtls }: { readonly from: string; readonly to: string; readonly holdsTtls: boolean },
 ): string[] {
-  if (found === undefined)
-    return [
-      `TTLs and leases cannot be read until every member is upgraded: keys of ${from} that would expire are permanent in ${to}`,
-    ]
   const size = found.deadlinesMs?.size ?? 0
   return [
     ...(size > 0 && !holdsTtls

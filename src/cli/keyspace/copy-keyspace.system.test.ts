@@ -80,7 +80,7 @@ test('siblings and sets are kept, and what does not fit is named before any writ
 async function ttlsOf(keyspace: string): Promise<Record<string, number>> {
   const found = await readExpiries(store, keyspace, call)
   const hours = (deadlineMs: number): number => Math.round((deadlineMs - performance.now()) / HOUR_MS)
-  return Object.fromEntries([...found!.deadlinesMs!].map(([key, deadlineMs]) => [key, hours(deadlineMs)]))
+  return Object.fromEntries([...found.deadlinesMs!].map(([key, deadlineMs]) => [key, hours(deadlineMs)]))
 }
 
 test('TTLs are kept through every kind that has them, and their loss is named', {

@@ -1,5 +1,4 @@
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasUnorderedScans } from '../../ports/key-value/scan-range.ts'
@@ -15,26 +14,21 @@ export interface Expiries {
   readonly hasLeases: boolean
 }
 
-/** Reads the TTLs of a keyspace. Returns undefined if the cluster has members that are too old to report them. */
+/** Reads the TTLs of a keyspace. */
 export async function readExpiries(
   store: KeyValueStore,
   keyspace: string,
   call: CallOptions,
-): Promise<Expiries | undefined> {
+): Promise<Expiries> {
   if (hasUnorderedScans(store)) return { deadlinesMs: undefined, hasLeases: false }
   const prefix = keyspacePrefix(keyspace)
   const rows = store.range(prefixRange(prefix), { ...call, valueBytesMax: 0, withExpiry: true })
   const deadlinesMs = new Map<string, number>()
   let hasLeases = false
-  try {
-    for await (const { key, ttlMs, isLeased = false } of rows) {
-      hasLeases ||= isLeased
-      if (ttlMs !== undefined)
-        deadlinesMs.set(characters(key.subarray(prefix.length)), performance.now() + ttlMs)
-    }
-  } catch (error) {
-    if (error instanceof DureError && error.code === 'unsupported') return undefined
-    throw error
+  for await (const { key, ttlMs, isLeased = false } of rows) {
+    hasLeases ||= isLeased
+    if (ttlMs !== undefined)
+      deadlinesMs.set(characters(key.subarray(prefix.length)), performance.now() + ttlMs)
   }
   return { deadlinesMs, hasLeases }
 }

@@ -1,5 +1,4 @@
 import { type Command, Option } from 'commander'
-import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {
   beginNextMove,
@@ -11,9 +10,9 @@ import {
   setDrained,
 } from '../../cluster/client/partitions/move-partitions.ts'
 import { throwAfterChange } from '../../foundation/after-change.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
 import { counted } from '../../foundation/text/counted.ts'
+import type { Drain } from '../../ports/cluster/node-removal.ts'
 import type { Move } from '../../protocols/partitions/balance.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
@@ -156,51 +155,36 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
     checkDrainable(node, cluster.voters, (await readLayout(cluster.store, cluster.call)).drained)
     const step = () => cluster.members.drain(node, { timeoutMs: options.timeoutMs })
     const started = await step()
-    if (started === undefined) await refuseUnlessOnlyPartitions(cluster, node)
     await setDrained(cluster, node, true).catch(
       throwAfterChange(
         (reason) =>
           `node ${node} is only partly drained: ${reason}. Repeat the command, or cancel it with dure member drain ${node} --undo`,
       ),
     )
-    const handover = !started?.moving.length
-      ? started
-      : await untilFinished(context, 'handover', async () => {
-          const result = await step()
-          return result?.moving.length ? { awaited: `node ${node} to hand over its keyspaces` } : { result }
-        })
+    const handover =
+      started.moving.length === 0
+        ? started
+        : await untilFinished<Drain>(context, 'handover', async () => {
+            const result = await step()
+            return result.moving.length > 0
+              ? { awaited: `node ${node} to hand over its keyspaces` }
+              : { result }
+          })
     const isPlanned = ({ maps, drained, health }: Layout): boolean =>
       [...maps.values()].every((map) => replaceNodes(map, cluster.voters, [], drained, health) === undefined)
     return { layout: await cluster.arrived('drain', () => true, isPlanned), handover }
   })
   const kept = partitionsOf(layout).filter(({ members }) => members.includes(node)).length
-  const { kept: keptKeyspaces = [], weakened = [] } = handover ?? {}
+  const { kept: keptKeyspaces, weakened } = handover
   if (options.json)
     return writeJson(context, { node, drained: true, kept, kept_keyspaces: keptKeyspaces, weakened })
   const copies = kept === 0 ? 'and keeps none' : `but keeps replicas of ${kept}: too few other nodes are left`
   sayDone(context, `node ${node} leads no partition, ${copies}`)
   if (keptKeyspaces.length > 0) {
     const names = keptKeyspaces.join(', ')
-    sayWarning(
-      context,
-      `node ${node} keeps replicas of ${names}: drain it again when all nodes are up and upgraded`,
-    )
+    sayWarning(context, `node ${node} keeps replicas of ${names}: drain it again when all nodes are up`)
   }
   for (const { warning } of weakened) sayWarning(context, warning)
-}
-
-/**
- * Throws `unsupported` if the cluster has leaderless or primary-replica keyspaces. It is for draining on older Dure
- * versions, which can move only partitions off a node.
- */
-async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
-  const made = [...(await createdKeyspaces(store, call))]
-  const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)
-  if (names.length === 0) return
-  throw new DureError(
-    'unsupported',
-    `asked to drain node ${node}, but an older version of Dure cannot hand over keyspaces ${names.join(', ')}: upgrade all nodes first. Nothing was changed`,
-  )
 }
 
 async function undoDrain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {

@@ -3,7 +3,7 @@ import type { FailureJson, TraceSummary } from '../../server/traces/traces-json.
 /** An outage is considered over when the service has had no failure for this long. */
 const QUIET_MS = 5_000
 
-/** A client error (4xx other than 429) is a healthy service's refusal. Older nodes report a status only in the message. */
+/** A client error (4xx other than 429) is a healthy service's refusal. Some spans have a status only in their message. */
 const isRefusal = ({ status, message }: FailureJson): boolean =>
   /^status 4(?!29)\d\d$/.test(status === undefined ? message : `status ${status}`)
 

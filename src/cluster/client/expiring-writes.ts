@@ -30,7 +30,7 @@ interface Reading {
  * retried only once it has expired.
  *
  * The expiry is in the cluster's time, which a node reports when it refuses an attempt. It travels as the command's log
- * time, which other kinds of keyspace overwrite, and which nodes of earlier releases ignore.
+ * time, which other kinds of keyspace overwrite.
  */
 export class ExpiringWrites implements Transport {
   readonly #clock: Clock

@@ -1,14 +1,13 @@
 import { expect, test } from 'vitest'
-import type { NodeStatus } from '../wire/node-status.ts'
+import { nodeInState } from '../wire/testing/node-in-state.ts'
 import { replicaBound } from './replica-bound.ts'
 
 const statusOf = (nodes: number, replicas: number, others: object = {}) =>
-  ({
+  nodeInState({
     members: Array.from({ length: nodes }, (_, at) => ({ node_id: at + 1, role: 'voter' })),
     keyspaces: [{ name: 'likes', replicas }],
-    unreachable: [],
     ...others,
-  }) as unknown as NodeStatus
+  })
 
 test('a replica that is catching up counts, once', () => {
   const catching_up = [{ node: 2, keyspace: 'likes' }]

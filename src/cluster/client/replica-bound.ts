@@ -2,9 +2,9 @@ import type { NodeStatus } from '../wire/node-status.ts'
 
 /** An upper bound on the number of a keyspace's replicas; see `KeyValueStore.replicas`. */
 export function replicaBound(status: NodeStatus, keyspace: string): number {
-  const { members, keyspaces, unreachable, catching_up: lagging = [] } = status
+  const { members, keyspaces, unreachable, catching_up: lagging } = status
   const current = keyspaces?.find(({ name }) => name === keyspace)?.replicas
-  // An older node lists no keyspaces, and a node that lags or has just started may not know this one's replicas yet.
+  // A node that lags or has just started may not know this one's replicas yet.
   if (!current) return members.filter(({ role }) => role === 'voter').length
   // The status omits the replicas that are down or catching up, but the quorums still count them.
   const omitted = members.filter(

@@ -40,15 +40,20 @@ export interface NodeStatus {
   readonly partitions?: PartitionsStatus
   /** The keyspaces that were created with settings; absent if there are none. */
   readonly keyspaces?: readonly KeyspaceStatus[]
-  /** The Raft group that holds all other keyspaces, and jobs, topics and sagas. Older releases omit it. */
-  readonly system_group?: KeyspaceStatus
-  /** Whether the maintenance switch suspends self-healing. Older releases omit it. */
-  readonly maintenance?: boolean
+  /** The Raft group that holds all other keyspaces, and jobs, topics and sagas. */
+  readonly system_group: KeyspaceStatus
+  /** Whether the maintenance switch suspends self-healing. */
+  readonly maintenance: boolean
   /** The outages that this node foresees; absent if there are none. They change no other field. */
   readonly warnings?: readonly NodeWarning[]
-  /** The replicas of this node and of other nodes that are catching up. Older releases omit it. */
-  readonly catching_up?: readonly LaggingReplica[]
+  /** The replicas of this node and of other nodes that are catching up. */
+  readonly catching_up: readonly LaggingReplica[]
 }
+
+export type NodeHealth = Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catching_up'>
+
+/** A node's view of a partition. Clients poll it for the leader, and do not need the health each time. */
+export type GroupStatus = Omit<NodeStatus, keyof NodeHealth>
 
 /** One node's replica of a keyspace, while it is catching up. */
 export interface LaggingReplica {
@@ -80,7 +85,7 @@ export interface NodeWarning {
   readonly message: string
 }
 
-/** The health of a keyspace, which is that of its worst key. Older releases send only `name`, `replicas` and `warning`. */
+/** The health of a keyspace, which is that of its worst key. */
 export interface KeyspaceStatus {
   readonly name: string
   readonly kind: 'system' | 'split' | 'primary' | 'quorum' | 'counter' | 'set'
@@ -95,9 +100,9 @@ export interface KeyspaceStatus {
   readonly survives_zone_loss: boolean | null
   /** What is wrong and what to do; null if the keyspace is healthy. */
   readonly warning: string | null
-  /** What works for a client of this node. Older releases omit it. */
-  readonly serves?: ServedCalls
-  /** Absent if there is none, and in older releases. */
+  /** What works for a client of this node. */
+  readonly serves: ServedCalls
+  /** Absent if there is none. */
   readonly background?: BackgroundWork
 }
 
@@ -148,20 +153,19 @@ export interface MemberStatus {
   readonly http_address: string
   /** The last log index known to be replicated to this member. Only the leader knows it; it is null on other nodes. */
   readonly match_index: number | null
-  /** Null if the member has no zone. Older releases omit this and the following fields. */
-  readonly zone?: string | null
+  /** Null if the member has no zone. */
+  readonly zone: string | null
   /** Whether the leader has not heard from the member for a few seconds. */
-  readonly down?: boolean
+  readonly down: boolean
   /** Whether the member was down for `--dead-after`, so that other nodes take over its replicas. */
-  readonly dead?: boolean
+  readonly dead: boolean
 }
 
 /** The system group, followed by the keyspaces that were created with settings. */
 export const keyspacesOf = ({
   system_group,
   keyspaces = [],
-}: Pick<NodeStatus, 'system_group' | 'keyspaces'>): readonly KeyspaceStatus[] =>
-  system_group === undefined ? keyspaces : [system_group, ...keyspaces]
+}: Pick<NodeStatus, 'system_group' | 'keyspaces'>): readonly KeyspaceStatus[] => [system_group, ...keyspaces]
 
 /**
  * Chooses the status that describes the cluster as a whole: the leader's, or else that of the best-informed node. A

@@ -80,10 +80,9 @@ test('the leader reports each change in the state of a keyspace once', () =>
 test('a hung node is reported although its connection is open', () =>
   inVirtualTime(async ({ start }) => {
     const member = { node_id: 3, role: 'voter', peer_address: '', http_address: '', match_index: 0 } as const
-    expect(await nodeOn(start().dure)(60, { members: [{ ...member, down: true, dead: true }] })).toEqual([
-      'node 3 is unreachable',
-      'node 3 was declared dead',
-    ])
+    expect(
+      await nodeOn(start().dure)(60, { members: [{ ...member, zone: null, down: true, dead: true }] }),
+    ).toEqual(['node 3 is unreachable', 'node 3 was declared dead'])
   }))
 
 test('only the leader reports dead letters, each time there are more', () =>

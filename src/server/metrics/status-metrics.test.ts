@@ -1,19 +1,17 @@
 import { expect, test } from 'vitest'
-import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { keyspaceInState } from '../../cluster/wire/testing/keyspace-in-state.ts'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { renderPrometheus } from '../../metrics/prometheus.ts'
 import { statusMetrics } from './status-metrics.ts'
 
 test('the system group and each keyspace have metrics for their health', () => {
-  const status: Partial<NodeStatus> = {
-    members: [],
-    unreachable: [],
+  const status = nodeInState({
     system_group: keyspaceInState('+system', 'healthy', { survives_zone_loss: false }),
     keyspaces: [
       keyspaceInState('visits', 'unavailable', { rebuild: { done: 1, total: 4, unit: 'partitions' } }),
     ],
-  }
-  expect(renderPrometheus(statusMetrics(status as NodeStatus)).match(/(?<=^dure_keyspace_).*/gm)).toEqual([
+  })
+  expect(renderPrometheus(statusMetrics(status)).match(/(?<=^dure_keyspace_).*/gm)).toEqual([
     'available{keyspace="+system"} 1',
     'available{keyspace="visits"} 0',
     'live_replicas{keyspace="+system"} 3',
@@ -31,7 +29,7 @@ test('only leaderless keyspaces report hints, also when they have none', () => {
     keyspaceInState('likes', 'healthy', { kind: 'counter' }),
     keyspaceInState('orders', 'healthy', { kind: 'primary' }),
   ]
-  const status: Partial<NodeStatus> = { members: [], unreachable: [], keyspaces }
-  const hints = statusMetrics(status as NodeStatus).filter(({ name }) => name === 'dure_keyspace_hints')
+  const status = nodeInState({ keyspaces })
+  const hints = statusMetrics(status).filter(({ name }) => name === 'dure_keyspace_hints')
   expect(hints).toMatchObject([{ value: 7 }, { value: 0 }])
 })

@@ -54,7 +54,7 @@ function catchUpMetrics(status: NodeStatus): Metric[] {
   const help = '1 while a replica of this node is catching up, so that it is not ready.'
   return [
     gauge('dure_catching_up', help, ownLag(status).length > 0 ? 1 : 0),
-    ...(status.catching_up ?? []).map(({ node, keyspace, behind, unit }) =>
+    ...status.catching_up.map(({ node, keyspace, behind, unit }) =>
       gauge(
         'dure_replica_behind',
         'The entries or keys that a replica lacks, on any node. Present while it is catching up; 0 if not known yet.',

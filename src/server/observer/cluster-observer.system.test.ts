@@ -1,10 +1,12 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { packList } from '../timeline/list-history.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 import type { ProcessStateChange } from './dashboard-state.ts'
+import type { FeedResponse } from './timeline-feed.ts'
 
 /** Responses by path. A missing path is 404, and `undefined` closes the connection. */
 let answers: Record<string, object | undefined>
@@ -27,17 +29,18 @@ afterEach(() => {
   server.closeAllConnections()
 })
 
-const statusOf = (node_id: number) => ({
-  node_id,
-  cluster_id: 'a',
-  state: 'follower',
-  term: 3,
-  leader_id: 2,
-  applied_index: 1,
-  members: [],
-})
+const statusOf = (node_id: number) =>
+  nodeInState({
+    node_id,
+    cluster_id: 'a',
+    state: 'follower',
+    term: 3,
+    leader_id: 2,
+    applied_index: 1,
+  })
 
-const timelineOf = (node_id: number, now_ms: number): TimelineJson => ({
+const timelineOf = (node_id: number, now_ms: number): TimelineJson & Pick<FeedResponse, 'status'> => ({
+  status: statusOf(node_id),
   node_id,
   now_ms,
   states: [
@@ -45,6 +48,7 @@ const timelineOf = (node_id: number, now_ms: number): TimelineJson => ({
   ],
   seconds: [],
   blocks: [],
+  lists: [],
 })
 
 async function look(node: Partial<ObservedNode> = {}) {
@@ -58,9 +62,9 @@ async function look(node: Partial<ObservedNode> = {}) {
 
 test('a node is shown as silent if it does not respond, or if another node responds at its address', async () => {
   expect((await look()).life).toBe('running')
-  answers['/status'] = undefined
+  answers['/v1/timeline'] = undefined
   expect((await look()).life).toBe('silent')
-  answers['/status'] = statusOf(2)
+  answers['/v1/timeline'] = timelineOf(2, Date.now())
   expect((await look()).life).toBe('silent')
 })
 
@@ -79,7 +83,7 @@ test('a node that is killed during a request is dead, and was not silent before'
 })
 
 test('a node whose HTTP port is unreachable is shown with the state that another node reports for it', async () => {
-  answers['/status'] = undefined
+  answers['/v1/timeline'] = undefined
   const { life, states } = await look({ heard: { state: 'leader', term: 7, leader_id: 1 } })
   expect([life, states.at(-1)]).toMatchObject(['running', { state: 'leader', term: 7 }])
 })
@@ -87,12 +91,6 @@ test('a node whose HTTP port is unreachable is shown with the state that another
 test('a paused node is silent, though other members still have their connections to it', async () => {
   server.removeAllListeners('request')
   expect((await look({ heard: { state: 'follower', term: 7, leader_id: 2 } })).life).toBe('silent')
-})
-
-test('a node of an older version has no timeline, and its state is that of its status', async () => {
-  delete answers['/v1/timeline']
-  const { life, states } = await look()
-  expect([life, states.at(-1)]).toMatchObject(['running', { state: 'follower', term: 3, leader_id: 2 }])
 })
 
 test('timestamps of a node whose clock is an hour ahead are converted to the local clock', async () => {
@@ -114,7 +112,7 @@ test('a state that was reported in one round is not reported again', async () =>
 })
 
 test('if all members have the same loopback address, a node does not mistake its own responses for theirs', async () => {
-  const self = { status: () => statusOf(1) as never, timeline: () => timelineOf(1, Date.now()) }
+  const self = { status: () => statusOf(1), timeline: () => timelineOf(1, Date.now()) }
   const nodes = [
     { node: 1, http: address, self },
     { node: 2, http: address },
@@ -125,7 +123,7 @@ test('if all members have the same loopback address, a node does not mistake its
 })
 
 test('a member that failed before the first poll is shown as silent from the time this node lost contact', async () => {
-  answers['/status'] = undefined
+  answers['/v1/timeline'] = undefined
   const beganMs = Date.now()
   const timeline = (): TimelineJson => {
     const told = timelineOf(1, Date.now())
@@ -135,7 +133,7 @@ test('a member that failed before the first poll is shown as silent from the tim
     return { ...told, states }
   }
   const nodes = [
-    { node: 1, http: address, self: { status: () => statusOf(1) as never, timeline } },
+    { node: 1, http: address, self: { status: () => statusOf(1), timeline } },
     { node: 2, http: address },
   ]
   const picture = await new ClusterObserver({ commands: null, nodes: () => nodes }).readState(0)
@@ -146,17 +144,12 @@ test('a member that failed before the first poll is shown as silent from the tim
   expect(ages).toEqual([['silent', 2]])
 })
 
-test('one request is enough for a node that sends its status with its timeline', async () => {
-  answers = { '/status': undefined, '/v1/timeline': { ...timelineOf(1, Date.now()), status: statusOf(1) } }
-  expect((await look()).life).toBe('running')
-})
-
 test('the list of a former leader does not replace one that the next leader could not keep', async () => {
   const nowMs = Date.now()
   const nodes = [packList({ items: [], hasMore: false }), null].map((locks, node) => {
     const lists = [{ at_ms: nowMs - 60_000 + 30_000 * node, changed: { locks } }]
     const timeline = () => ({ ...timelineOf(node, nowMs), lists })
-    return { node, http: address, self: { status: () => statusOf(node) as never, timeline } }
+    return { node, http: address, self: { status: () => statusOf(node), timeline } }
   })
   const observer = new ClusterObserver({ commands: null, nodes: () => nodes })
   expect(await observer.listAt('locks', nowMs - 45_000)).toMatchObject({ items: [] })

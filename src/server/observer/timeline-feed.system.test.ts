@@ -3,7 +3,7 @@ import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { createAdaptorServer } from '@hono/node-server'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { NodeStatus } from '../../cluster/wire/node-status.ts'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupId } from '../../foundation/ids.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
@@ -29,7 +29,7 @@ beforeEach(async () => {
   requests = 0
   canStream = true
   const node = {
-    status: () => ({ node_id: 1, members: [] }) as unknown as NodeStatus,
+    status: () => nodeInState({ node_id: 1 }),
     timeline: timeline.read.bind(timeline),
     get timelineChanged() {
       return canStream ? () => timeline.nextChange() : undefined
@@ -109,7 +109,7 @@ test('after the last dashboard page has closed, background polls do not keep the
   await expect.poll(() => isStreaming).toBe(false)
 })
 
-test('a node of an older version is asked in each round, and for a stream only once', async () => {
+test('a node that refuses the stream is asked in each round, and for a stream only once', async () => {
   canStream = false
   const { terms } = await watch()
   enter(2)

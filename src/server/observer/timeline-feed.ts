@@ -6,8 +6,7 @@ import { type NodeRequest, requestTo } from '../transport/node-request.ts'
 
 export interface FeedResponse {
   readonly status: NodeStatus
-  /** The node's timeline; undefined if the node runs an older version that has none. */
-  readonly timeline: TimelineJson | undefined
+  readonly timeline: TimelineJson
   /** When the response arrived, by this process's clock. */
   readonly atMs: number
 }
@@ -24,7 +23,7 @@ export class TimelineFeed {
   readonly #nowMs: () => number
   #arrived: FeedResponse[] = []
   #takenAtMs: number
-  /** The state of the stream. `refused` means that the node responded without a stream, as older versions do. */
+  /** The state of the stream. `refused` means that the node responded without its stream, for example with an error. */
   state: 'open' | 'ended' | 'refused' = 'open'
 
   constructor(node: Pick<NodeRequest, 'node' | 'http' | 'tls'>, fromMs: number, nowMs: () => number) {

@@ -61,6 +61,6 @@ export interface TimelineJson {
   readonly states: readonly StateChange[]
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
-  /** Snapshots of the dashboard lists, such as queues and locks. Absent in responses from older versions. */
-  readonly lists?: readonly ListReading[] | undefined
+  /** Snapshots of the dashboard lists, such as queues and locks. */
+  readonly lists: readonly ListReading[]
 }

@@ -158,7 +158,7 @@ export function usualTimes(
   )
 }
 
-type Subject = NonNullable<FindingParts['subject']>
+type Subject = FindingParts['subject']
 
 /** What a span stands for. A call between services is recognized from either the caller's or the callee's span. */
 function subjectOf(trace: Trace, { service, name, parentId, details }: CollectedSpan): Subject {

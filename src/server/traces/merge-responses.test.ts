@@ -10,6 +10,7 @@ const trace = (trace_id: string, spans: number, took_ms: number, error: string |
   service: 'orders',
   name: 'GET /',
   finding: '',
+  finding_parts: { call: '', subject: { name: '', service: '' }, error: '' },
   found_in: 'a',
 })
 

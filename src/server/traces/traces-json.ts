@@ -10,8 +10,7 @@ const subject = z
     service: z.string(),
     caller: z.string().optional().meta({ description: 'Set if the span is a call to `service`.' }),
   })
-  .optional()
-  .meta({ description: 'The values in `call`. Older nodes omit them.' })
+  .meta({ description: 'The values in `call`.' })
 const findingParts = z.union([
   z.object({ call, subject, error: z.string() }),
   z.object({
@@ -34,8 +33,8 @@ const summary = z.object({
   spans: z.int(),
   error: z.string().nullable().meta({ description: 'The location and message of the first failure.' }),
   finding: z.string().meta({ description: 'Where the error originated, or where the time was spent.' }),
-  finding_parts: findingParts.optional().meta({
-    description: 'The values in `finding`, for a client that translates it. Older nodes omit them.',
+  finding_parts: findingParts.meta({
+    description: 'The values in `finding`, for a client that translates it.',
   }),
   found_in: z.string().meta({ description: 'The `span_id` of the span that the finding is about.' }),
   failure: z
@@ -87,7 +86,7 @@ export const serviceGraphJson = z.object({
 })
 
 export type TraceSummary = JsonOf<typeof summary>
-export type FindingParts = NonNullable<TraceSummary['finding_parts']>
+export type FindingParts = TraceSummary['finding_parts']
 export type FailureJson = NonNullable<TraceSummary['failure']>
 export type TracesJson = JsonOf<typeof tracesJson>
 export type TraceJson = JsonOf<typeof traceJson>

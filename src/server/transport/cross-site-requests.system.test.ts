@@ -1,6 +1,7 @@
 import { request } from 'node:http'
 import { text as readText } from 'node:stream/consumers'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { nodeInState } from '../../cluster/wire/testing/node-in-state.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { createLog } from '../log/log.ts'
@@ -15,7 +16,7 @@ beforeEach(async () => {
   backups = 0
   server = await startServer({
     node: {
-      status: () => ({}),
+      status: () => nodeInState({}),
       metrics: () => [],
       recordBackup: async () => {},
       openBackup: async () => {

@@ -6,7 +6,6 @@ import type { Entry } from '../formats/entry-line.ts'
 export interface Scan extends ReadOptions {
   readonly keyspace: string
   readonly hasSiblings: boolean
-  readonly withExpiry: boolean
 }
 
 /** Limits of one batch of entries. */
@@ -16,7 +15,7 @@ const BATCH_BYTES_MAX = 1 << 20
 /** Yields all entries of a keyspace in batches, in key order if the store has one. */
 export async function* scanKeyspace(
   store: KeyValueStore,
-  { keyspace, hasSiblings, read, withExpiry, ...options }: Scan,
+  { keyspace, hasSiblings, read, ...options }: Scan,
 ): AsyncGenerator<readonly Entry[]> {
   const from = keyspacePrefix(keyspace)
   const complete = async (rows: readonly Entry[]): Promise<Entry[]> => {
@@ -25,7 +24,11 @@ export async function* scanKeyspace(
   }
   let rows: Entry[] = []
   let sizeBytes = 0
-  for await (const row of scanRange(store, { from, to: keyspaceEnd(keyspace) }, { ...options, withExpiry })) {
+  for await (const row of scanRange(
+    store,
+    { from, to: keyspaceEnd(keyspace) },
+    { ...options, withExpiry: true },
+  )) {
     sizeBytes += row.value.length
     if (rows.push(row) < BATCH_ROWS_MAX && sizeBytes < BATCH_BYTES_MAX) continue
     yield await complete(rows)

@@ -1,7 +1,6 @@
 import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import type { PrimaryPlacement } from '../../../ports/cluster/primary-settings.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { cannotExportPrimary } from '../../wire/peer-errors.ts'
 import type { OpenCallback } from '../options/node-options.ts'
 import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 import { nodesString } from './missing-data.ts'
@@ -80,24 +79,18 @@ function openOnAny(
     timeoutMs: Math.max(1, timeoutMs / nodes.length),
     isConfirmed,
   }
-  const outdated: NodeId[] = []
   const tryFrom = (at: number): void => {
     const node = nodes[at]
-    if (node === undefined) return done(undefined, reasonOf(nodes, outdated))
-    openOn(node, asked, (error, source) => {
+    if (node === undefined)
+      return done(undefined, `no primary confirmed a snapshot of its replicas on ${nodesString(nodes)}`)
+    openOn(node, asked, (_, source) => {
       // An up-to-date snapshot must come from the current epoch. A replica that is still in an earlier epoch may have
       // applied writes that the current primary never had, and lack others.
       if (source !== undefined && (!isConfirmed || source.header.term >= placement.epoch))
         return done(source, undefined)
       source?.close()
-      if (cannotExportPrimary(error?.message ?? '')) outdated.push(node)
       tryFrom(at + 1)
     })
   }
   tryFrom(0)
 }
-
-const reasonOf = (nodes: readonly NodeId[], outdated: readonly NodeId[]): string =>
-  outdated.length > 0
-    ? `${nodesString(outdated)} must be upgraded: older versions of Dure cannot back up a primary keyspace`
-    : `no primary confirmed a snapshot of its replicas on ${nodesString(nodes)}`

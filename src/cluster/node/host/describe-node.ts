@@ -4,7 +4,7 @@ import type { MemberHealth } from '../../../protocols/placement/member-health.ts
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
-import type { NodeStatus, PartitionsStatus } from '../../wire/node-status.ts'
+import type { GroupStatus, PartitionsStatus } from '../../wire/node-status.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
 import type { AddressBook } from '../membership/address-book.ts'
@@ -22,7 +22,6 @@ interface Described {
   readonly isDiskHung: boolean
   readonly partitions: PartitionsStatus | undefined
   readonly memberHealth: MemberHealth
-  readonly health: Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catching_up'> | undefined
 }
 
 export function describeNode({
@@ -36,12 +35,10 @@ export function describeNode({
   isDiskHung,
   partitions,
   memberHealth,
-  health,
-}: Described): NodeStatus {
+}: Described): GroupStatus {
   const { raft, appliedIndex, table, stateMachine, comparison } = group
   const { voters, votersOutgoing, learners } = raft.membership
   const { nodeId } = options
-  const warnings = health === undefined ? [] : (options.warnings?.() ?? [])
   const matches = new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
   const nodes = [...new Set([...voters, ...votersOutgoing, ...learners])]
   const matchOf = (node: NodeId) =>
@@ -81,8 +78,6 @@ export function describeNode({
     protocol_version: stateMachine.protocolVersion,
     protocol_version_max: options.protocolVersion ?? PROTOCOL_VERSION_MAX,
     ...(partitions && { partitions }),
-    ...health,
     maintenance: memberHealth.isPaused,
-    ...(warnings.length > 0 && { warnings }),
   }
 }

@@ -11,7 +11,7 @@ import { divergedReplicaMessage, markDivergedReplica } from '../../storage/ident
 import type { Log } from '../../storage/log/log.ts'
 import type { TableStore } from '../../storage/table/table.ts'
 import type { ErrorResponse, Request } from '../../wire/envelope/envelope.ts'
-import type { NodeStatus } from '../../wire/node-status.ts'
+import type { GroupStatus, NodeStatus } from '../../wire/node-status.ts'
 import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
 import type { Authorizer } from '../access/authorizer.ts'
 import { ClientConnections } from '../access/client-connections.ts'
@@ -154,7 +154,7 @@ export class EmbeddedNode {
       tables: () => [...this.#groups.all, ...this.primaries.groups.all].map(({ table }) => table),
       isPeerFull: (node) => {
         const report = this.#slowMembers.of(node)
-        if (report !== undefined) return report.isDiskFull === true
+        if (report !== undefined) return report.isDiskFull
         // A peer that is connected has just not been probed yet.
         return runtime.network.isReachable(endpoint(node)) ? false : undefined
       },
@@ -303,7 +303,7 @@ export class EmbeddedNode {
       options,
       addressOf: (node) => this.#addresses.addressOf(node),
       isDiskHung: () => this.#isDiskHung,
-      statusOf: (id) => this.#statusOf(id),
+      statusOf: (id) => (id === 0 ? this.status : this.#statusOf(id)),
       observer,
     })
     runtime.network.onMessage((from, message) => this.#dispatcher.receive(from, message))
@@ -345,7 +345,12 @@ export class EmbeddedNode {
 
   /** The node's status, with the leader, term and log indexes of the system group. */
   get status(): NodeStatus {
-    return this.#statusOf(groupId(0))
+    const warnings = this.#options.warnings?.() ?? []
+    return {
+      ...this.#statusOf(groupId(0)),
+      ...this.#keyspaceHealth().status(this.#catchUp.replicas),
+      ...(warnings.length > 0 && { warnings }),
+    }
   }
 
   /**
@@ -485,7 +490,7 @@ export class EmbeddedNode {
     return new KeyspaceHealth(this.#system, this.#leaderless, this.#backlogs, this.#runtime.network)
   }
 
-  #statusOf(id: GroupId): NodeStatus {
+  #statusOf(id: GroupId): GroupStatus {
     const group = this.#partitions.localReplica(id)
     const status = describeNode({
       options: this.#options,
@@ -498,8 +503,6 @@ export class EmbeddedNode {
       addresses: this.#addresses,
       partitions: this.#partitions.status,
       memberHealth: this.#system.stateMachine.keyspaces.memberHealth,
-      // Clients poll the status of every partition for its leader, and do not need the health each time.
-      health: id === 0 ? this.#keyspaceHealth().status(this.#catchUp.replicas) : undefined,
     })
     return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
   }

@@ -261,12 +261,8 @@ export class DataHandover {
       return { state: 'blocked', isDead: false, reason, advice, atRisk: this.replicas.lostWith(node, silent) }
     }
     const awaited = silent.find((member) => this.#isNeeded(member, node))
-    if (awaited !== undefined) {
-      return blocked(`node ${awaited} does not respond`, `start or remove node ${awaited} first`)
-    }
-    const [old] = [...survey].find(([, standing]) => standing && standing.isEmpty === undefined) ?? []
-    if (old === undefined) return undefined
-    return blocked(`node ${old} runs an older version of Dure`, 'upgrade all nodes first')
+    if (awaited === undefined) return undefined
+    return blocked(`node ${awaited} does not respond`, `start or remove node ${awaited} first`)
   }
 
   /** Whether the handover from `node` cannot complete without `member`. */

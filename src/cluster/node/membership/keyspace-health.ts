@@ -16,7 +16,7 @@ import type {
   KeyShare,
   KeyspaceStatus,
   LaggingReplica,
-  NodeStatus,
+  NodeHealth,
   ServedCalls,
 } from '../../wire/node-status.ts'
 import { CLUSTER_LOST_MAJORITY } from '../../wire/peer-errors.ts'
@@ -70,7 +70,7 @@ export class KeyspaceHealth {
     } else if (!hasLeader) this.#clusterOutage = 'the cluster is electing a leader, or has lost its majority'
   }
 
-  status(lagging: readonly LaggingReplica[]): Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catching_up'> {
+  status(lagging: readonly LaggingReplica[]): NodeHealth {
     const { all, primaries, maps, memberHealth } = this.#keyspaces
     const hasZones = this.#members.some((node) => memberHealth.zones[node] !== undefined)
     // A node on a slow path may count as down, because its heartbeats wait behind the entries.

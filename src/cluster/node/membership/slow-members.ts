@@ -30,8 +30,7 @@ export interface LatencyReport {
   readonly latencyMs: number
   readonly isSlow: boolean
   readonly mayLead: boolean
-  /** Older releases omit it. */
-  readonly isDiskFull?: boolean
+  readonly isDiskFull: boolean
   /** Only in a report to a peer, and absent if there are none. See `CatchUp.report`. */
   readonly catchingUp?: readonly LaggingReplica[]
 }

@@ -14,5 +14,6 @@ export const keyspaceInState = (
   rebuild: null,
   survives_zone_loss: null,
   warning: state === 'healthy' ? null : `keyspace ${name} is ${state}`,
+  serves: { writes: 'all', reads: 'all', eventual_reads: 'all' },
   ...other,
 })

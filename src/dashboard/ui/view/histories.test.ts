@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
+import { nodeInState } from '../../../cluster/wire/testing/node-in-state.ts'
 import { groupId } from '../../../foundation/ids.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { ClusterObserver, type ObservedNode } from '../../../server/observer/cluster-observer.ts'
@@ -28,7 +29,7 @@ class ScriptedNode {
   }
 
   status(): NodeStatus {
-    return { node_id: this.node, members: [], unreachable: this.unreachable } as unknown as NodeStatus
+    return nodeInState({ node_id: this.node, unreachable: this.unreachable })
   }
 
   observed(): ObservedNode {

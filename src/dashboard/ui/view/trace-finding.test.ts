@@ -17,16 +17,7 @@ test.for([
     'The span "lock" in stock took 25 ms of the total 55 ms. It usually takes 0 ms.',
     'stock의 "lock" 스팬이 전체 55 ms 중 25 ms를 차지했습니다. 평소에는 0 ms가 걸립니다.',
   ],
-  [
-    { call: 'stock, lock', self_ms: 25, total_ms: 55 },
-    'The span "stock, lock" took 25 ms of the total 55 ms.',
-    '"stock, lock" 스팬이 전체 55 ms 중 25 ms를 차지했습니다.',
-  ],
 ] as const)('the finding %j is a sentence in each language', ([finding_parts, english, korean]) => {
-  const trace = { finding: '', finding_parts }
+  const trace = { finding_parts }
   expect([findingText(trace, en.traces), findingText(trace, ko.traces)]).toEqual([english, korean])
-})
-
-test('the finding of an older node is shown as it was sent', () => {
-  expect(findingText({ finding: 'stock failed: E42' }, ko.traces)).toBe('stock failed: E42')
 })

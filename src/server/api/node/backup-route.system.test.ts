@@ -65,7 +65,7 @@ function application(open: () => Promise<BackupSource>, pace = { graceMs: 60_000
     metrics: () => [],
     openBackup: vi.fn(open),
     recordBackup: vi.fn(),
-    timeline: () => ({ node_id: 1, now_ms: 0, states: [], seconds: [], blocks: [] }),
+    timeline: () => ({ node_id: 1, now_ms: 0, states: [], seconds: [], blocks: [], lists: [] }),
   }
   const served = {
     node,

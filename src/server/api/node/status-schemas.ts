@@ -14,9 +14,9 @@ export const member = z.object({
   match_index: count
     .nullable()
     .meta({ description: 'The last entry that the member is known to have. Null except on the leader.' }),
-  zone: z.string().nullable().optional(),
-  down: z.boolean().optional().meta({ description: 'The leader has not heard from it for a few seconds.' }),
-  dead: z.boolean().optional().meta({ description: 'It was down for `--dead-after`.' }),
+  zone: z.string().nullable(),
+  down: z.boolean().meta({ description: 'The leader has not heard from it for a few seconds.' }),
+  dead: z.boolean().meta({ description: 'It was down for `--dead-after`.' }),
 })
 
 const keyShare = z.enum(['all', 'some', 'none'])
@@ -36,7 +36,6 @@ const keyspace = z.object({
   warning: z.string().nullable().meta({ description: 'What is wrong and what to do. Null if healthy.' }),
   serves: z
     .object({ writes: keyShare, reads: keyShare, eventual_reads: keyShare })
-    .optional()
     .meta({ description: 'The keys for which each kind of call succeeds, for a client of this node.' }),
   background: z
     .object({
@@ -133,15 +132,14 @@ export const nodeStatus = z.object({
     .array(keyspace)
     .optional()
     .meta({ description: 'Keyspaces that were created with settings. Omitted if there are none.' }),
-  system_group: keyspace.optional().meta({ description: 'All other keyspaces, and jobs, topics and sagas.' }),
-  maintenance: z.boolean().optional().meta({ description: 'Self-healing is suspended.' }),
+  system_group: keyspace.meta({ description: 'All other keyspaces, and jobs, topics and sagas.' }),
+  maintenance: z.boolean().meta({ description: 'Self-healing is suspended.' }),
   warnings: z
     .array(warning)
     .optional()
     .meta({ description: 'Outages that this node foresees. Omitted if there are none.' }),
   catching_up: z
     .array(laggingReplica)
-    .optional()
     .meta({ description: 'The replicas of this node and of other nodes that are catching up.' }),
 }) satisfies z.ZodType<NodeStatus>
 

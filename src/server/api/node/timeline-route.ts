@@ -18,7 +18,6 @@ const timeline = z.object({
   }),
   lists: z
     .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
-    .optional()
     .meta({ description: 'The lists of blocks, packed. For the dashboard only: the format may change.' }),
   status: nodeStatus,
 }) satisfies z.ZodType<TimelineJson>

@@ -42,8 +42,6 @@ export async function writeBackupFile(
   const file = await onDisk(path, open(part, 'wx'))
   try {
     const summary = await fill(file, source, bytes, { ...options, path })
-    // Check for missing data here too, because a node of an older release omits some keyspaces without reporting an
-    // error.
     if (summary.contents.missing.length > 0 && !options.allowIncomplete)
       throw incomplete(summary.contents.missing)
     await onDisk(path, file.sync())

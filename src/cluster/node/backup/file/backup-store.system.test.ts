@@ -121,9 +121,9 @@ test('verify and restore name the keyspaces that a backup of an older release la
   }
 })
 
-test('the backup of an older node fails when it omits keyspaces, unless that is accepted', async () => {
-  const server = createServer(({ url }, response) => {
-    response.writeHead(url!.includes('allow_incomplete') ? 400 : 200).end(inOldFormat())
+test('a backup that arrives without some keyspaces fails, unless that is accepted', async () => {
+  const server = createServer((_, response) => {
+    response.end(inOldFormat())
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   try {

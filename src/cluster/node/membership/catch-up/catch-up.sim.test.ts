@@ -102,7 +102,7 @@ describe.for(allKinds)('a replica of %s', (name) => {
           expect(given.reasonAt(node)).toBeUndefined()
           if (ms > 2_000)
             expect(given.healthAt(node, name).state, `node ${node} after ${ms} ms`).toBe('under-replicated')
-          const [found] = cluster.statusOf(node).catching_up!.filter((each) => each.keyspace === name)
+          const [found] = cluster.statusOf(node).catching_up.filter((each) => each.keyspace === name)
           if (found?.node === late && found.behind! > 100) told.add(node)
         }
       }

@@ -12,7 +12,7 @@ interface Follower {
 
 /**
  * The leader's view of which followers of one group are behind. It needs nothing from them, so it also covers followers
- * of older releases, and those whose reports do not arrive.
+ * whose reports do not arrive.
  */
 export class FollowerLags {
   readonly #followers = new Map<NodeId, Follower>()

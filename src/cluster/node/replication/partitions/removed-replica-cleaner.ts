@@ -1,6 +1,6 @@
 import type { GroupId } from '../../../../foundation/ids.ts'
 import type { Partition } from '../../../../protocols/partitions/partition-map.ts'
-import type { NodeStatus } from '../../../wire/node-status.ts'
+import type { GroupStatus } from '../../../wire/node-status.ts'
 import type { Group } from '../../group/group.ts'
 import { requestStatus, type VotersDependencies } from './request-voters.ts'
 
@@ -48,7 +48,7 @@ export class RemovedReplicaCleaner {
 
   #queryMembers(group: Group, { id, members }: Partition): void {
     const logState = logStateOf(group)
-    const confirmed: NodeStatus[] = []
+    const confirmed: GroupStatus[] = []
     for (const member of members) {
       requestStatus(this.#dependencies, member, id, (status) => {
         if (status === undefined || !knowsRemoval(status, group) || logStateOf(group) !== logState) return
@@ -57,7 +57,7 @@ export class RemovedReplicaCleaner {
     }
   }
 
-  #confirmed(group: Group, logState: string, statuses: readonly NodeStatus[]): void {
+  #confirmed(group: Group, logState: string, statuses: readonly GroupStatus[]): void {
     if (!statuses.some(({ state }) => state === 'leader')) return
     const removal = this.#removals.get(group)
     if (removal?.logState !== logState)
@@ -71,7 +71,7 @@ export class RemovedReplicaCleaner {
 
 const logStateOf = ({ raft }: Group): string => `${raft.commitIndex} ${raft.lastIndex}`
 
-const knowsRemoval = ({ partitions, members, applied_index }: NodeStatus, { id, raft }: Group): boolean =>
+const knowsRemoval = ({ partitions, members, applied_index }: GroupStatus, { id, raft }: Group): boolean =>
   partitions?.kept.includes(id) === true &&
   applied_index >= raft.commitIndex &&
   members.every(({ node_id }) => node_id !== raft.id)

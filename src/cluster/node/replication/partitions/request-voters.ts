@@ -2,7 +2,7 @@ import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
-import type { NodeStatus } from '../../../wire/node-status.ts'
+import type { GroupStatus } from '../../../wire/node-status.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
 import type { OpenRequests } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
@@ -64,14 +64,14 @@ export function requestStatus(
   { router, open }: VotersDependencies,
   node: NodeId,
   id: GroupId,
-  reply: (status: NodeStatus | undefined) => void,
+  reply: (status: GroupStatus | undefined) => void,
 ): void {
   const onResponse = (response: Response): void =>
-    reply(response.status === 'json' ? (JSON.parse(response.json) as NodeStatus) : undefined)
+    reply(response.status === 'json' ? (JSON.parse(response.json) as GroupStatus) : undefined)
   router.forward(node, id, { kind: 'status' }, RESPONSE_MS_MAX, open.add(onResponse, RESPONSE_MS_MAX))
 }
 
-function votersIn({ members }: NodeStatus): readonly VoterAtLeader[] {
+function votersIn({ members }: GroupStatus): readonly VoterAtLeader[] {
   return members
     .filter(({ role }) => role === 'voter')
     .map(({ node_id, match_index }) => ({ node: node_id, hasBegun: (match_index ?? 0) > 0 }))

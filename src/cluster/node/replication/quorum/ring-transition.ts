@@ -53,15 +53,12 @@ export interface TransitionStatus {
   readonly members: string
   /** Whether the node has run anti-entropy with every other node since all nodes learned of the new membership. */
   readonly isSettled: boolean
-  /**
-   * Whether the node is leaving the cluster, holds no replicas and accepts no more. Nodes of older releases, which
-   * cannot hand over their data, omit this field.
-   */
-  readonly isEmpty?: boolean
-  /** Whether the node has sent the replicas that move from it. Nodes of older releases omit it, and stream nothing. */
-  readonly hasStreamed?: boolean
-  /** The fraction of its work that the node has completed. Nodes of older releases omit it. */
-  readonly progress?: number
+  /** Whether the node is leaving the cluster, holds no replicas and accepts no more. */
+  readonly isEmpty: boolean
+  /** Whether the node has sent the replicas that move from it. */
+  readonly hasStreamed: boolean
+  /** The fraction of its work that the node has completed. */
+  readonly progress: number
 }
 
 /** The progress of a ring transition over all members. */
@@ -106,7 +103,7 @@ export class RingTransition {
   /** In percent. */
   get progress(): TransitionProgress {
     this.#present()
-    const sum = this.#reports.reduce((sum, { progress = 0 }) => sum + progress, this.#progress)
+    const sum = this.#reports.reduce((sum, { progress }) => sum + progress, this.#progress)
     return { done: Math.floor((100 * sum) / Math.max(1, this.#participants.length)), total: 100 }
   }
 
@@ -188,8 +185,7 @@ export class RingTransition {
       this.#knownSinceMs ??= nowMs
       if (this.#streaming === 'pending') this.#stream(members)
       // Before that, anti-entropy would send the same rows again, from every old owner.
-      if (this.#streaming !== 'done' || found.some(({ hasStreamed }) => hasStreamed === false))
-        return this.soon()
+      if (this.#streaming !== 'done' || found.some(({ hasStreamed }) => !hasStreamed)) return this.soon()
       if (!this.#isSettled && nowMs - this.#knownSinceMs >= IN_FLIGHT_MS) this.#synchronize(members)
       else if (this.#isSettled && found.every(({ isSettled }) => isSettled)) return this.#finish(participants)
       this.soon()
