@@ -22,7 +22,7 @@ async function controlsWork(dure: Dure, worker = dure, queue = 'hooks', saga = '
   await (await trip.start(undefined, { id: 'b', key: 'other' })).result()
   await trip.pause()
   for (const block of [hooks, trip]) {
-    expect(await block.key('acme').state()).toMatchObject({ isPaused: true, backlog: 1, olderProcesses: 0 })
+    expect(await block.key('acme').state()).toMatchObject({ isPaused: true, backlog: 1 })
     await block.key('acme').resume()
   }
   await trip.resume()
@@ -37,25 +37,18 @@ describe('on a cluster with users', () => {
   afterAll(() => node.stop())
 
   test('the roles of a queue and a saga cover their pause and their keys', async () => {
-    const { dure, refusals, logger } = await node.user([
-      'worker:hooks',
-      'writer:+saga/trip:eu',
-      'reader:+session/*',
-    ])
+    const { dure, refusals, logger } = await node.user(['worker:hooks', 'writer:+saga/trip:eu'])
     await controlsWork(dure)
     expect(refusals()).toEqual([])
     expect(logger.entries).toEqual([])
   })
 
-  test('a worker without a role for sessions obeys, and the commands say what they could not check', async () => {
+  test('a worker obeys the changes of another user, and its roles cover the commands', async () => {
     const { dure, refusals } = await node.user(['worker:sms', 'writer:+saga/tour'])
     await controlsWork(node.admin, dure, 'sms', 'tour')
-    expect(refusals()).toEqual([])
     for (const line of ['queue pause sms --key a', 'queue keys sms --key a', 'saga pause tour'])
-      expect(await commandOn(dure.store, line.split(' '))).toMatchObject({
-        code: 0,
-        stderr: expect.stringContaining('reader:+session/*'),
-      })
+      expect((await commandOn(dure.store, line.split(' '))).code).toBe(0)
+    expect(refusals()).toEqual([])
   })
 
   test.for([
@@ -70,7 +63,7 @@ describe('on a cluster with users', () => {
         headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
         ...(body && { method: 'POST', body: JSON.stringify(body) }),
       })
-      const expected = status === 200 ? { older_processes: 0 } : { code: 'forbidden' }
+      const expected = status === 200 ? {} : { code: 'forbidden' }
       expect([response.status, await response.json()], path).toMatchObject([status, expected])
     }
     // A request that would change nothing needs no write access, so each case has its own key.
@@ -84,7 +77,6 @@ describe('on a cluster with users', () => {
     await node.admin.saga('order', () => 1).resume()
     await expectStatus(change, 'sagas/order/pause', {})
     await expectStatus(key === 'viewer' ? 200 : read, 'sagas/order')
-    // These roles cannot list sessions, which an allowed change must not try with them.
     if (change === 200) expect(refusals()).toEqual([])
   })
 })

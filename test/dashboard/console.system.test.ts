@@ -7,7 +7,6 @@ import { Hono } from 'hono'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
-import { sessionKey } from '../../src/blocks/core/claim/session-rows.ts'
 import { rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
@@ -254,14 +253,12 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     },
   )
 
-  test('an operator pauses a saga, and is warned of older processes', async () => {
+  test('an operator pauses and resumes a saga', async () => {
     await dure.saga('held', () => 1).start(undefined, { id: 'a' })
-    await dure.store.put(sessionKey('old'), utf8('"7"'))
     await page.goto(`${origin}/ops/admin#/sagas/held`)
     await click('button', 'Pause held')
     await confirm('Pause')
-    await page.locator('.banner.warn').getByText('a release before 0.8.0').waitFor()
-    await dure.store.delete(sessionKey('old'))
+    await page.getByRole('button', { name: 'Resume held' }).waitFor()
     await click('link', 'a')
     await page.getByText('Saga paused').waitFor()
     await click('link', 'Overview')

@@ -14,7 +14,6 @@ import {
   resolveInOrder,
 } from './dead-letter/resolve-dead-letters.ts'
 import { findDeadLetter, findJob } from './find-job.ts'
-import { leaveCountToCaller } from './handle/older-processes.ts'
 import type { JobOptions } from './job-options.ts'
 import { KEY_CHARACTERS_MAX, storedKey } from './keys/long-keys.ts'
 import type { Queue } from './queue.ts'
@@ -53,7 +52,7 @@ export async function addInTransaction(
   return options.debounce === undefined && options.uniqueKey === undefined ? id : undefined
 }
 
-export { leaveCountToCaller, olderThan }
+export { olderThan }
 
 /** Deletes a dead letter by its id. Returns false if the job is not a dead letter, or is younger than `olderThanMs`. */
 export async function discardDeadLetter(

@@ -13,7 +13,6 @@ import { listNames } from '../core/rows/list-names.ts'
 import { readPage } from '../core/rows/read-pages.ts'
 import type { KeyScope } from '../queue/handle/change-key.ts'
 import { checkCall } from '../queue/handle/key-handle.ts'
-import { warnOfOlderProcesses } from '../queue/handle/older-processes.ts'
 import { queuePrefix } from '../queue/job-rows.ts'
 import { controlRange, haltKey, readControls } from '../queue/keys/control-rows.ts'
 import { groupJobKey, groupKey, hashOf, JOB_SECTIONS } from '../queue/keys/group-rows.ts'
@@ -102,5 +101,4 @@ export async function setSagaPaused(
     for (const queue of await versionQueues(context, saga, call))
       await offers.revokeOffer(queuePrefix(queue), call)
   })
-  if (isPaused) await warnOfOlderProcesses(context, `saga ${saga}`, name, options)
 }

@@ -1,7 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { sessionKey } from '../../blocks/core/claim/session-rows.ts'
 import { testDure } from '../../entries/testing.ts'
-import { utf8 } from '../../foundation/bytes.ts'
 import { commandOn } from '../testing/command-on.ts'
 
 async function setUp() {
@@ -37,7 +35,6 @@ test.for(['queue', 'saga'] as const)('a key of a %s is paused, limited and liste
     limits: {},
     isPaused: false,
     backlog: 0,
-    olderProcesses: 0,
   })
 })
 
@@ -123,12 +120,8 @@ test('the runs of a paused saga or key are marked', async () => {
   expect((await run('saga show trip/b')).stdout).not.toContain('paused')
 })
 
-test('commands warn of older processes, and of a limit of perKey that no longer applies', async () => {
+test('the command warns of a limit of perKey that no longer applies', async () => {
   const { dure, run } = await setUp()
   await (await dure.queue('hooks', { perKey: { concurrency: 1 } }).work(() => {})).close()
-  await dure.store.put(sessionKey('old'), utf8('"7"'))
-  for (const line of ['queue pause hooks --key a', 'queue keys hooks', 'saga pause trip'])
-    expect(await run(line)).toMatchObject({ code: 0, stderr: expect.stringContaining('before 0.8.0') })
-  expect((await run('queue pause hooks')).stderr).not.toContain('before 0.8.0')
   expect((await run('queue limit hooks --key a --per-second 5')).stderr).toContain('pass its flag too')
 })

@@ -21,22 +21,10 @@ export interface Target {
 
 export const KEY_CHARACTERS_MAX = 64
 
-export const UNCHECKED =
-  'processes of a release before 0.8.0 would ignore this: to check for them, the user needs the role reader:+session/*'
-
 export const sayWarning = (context: CommandContext, message: string): void =>
   say(context, context.styles.stderr('warn', printable(message)))
 
-/** The library's warnings name its methods, and carry a copy of the error. */
-function inCommandTerms({ event, err }: LogFields, message: string): string {
-  const error = err as Error | undefined
-  if (event === 'older-processes' && message.includes('may not check')) return UNCHECKED
-  return `${message}${error === undefined ? '' : `: ${error.message}`}`
-    .replace(/^.*? has been stored/, 'the change has been stored')
-    .replace('it to setLimits', 'its flag')
-}
-
-/** Opens the target. The library's warnings, such as that of older processes, are printed after `run` has ended. */
+/** Opens the target. The library's warnings are printed after `run` has ended, with a flag in place of its method. */
 export async function withTarget<Result>(
   context: CommandContext,
   { kind, name }: Target,
@@ -48,8 +36,8 @@ export async function withTarget<Result>(
   ) => Promise<Result>,
 ): Promise<Result> {
   const warnings: string[] = []
-  const warn = (fields: LogFields, message: string): void =>
-    void warnings.push(inCommandTerms(fields, message))
+  const warn = (_fields: LogFields, message: string): void =>
+    void warnings.push(message.replace('it to setLimits', 'its flag'))
   try {
     return await withStore(context, options, kind, (store) => {
       const dure = new Dure(store, nodeTime, { logger: { warn, error: warn } })

@@ -1,10 +1,8 @@
-import { countOlderSessions } from '../../blocks/core/claim/session-rows.ts'
-import { hasCode } from '../../blocks/core/classify-error.ts'
-import { counted, formatCount } from '../../foundation/text/counted.ts'
+import { formatCount } from '../../foundation/text/counted.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
-import { KEY_CHARACTERS_MAX, sayWarning, type Target, UNCHECKED, withTarget } from './control-target.ts'
+import { KEY_CHARACTERS_MAX, type Target, withTarget } from './control-target.ts'
 import { formatPerKey, labelCell } from './format-job.ts'
 
 /** Implements `dure queue keys` and `dure saga keys`. */
@@ -14,23 +12,12 @@ export async function listKeys(
   options: GlobalOptions & { readonly key?: string; readonly after?: string; readonly limit: number },
 ): Promise<void> {
   const { key, after: cursor, limit, timeoutMs } = options
-  const { keys, next, olderProcesses } = await withTarget(
-    context,
-    target,
-    options,
-    async (_block, reader, store) => {
-      const page =
-        key === undefined
-          ? await reader.page({ cursor, limit, timeoutMs })
-          : { keys: [await reader.one(key, { timeoutMs })], next: undefined }
-      const olderProcesses = await countOlderSessions(store, { timeoutMs }).catch((error) => {
-        if (hasCode(error, 'forbidden')) return null
-        throw error
-      })
-      return { ...page, olderProcesses }
-    },
+  const { keys, next } = await withTarget(context, target, options, async (_block, reader) =>
+    key === undefined
+      ? reader.page({ cursor, limit, timeoutMs })
+      : { keys: [await reader.one(key, { timeoutMs })], next: undefined },
   )
-  if (options.json) for (const each of keys) await writeJson(context, { ...each, olderProcesses })
+  if (options.json) for (const each of keys) await writeJson(context, each)
   else if (keys.length > 0) {
     const columns = ['KEY', 'BACKLOG', 'OWN LIMITS', ''].map(
       (title) => ({ title, align: title === 'BACKLOG' ? 'right' : 'left' }) as const,
@@ -47,11 +34,4 @@ export async function listKeys(
     say(context, `${which} of ${target.name} is paused or has its own limits`)
   }
   if (next !== undefined) say(context, `there are more: continue with --after ${next}`)
-  if (olderProcesses === 0 || !keys.some(({ isPaused, limits }) => isPaused || formatPerKey(limits) !== ''))
-    return
-  const warning =
-    olderProcesses === null
-      ? UNCHECKED
-      : `${counted(olderProcesses, 'process', 'processes')} of a release before 0.8.0 ${olderProcesses === 1 ? 'ignores' : 'ignore'} these settings: upgrade or stop ${olderProcesses === 1 ? 'it' : 'them'}`
-  sayWarning(context, warning)
 }

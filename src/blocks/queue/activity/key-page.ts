@@ -6,27 +6,23 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { readConcurrently } from '../../core/rows/read-concurrently.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import type { KeyScope } from '../handle/change-key.ts'
-import { KeyHandle } from '../handle/key-handle.ts'
+import { KeyHandle, type KeyState, readKeyState } from '../handle/key-handle.ts'
 import { controlKey, decodeControl, type KeyControl, pausedKey, readControls } from '../keys/control-rows.ts'
 import { hashOf } from '../keys/group-rows.ts'
 
 const PAGE_ROWS_MIN = 100
 
-export interface ListedKey extends KeyControl {
-  readonly backlog: number
-}
-
 type PageOptions = ReadOptions & { readonly cursor?: string | undefined; readonly limit: number }
 
 export interface KeyReader {
   page(options: PageOptions): ReturnType<typeof readKeyPage>
-  one(key: string, options: ReadOptions): Promise<ListedKey>
+  one(key: string, options: ReadOptions): Promise<KeyState>
   isPaused(key: string, options: ReadOptions): Promise<boolean>
 }
 
 export const keyReaderOf = (scope: KeyScope): KeyReader => ({
   page: (options) => readKeyPage(scope, options),
-  one: (key, options) => readKey(scope, key, options),
+  one: async (key, options) => readKeyState(scope, new KeyHandle(scope, key).key, options),
   isPaused: async (key, options) =>
     (await readControls(scope.context.store, scope.queue, [hashOf(key)], options))[0]!.isPaused,
 })
@@ -70,7 +66,7 @@ export async function scanControls(
 async function readKeyPage(
   { context: { store }, queue, countBacklog }: KeyScope,
   { cursor = 'paused.', limit, ...options }: PageOptions,
-): Promise<{ readonly keys: readonly ListedKey[]; readonly next: string | undefined }> {
+): Promise<{ readonly keys: readonly KeyState[]; readonly next: string | undefined }> {
   const [, first, start] =
     /^(paused|limited)\.([\w-]*)$/.exec(cursor) ??
     refuseArgument(`the cursor is ${described(cursor)}`, 'use the one that the previous page returned')
@@ -84,21 +80,11 @@ async function readKeyPage(
     next = `${pass}.${last}`
     break
   }
-  const keys: ListedKey[] = []
+  const keys: KeyState[] = []
   const counted = readConcurrently(found, async (control) => ({
     ...control,
     backlog: await countBacklog(hashOf(control.key), options),
   }))
   for await (const key of counted) keys.push(key)
   return { keys, next }
-}
-
-/** Reads one key. Unlike `KeyHandle.state`, it leaves the count of older processes to the caller. */
-async function readKey(scope: KeyScope, given: string, options: ReadOptions): Promise<ListedKey> {
-  const { key } = new KeyHandle(scope, given)
-  const [[control], backlog] = await Promise.all([
-    readControls(scope.context.store, scope.queue, [hashOf(key)], options),
-    scope.countBacklog(hashOf(key), options),
-  ])
-  return { key, limits: control!.limits, isPaused: control!.isPaused, backlog }
 }

@@ -76,7 +76,6 @@ test.each(PER_KEY)(
         limits: {},
         isPaused: true,
         backlog: 101 - count,
-        olderProcesses: 0,
       })
       await queue.key('acme').resume()
       await processes.sleep(1_000)

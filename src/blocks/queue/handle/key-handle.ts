@@ -1,6 +1,6 @@
 import { described } from '../../../foundation/text/described.ts'
 import { countRange } from '../../../ports/key-value/count-rows.ts'
-import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { CallOptions, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
@@ -9,28 +9,16 @@ import { checkOptionNames } from '../../core/check-option-names.ts'
 import { inFlight } from '../../core/monitor.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import type { QueueRef } from '../job-rows.ts'
-import {
-  controlRange,
-  decodeControl,
-  hasLimits,
-  type KeyControl,
-  readControls,
-} from '../keys/control-rows.ts'
+import { controlRange, decodeControl, type KeyControl, readControls } from '../keys/control-rows.ts'
 import { groupKey, hashOf, Section } from '../keys/group-rows.ts'
 import { checkPerKey, keyOf, type PerKey } from '../keys/key-limits.ts'
 import { changeKey, type KeyScope } from './change-key.ts'
-import { countOlderProcesses, warnOfOlderProcesses } from './older-processes.ts'
 
 const PAGE_ROWS = 256
 
 export interface KeyState extends KeyControl {
   /** The number of the key's waiting and delayed jobs. For a saga, the number of its runs that are due and not running. */
   readonly backlog: number
-  /**
-   * The number of connected processes of a release before 0.8.0. Their workers ignore `limits` and `isPaused`. It is null
-   * if the user's roles do not allow counting them.
-   */
-  readonly olderProcesses: number | null
 }
 
 /**
@@ -62,49 +50,42 @@ export class KeyHandle {
         'pass an object such as { concurrency: 10 }, or {} to restore perKey',
       )
     const own = checkPerKey('limits', limits)
-    await this.#change('key.setLimits', { limits: own }, hasLimits(own), options)
+    await this.#change('key.setLimits', { limits: own }, options)
   }
 
   /** Stops workers from claiming this key's jobs until `resume`. Jobs can still be added, and keep their order. */
   async pause(options?: CallOptions): Promise<void> {
-    await this.#change('key.pause', { isPaused: true }, true, options)
+    await this.#change('key.pause', { isPaused: true }, options)
   }
 
   /** Lets workers claim this key's jobs again. Its limits stay. */
   async resume(options?: CallOptions): Promise<void> {
-    await this.#change('key.resume', { isPaused: false }, false, options)
+    await this.#change('key.resume', { isPaused: false }, options)
   }
 
   /** Reads the key's limits and its pause, and counts its backlog. */
   async state(options?: CallOptions): Promise<KeyState> {
-    const { context, queue } = this.#scope
-    const call = checkCall(context, 'key.state', options)
-    const hash = hashOf(this.key)
-    const [[control], backlog, olderProcesses] = await Promise.all([
-      readControls(context.store, queue, [hash], call),
-      this.#scope.countBacklog(hash, call),
-      countOlderProcesses(context, call),
-    ])
-    return {
-      key: this.key,
-      limits: { ...control!.limits },
-      isPaused: control!.isPaused,
-      backlog,
-      olderProcesses,
-    }
+    return readKeyState(this.#scope, this.key, checkCall(this.#scope.context, 'key.state', options))
   }
 
   async #change(
     name: string,
     change: Parameters<typeof changeKey>[2],
-    needsCurrentWorkers: boolean,
     options: CallOptions | undefined,
   ): Promise<void> {
-    const { context, where } = this.#scope
+    const { context } = this.#scope
     const call = checkCall(context, name, options)
     await inFlight(context, name, changeKey(this.#scope, this.key, change, call))
-    if (needsCurrentWorkers) await warnOfOlderProcesses(context, where, name, call)
   }
+}
+
+export async function readKeyState(scope: KeyScope, key: string, options: ReadOptions): Promise<KeyState> {
+  const hash = hashOf(key)
+  const [[control], backlog] = await Promise.all([
+    readControls(scope.context.store, scope.queue, [hash], options),
+    scope.countBacklog(hash, options),
+  ])
+  return { key, limits: { ...control!.limits }, isPaused: control!.isPaused, backlog }
 }
 
 /** Lists the keys that have limits of their own, or are paused, in no particular order. */

@@ -1,8 +1,6 @@
 import { expect, test } from 'vitest'
-import { sessionKey } from '../../../blocks/core/claim/session-rows.ts'
 import { writeControl } from '../../../blocks/queue/keys/control-rows.ts'
 import { testDure } from '../../../entries/testing.ts'
-import { utf8 } from '../../../foundation/bytes.ts'
 import { callApi } from './testing/call-api.ts'
 
 const logger = { warn() {}, error() {} }
@@ -18,11 +16,11 @@ test.for([
   else await dure.saga('hooks', () => 1).start(undefined, { id: 'a', key })
   await dure.advance(1)
   const limits = { concurrency: 3, per_second: 0.5 }
-  expect((await call(`POST ${path}/pause`, { key })).body).toEqual({ paused: true, older_processes: 0 })
-  expect((await call(`POST ${path}/limits`, { key, limits })).body).toEqual({ limits, older_processes: 0 })
+  expect((await call(`POST ${path}/pause`, { key })).body).toEqual({ paused: true })
+  expect((await call(`POST ${path}/limits`, { key, limits })).body).toEqual({ limits })
   const state = { key, limits, paused: true, backlog: 1 }
   expect((await call(`GET ${path}/state?key=${encodeURIComponent(key)}`)).body).toMatchObject(state)
-  expect((await call(`GET ${path}`)).body).toEqual({ items: [state], next: null, older_processes: 0 })
+  expect((await call(`GET ${path}`)).body).toEqual({ items: [state], next: null })
   await call(`POST ${path}/resume`, { key })
   await call(`POST ${path}/limits`, { key, limits: {} })
   expect((await call(`GET ${path}`)).body.items).toEqual([])
@@ -64,12 +62,11 @@ test('among 10,000 keys the paused ones come first, and the pages hold each key 
   expect(backlog_keys).toMatchObject(Array(3).fill({ paused: true, jobs: 0 }))
 })
 
-test('a saga is paused and resumed, and the responses count older processes', async () => {
+test('a saga is paused and resumed', async () => {
   await using dure = await testDure({ logger })
   const call = callApi(dure)
   await dure.saga('trip', () => 1).start(undefined, { id: 'a', key: 'acme' })
-  await dure.store.put(sessionKey('old'), utf8('"7"'))
-  const paused = { paused: true, older_processes: 1 }
+  const paused = { paused: true }
   expect((await call('POST /v1/sagas/trip/pause')).body).toEqual(paused)
   expect((await call('POST /v1/sagas/trip/keys/pause', { key: 'acme' })).body).toEqual(paused)
   expect((await call('GET /v1/sagas/trip')).body).toEqual({ name: 'trip', ...paused })

@@ -1,9 +1,7 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import { countOlderSessions } from '../../../blocks/core/claim/session-rows.ts'
-import { leaveCountToCaller } from '../../../blocks/queue/admin.ts'
-import { inspectKeys, isSagaPaused, type ListedKey } from '../../../blocks/saga/inspect.ts'
-import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { KeyState } from '../../../blocks/queue/handle/key-handle.ts'
+import { inspectKeys, isSagaPaused } from '../../../blocks/saga/inspect.ts'
 import { pageOf, pageQuery, queueParams } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -17,15 +15,7 @@ const limits = z.object({
   concurrency: z.int().min(1).optional(),
   per_second: z.number().min(1e-6, 'use a number above 0').optional(),
 })
-const OLDER = 'Connected processes of a release before 0.8.0. Their workers ignore this setting.'
-const older = { older_processes: z.int().meta({ description: OLDER }) }
-const change = z.object({
-  older_processes: z
-    .int()
-    .nullable()
-    .meta({ description: `${OLDER} Null if the change is stored, but they could not be counted.` }),
-})
-const pauseChange = z.object({ paused: z.boolean(), ...change.shape })
+const pauseChange = z.object({ paused: z.boolean() })
 
 const keySummary = z.object({
   key: z.string(),
@@ -33,37 +23,19 @@ const keySummary = z.object({
   paused: z.boolean(),
   backlog: z.int().meta({ description: 'Waiting and delayed jobs, or the due runs of a saga.' }),
 })
-const keyDetails = keySummary.extend(older)
-const keyPage = pageOf(keySummary).extend(older)
-const sagaDetails = z.object({ name: z.string(), paused: z.boolean(), ...older })
+const keyPage = pageOf(keySummary)
+const sagaDetails = z.object({ name: z.string(), paused: z.boolean() })
 
-export type ControlChange = z.output<typeof change>
 export type KeySummary = z.output<typeof keySummary>
-export type KeyDetails = z.output<typeof keyDetails>
 export type KeyPage = z.output<typeof keyPage>
 export type SagaDetails = z.output<typeof sagaDetails>
 
-const summaryOf = ({ key, limits, isPaused, backlog }: ListedKey): KeySummary => ({
+const summaryOf = ({ key, limits, isPaused, backlog }: KeyState): KeySummary => ({
   key,
   limits: snakeCased(limits),
   paused: isPaused,
   backlog,
 })
-
-/** The role of a queue or saga may not list sessions, so the server checks them itself, and reveals only this count. */
-const countOlderProcesses = (overview: Dure, call: CallOptions): Promise<number> =>
-  countOlderSessions(overview.store, call)
-
-/** Makes a change. Once it is stored, a failure of the count must not fail the request, so the response has null instead. */
-async function applyChange(
-  { dure, overview, call }: { readonly dure: Dure; readonly overview: Dure; readonly call: CallOptions },
-  make: () => Promise<void>,
-): Promise<ControlChange> {
-  // A count under the user's own roles would be denied, and audited.
-  if (overview !== dure) leaveCountToCaller(contextOf(dure))
-  await make()
-  return { older_processes: await countOlderProcesses(overview, call).catch(() => null) }
-}
 
 const ACTIONS = ['pause', 'resume'] as const
 
@@ -87,12 +59,10 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
       summary: `Lists the keys of a ${kind} that are paused or have their own limits, the paused ones first.`,
       query: pageQuery,
       response: keyPage,
-      async handle({ dure, overview, params: names, query, call }) {
-        const [{ keys, next = null }, older_processes] = await Promise.all([
-          inspectKeys(contextOf(dure), kind, names[kind]!).page({ ...query, ...call }),
-          countOlderProcesses(overview, call),
-        ])
-        return { items: keys.map(summaryOf), next, older_processes }
+      async handle({ dure, params: names, query, call }) {
+        const reader = inspectKeys(contextOf(dure), kind, names[kind]!)
+        const { keys, next = null } = await reader.page({ ...query, ...call })
+        return { items: keys.map(summaryOf), next }
       },
     }),
     route({
@@ -101,10 +71,9 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
       path: `${path}/state`,
       summary: `Returns the limits, the pause and the backlog of one key of a ${kind}.`,
       query: oneKey,
-      response: keyDetails,
-      async handle({ dure, overview, params: names, query, call }) {
-        const state = await inspectKeys(contextOf(dure), kind, names[kind]!).one(query.key, call)
-        return { ...summaryOf(state), older_processes: await countOlderProcesses(overview, call) }
+      response: keySummary,
+      async handle({ dure, params: names, query, call }) {
+        return summaryOf(await inspectKeys(contextOf(dure), kind, names[kind]!).one(query.key, call))
       },
     }),
     ...ACTIONS.map((action) =>
@@ -115,9 +84,9 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
         summary: summaries[action],
         body: oneKey,
         response: pauseChange,
-        async handle({ dure, overview, params: names, body, call }) {
-          const make = () => handleOf(dure, names, body.key)[action](call)
-          return { paused: action === 'pause', ...(await applyChange({ dure, overview, call }, make)) }
+        async handle({ dure, params: names, body, call }) {
+          await handleOf(dure, names, body.key)[action](call)
+          return { paused: action === 'pause' }
         },
       }),
     ),
@@ -129,11 +98,11 @@ function keyRoutes(kind: 'queue' | 'saga', params: z.ZodObject<Record<string, z.
       description:
         'They replace `perKey`, so a limit that is left out no longer applies to the key. Empty `limits` restore `perKey`.',
       body: oneKey.extend({ limits: limits.strict() }),
-      response: z.object({ limits, ...change.shape }),
-      async handle({ dure, overview, params: names, body: { key, limits }, call }) {
+      response: z.object({ limits }),
+      async handle({ dure, params: names, body: { key, limits }, call }) {
         const own = { concurrency: limits.concurrency, perSecond: limits.per_second }
-        const make = () => handleOf(dure, names, key).setLimits(own, call)
-        return { limits, ...(await applyChange({ dure, overview, call }, make)) }
+        await handleOf(dure, names, key).setLimits(own, call)
+        return { limits }
       },
     }),
   ]
@@ -151,10 +120,9 @@ export const controlRoutes: readonly Route[] = [
     access: 'view',
     params: sagaParams,
     response: sagaDetails,
-    handle: async ({ dure, overview, params: { saga }, call }) => ({
+    handle: async ({ dure, params: { saga }, call }) => ({
       name: saga,
       paused: await isSagaPaused(dure.store, saga, call),
-      older_processes: await countOlderProcesses(overview, call),
     }),
   }),
   ...ACTIONS.map((action) =>
@@ -170,9 +138,9 @@ export const controlRoutes: readonly Route[] = [
       access: 'operate',
       params: sagaParams,
       response: pauseChange,
-      async handle({ dure, overview, params, call }) {
-        const make = () => remoteSaga(dure, params.saga)[action](call)
-        return { paused: action === 'pause', ...(await applyChange({ dure, overview, call }, make)) }
+      async handle({ dure, params, call }) {
+        await remoteSaga(dure, params.saga)[action](call)
+        return { paused: action === 'pause' }
       },
     }),
   ),

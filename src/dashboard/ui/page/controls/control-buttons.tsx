@@ -1,4 +1,4 @@
-import type { ControlChange, KeySummary } from '../../../../server/api/blocks/control-routes.ts'
+import type { KeySummary } from '../../../../server/api/blocks/control-routes.ts'
 import { controlMessages } from '../../view/messages/control-messages.ts'
 import { shortKey } from '../../view/short-key.ts'
 import { localized } from '../language.tsx'
@@ -16,13 +16,6 @@ export interface KeyOwner {
 
 export const keysPath = ({ section, name }: KeyOwner): string => apiPath`/v1/${section}/${name}/keys`
 
-/** Sends a change that workers of earlier releases ignore, and adds a warning to `done` if there may be some. */
-async function restrict(path: string, body: object, done: string): Promise<string> {
-  const { older, olderUnknown } = controlText.value
-  const { older_processes: count } = await send<ControlChange>('POST', path, body)
-  return count === 0 ? done : `${done} ${count === null ? olderUnknown : older(count)}`
-}
-
 interface PauseToggleProps {
   readonly path: string
   readonly body: object
@@ -35,9 +28,8 @@ interface PauseToggleProps {
 function PauseToggle({ path, body, subject, isPaused, detail, text }: PauseToggleProps) {
   const { verb } = queueText.value[isPaused ? 'resume' : 'pause']
   const run = async (): Promise<string> => {
-    if (!isPaused) return restrict(`${path}/pause`, body, text.done(subject))
-    await send('POST', `${path}/resume`, body)
-    return text.resumed(subject)
+    await send('POST', `${path}/${isPaused ? 'resume' : 'pause'}`, body)
+    return isPaused ? text.resumed(subject) : text.done(subject)
   }
   const confirm = { title: text.title(subject), detail, verb }
   return (
@@ -71,10 +63,8 @@ export function KeyButtons({
   const setLimits = async (typed: FormData): Promise<string> => {
     const given = [...typed].filter(([, value]) => value !== '')
     const body = { key, limits: Object.fromEntries(given.map(([name, value]) => [name, Number(value)])) }
-    const path = `${keysPath(owner)}/limits`
-    if (given.length > 0) return restrict(path, body, text.done(subject))
-    await send('POST', path, body)
-    return text.removed(subject)
+    await send('POST', `${keysPath(owner)}/limits`, body)
+    return given.length > 0 ? text.done(subject) : text.removed(subject)
   }
   const fields = (
     <>

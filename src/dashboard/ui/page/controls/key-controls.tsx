@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks'
-import type { KeyDetails, KeyPage, KeySummary } from '../../../../server/api/blocks/control-routes.ts'
+import type { KeyPage, KeySummary } from '../../../../server/api/blocks/control-routes.ts'
 import { href } from '../../view/address.ts'
 import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
@@ -35,15 +35,12 @@ export function KeyControls(owner: KeyOwner) {
   )
 }
 
-export const OlderProcesses = ({ count }: { readonly count: number }) =>
-  count === 0 ? null : <p class="banner warn">{controlText.value.older(count)}</p>
-
 function OneKey({ owner, selected }: { readonly owner: KeyOwner; readonly selected: string }) {
   return (
     <section class="key-controls">
       <h2>{controlText.value.oneKey}</h2>
-      <Loaded of={useApi<KeyDetails>(`${keysPath(owner)}/state`, { key: selected })}>
-        {(found) => <KeyTable owner={owner} items={[found]} olderProcesses={found.older_processes} />}
+      <Loaded of={useApi<KeySummary>(`${keysPath(owner)}/state`, { key: selected })}>
+        {(found) => <KeyTable owner={owner} items={[found]} />}
       </Loaded>
     </section>
   )
@@ -60,9 +57,7 @@ function AllKeys(owner: KeyOwner) {
   return (
     <section class="key-controls">
       <h2>{controlText.value.title}</h2>
-      <Loaded of={polled}>
-        {(page) => <KeyTable owner={owner} items={page.items} olderProcesses={page.older_processes} />}
-      </Loaded>
+      <Loaded of={polled}>{(page) => <KeyTable owner={owner} items={page.items} />}</Loaded>
       {hasPages && (
         <p class="pager">
           {cursor !== undefined && (
@@ -91,50 +86,45 @@ function describeLimits({ concurrency, per_second }: KeySummary['limits']): stri
 interface KeyTableProps {
   readonly owner: KeyOwner
   readonly items: readonly KeySummary[]
-  readonly olderProcesses: number
 }
 
-function KeyTable({ owner, items, olderProcesses }: KeyTableProps) {
+function KeyTable({ owner, items }: KeyTableProps) {
   const text = controlText.value
-  const isRestricted = items.some(({ paused, limits }) => paused || describeLimits(limits) !== '')
   return (
-    <>
-      {isRestricted && <OlderProcesses count={olderProcesses} />}
-      <Table
-        items={items}
-        keyOf={({ key }) => key}
-        empty={shellText.value.emptyPage}
-        columns={[
-          {
-            title: text.key,
-            kind: 'name',
-            cell: ({ key }) => (
-              <a href={href([owner.section, owner.name], { key })} title={key}>
-                {shortKey(key, 48)}
-              </a>
+    <Table
+      items={items}
+      keyOf={({ key }) => key}
+      empty={shellText.value.emptyPage}
+      columns={[
+        {
+          title: text.key,
+          kind: 'name',
+          cell: ({ key }) => (
+            <a href={href([owner.section, owner.name], { key })} title={key}>
+              {shortKey(key, 48)}
+            </a>
+          ),
+        },
+        {
+          title: text.state,
+          cell: ({ paused }) =>
+            paused ? (
+              <Badge tone="warn">{queueText.value.paused}</Badge>
+            ) : (
+              <span class="quiet">{text.active}</span>
             ),
-          },
-          {
-            title: text.state,
-            cell: ({ paused }) =>
-              paused ? (
-                <Badge tone="warn">{queueText.value.paused}</Badge>
-              ) : (
-                <span class="quiet">{text.active}</span>
-              ),
-          },
-          { title: text.backlog[owner.section], kind: 'number', cell: (each) => <Count of={each.backlog} /> },
-          {
-            title: text.ownLimits,
-            cell: ({ limits }) => describeLimits(limits) || <span class="quiet">{text.noLimits}</span>,
-          },
-          {
-            title: shellText.value.actions,
-            kind: 'actions',
-            cell: (each) => <KeyButtons owner={owner} of={each} />,
-          },
-        ]}
-      />
-    </>
+        },
+        { title: text.backlog[owner.section], kind: 'number', cell: (each) => <Count of={each.backlog} /> },
+        {
+          title: text.ownLimits,
+          cell: ({ limits }) => describeLimits(limits) || <span class="quiet">{text.noLimits}</span>,
+        },
+        {
+          title: shellText.value.actions,
+          kind: 'actions',
+          cell: (each) => <KeyButtons owner={owner} of={each} />,
+        },
+      ]}
+    />
   )
 }

@@ -3,7 +3,7 @@ import type { SagaDetails } from '../../../../server/api/blocks/control-routes.t
 import type { RunSummary, SagaCounts } from '../../../../server/api/blocks/saga-routes.ts'
 import { href } from '../../view/address.ts'
 import { SagaPauseButton } from '../controls/control-buttons.tsx'
-import { KeyControls, OlderProcesses } from '../controls/key-controls.tsx'
+import { KeyControls } from '../controls/key-controls.tsx'
 import { shellText } from '../language.tsx'
 import { queueText } from '../queues/job-state.tsx'
 import { apiPath, useApi } from '../shell/api.ts'
@@ -140,7 +140,6 @@ function RunList({ saga }: { readonly saga: string }) {
         )}
         {details && <SagaPauseButton {...details} />}
       </PageHead>
-      {details?.paused && <OlderProcesses count={details.older_processes} />}
       <KeyControls section="sagas" name={saga} />
       <div class="list-filters">
         <h2>{text.runs}</h2>

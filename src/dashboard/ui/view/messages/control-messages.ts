@@ -16,9 +16,6 @@ export const controlMessages = sectionMessages(
     rate: (limit: number) => `${limit} per second`,
     pausedKey: 'Key paused',
     pausedSaga: 'Saga paused',
-    older: (processes: number) =>
-      `${processes === 1 ? 'A process' : `${count(processes)} processes`} of a release before 0.8.0 ${processes === 1 ? 'is' : 'are'} connected. Workers of those releases ignore the pause of a saga or a key, and the limits of a key. Upgrade or stop them.`,
-    olderUnknown: 'The check for workers of earlier releases, which would ignore this, failed.',
     pauseKey: {
       title: (key: string) => `Pause the key ${key}?`,
       queues:
@@ -58,9 +55,6 @@ export const controlMessages = sectionMessages(
     rate: (limit) => `초당 ${limit}개`,
     pausedKey: '키 일시 중지됨',
     pausedSaga: '사가 일시 중지됨',
-    older: (processes) =>
-      `0.8.0 이전 릴리스의 프로세스 ${count(processes)}개가 연결되어 있습니다. 그 워커는 사가와 키의 일시 중지, 키의 제한을 무시합니다. 업그레이드하거나 중지하세요.`,
-    olderUnknown: '이 설정을 무시하는 이전 릴리스의 워커가 있는지 확인하지 못했습니다.',
     pauseKey: {
       title: (key) => `${key} 키를 일시 중지할까요?`,
       queues:
