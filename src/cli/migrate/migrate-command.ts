@@ -4,11 +4,13 @@ import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { NoStoreError } from '../store-advice.ts'
+import { hasServers } from '../stores/servers.ts'
 import type { MigrateOptions } from './migrate-cassandra.ts'
 
 export function addMigrateCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('migrate'), [
     ['dure migrate --engine postgres://owner@127.0.0.1/shop', 'create or upgrade the schema'],
+    ['dure migrate --server a=postgres://app@one/shop --server b=…', 'all stores of openStores'],
     ['dure migrate --sql --role app > dure.sql', 'for your own migration tool'],
     ['dure migrate --sql --cassandra cassandra://10.0.0.5:9042/shop', 'the CQL for Cassandra'],
   ])
@@ -30,6 +32,10 @@ async function migrate(context: CommandContext, options: MigrateOptions): Promis
   if (options.sql) {
     const sql = migrationSql({ schema, role })
     return json ? writeJson(context, { sql }) : writeData(context, sql)
+  }
+  if (url === undefined && (options.storeNumber !== undefined || hasServers(context.shell.env, options))) {
+    const { migrateStores } = await import('./migrate-stores.ts')
+    return migrateStores(context, options)
   }
   if (url === undefined) {
     const advice = 'name one with --engine postgres://…, or print the SQL with --sql'

@@ -1,8 +1,11 @@
 // Decides whether the open copy of a store has every commit of another copy. DESIGN.md gives the reasoning.
 
+import { formatError, isCurrentFormat } from '../../../ports/key-value/store-format.ts'
 import { serverError } from '../copy/copy-session.ts'
 import { isOriginalSql } from '../schema/origin.ts'
 import { schemasOf } from '../schema/store-schemas.ts'
+import { storedFormatOf } from '../schema/stored-format.ts'
+import { stateSql } from '../schema/tables.ts'
 import type { Copy } from './catalog.ts'
 import { type Step, stepsOf } from './history.ts'
 import type { PlaceOn, StoreStatus, StoresStatus, Survey } from './survey.ts'
@@ -121,10 +124,28 @@ export async function obstaclesOfOldCopy(survey: Survey, store: number, target: 
   return [`the move would replace the copy on ${target}: ${adviceOn(survey, place, lineage)}`]
 }
 
-/** The status of all stores, which also reports the copies that `prune` would refuse to remove. */
+/** The status of all stores, which also reports those of another format, and the copies that `prune` would refuse to remove. */
 export async function readStatus(survey: Survey, count: number): Promise<StoresStatus> {
   const { servers, stores } = survey.status(count)
-  return { servers, stores: await Promise.all(stores.map(({ number }) => readStoreStatus(survey, number))) }
+  const read = async ({ number }: StoreStatus): Promise<StoreStatus> => {
+    const status = await readStoreStatus(survey, number)
+    const problem = status.problem ?? (await problemOfFormat(survey, number))
+    return { ...status, ...(problem !== undefined && { problem }) }
+  }
+  return { servers, stores: await Promise.all(stores.map(read)) }
+}
+
+async function problemOfFormat(survey: Survey, number: number): Promise<string | undefined> {
+  const { schema } = schemasOf(survey.prefix, number)
+  const text = `select format from ${stateSql(`"${schema}"`)}`
+  // The status must not fail for a role that may not read the store, or for a store that has just moved.
+  const [row] =
+    (await survey
+      .hostOf(number)
+      ?.runner(READ_MS)(text)
+      .catch(() => [])) ?? []
+  const stored = row && storedFormatOf(row.format as number)
+  return stored && !isCurrentFormat(stored) ? formatError(`store ${number}`, stored).message : undefined
 }
 
 export async function readStoreStatus(survey: Survey, number: number): Promise<StoreStatus> {
