@@ -12,7 +12,7 @@ export interface ApplicationPool {
 }
 
 interface SchemaOption {
-  /** The schema that holds Dure's tables; `dure` by default. The first call creates or upgrades it. */
+  /** The schema that holds Dure's tables; `dure` by default. The first call creates it. */
   readonly schema?: string
 }
 

@@ -85,8 +85,7 @@ export class CopySession {
   }
 
   /**
-   * Counts the rows of a table that meet `condition`. Returns 0 if the table is missing, as in older revisions of the
-   * schema.
+   * Counts the rows of a table that meet `condition`. Returns 0 if the table is missing, as in a target of an older format.
    */
   async count(table: string, condition = 'true'): Promise<number> {
     if (!(await this.hasTable(table))) return 0

@@ -59,7 +59,7 @@ const guardSql = (name: string): string => {
   if (${revisionSql(name)}) > ${REVISION} or exists (select from ${schema}.state where abs(format) > ${STORE_FORMAT}) then
     raise sqlstate '${OTHER_FORMAT}' using message = 'the schema ${schema} belongs to a newer release of Dure than this script, which has format ${STORE_FORMAT}: upgrade Dure';
   end if;
-  if ${hasUnnumberedRoutinesSql(schema)} or exists (select from ${schema}.state where ${NEEDS_MIGRATION}) then
+  if exists (select from ${schema}.state where ${NEEDS_MIGRATION}) then
     if (${countSessionsSql(schema)}) > 0 then
       raise sqlstate '${LIVE_SESSIONS}' using message =
         'a process is still working on the schema ${schema}, so nothing was changed: stop the applications, and try again';
@@ -111,14 +111,14 @@ export async function readSchemaState(run: RunSql, name: string): Promise<Schema
 const needsScript = ({ revision, isRenamed }: SchemaState): boolean => revision < REVISION || isRenamed
 
 /**
- * Creates a missing schema, and repairs the functions of one that was renamed, or restored without comments. The caller has
+ * Creates a missing schema, and repairs the functions of a renamed or copied one. The caller has
  * checked the format. If another session holds a lock that it needs, it throws a transient error that names the session.
  */
 export async function setUpSchema(run: RunSql, name: string, found: SchemaState): Promise<void> {
   if (!needsScript(found)) return
   // Another process may have done it in the meantime. An older store that has appeared since is left to `dure migrate`.
   const isDue = `((${revisionSql(name)}) < ${REVISION} or ${isRenamedSql(`"${name}"`)})`
-  const isAllowed = found.isUnfinished ? 'true' : `not ${hasUnnumberedRoutinesSql(`"${name}"`)}`
+  const isAllowed = found.stored !== undefined ? 'true' : `not ${hasUnnumberedRoutinesSql(`"${name}"`)}`
   await change(run, name, found, conditionalSql(`${isDue} and ${isAllowed}`, upgradeSql(name)))
 }
 

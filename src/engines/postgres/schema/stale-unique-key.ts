@@ -26,8 +26,8 @@ const WITHOUT_KEY = `overlay(job.value placing ',"formerKey":'::bytea from posit
 
 /**
  * `free_stale_key` returns the request that deletes the row `absent_key` of a unique key, or null if that key is free or its
- * job is pending. A job that has expired keeps its rows until a worker finds it, and a worker of 0.4 ends a job without
- * freeing its key. Every later call of `add_job` would be a duplicate.
+ * job is pending. A job that has expired keeps its rows until a worker finds it, and data of 0.4 has keys
+ * of ended jobs. Every later call of `add_job` would be a duplicate.
  */
 export const staleUniqueKeySql = (schema: string): string => `
 create or replace function ${schema}.free_stale_key(unique_key jsonb) returns jsonb language plpgsql ${PLAN_SETTINGS} as $function$
