@@ -9,13 +9,18 @@ import type { Logger } from '../foundation/logger.ts'
  * open a directory at a time, so every session found right after opening belongs to a process that is gone. Leases that
  * the application has created are left to expire.
  */
+export async function releasePreviousSessions(store: DirectoryStore): Promise<void> {
+  await Promise.all((await sessionLeaseIds(store)).map((id) => store.manualLeases.release(id)))
+}
+
+/** Like `releasePreviousSessions`, but logs a failure. */
 export async function endPreviousSessions(
   store: DirectoryStore,
   where: string,
   logger: Logger,
 ): Promise<void> {
   try {
-    await Promise.all((await sessionLeaseIds(store)).map((id) => store.manualLeases.release(id)))
+    await releasePreviousSessions(store)
   } catch (err) {
     // A failed release is only logged, because the directory is still usable, for example for reads on a full disk.
     new Log(logger).warn(

@@ -46,7 +46,7 @@ export interface NodeRuntime extends Runtime, AsyncDisposable {
  * Message framing with the protocol version fixed at 1. A service that runs on this runtime has its own protocol, whose
  * version is independent of the wire version of Dure's nodes.
  */
-const framing = { ...tcpFraming, versionMin: 1, versionMax: 1 }
+const framing = { ...tcpFraming, versionMin: 1, versionMax: 1, versionAdvice: undefined }
 
 /**
  * Creates the production runtime for code that was written against the simulator.

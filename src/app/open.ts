@@ -139,8 +139,8 @@ async function openStore({
     const source = tls !== undefined && { tls: { current: () => tls } }
     return connectRemote({ addresses: connect, token, logger: new Log(logger ?? nodeTime.logger), ...source })
   }
-  const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
-  const store = await openDirectory(directory as string, logger && new Log(logger))
+  const { openMigratedDirectory } = await import('./open-migrated-directory.ts')
+  const store = await openMigratedDirectory(directory as string, logger && new Log(logger))
   await endPreviousSessions(store, directory as string, logger ?? nodeTime.logger)
   return Object.assign(store, { [embedded]: true })
 }

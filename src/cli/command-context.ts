@@ -35,13 +35,22 @@ export async function withStore<Result>(
   options: GlobalOptions,
   command: string,
   run: (store: KeyValueStore) => Promise<Result>,
+  anyFormat = false,
 ): Promise<Result> {
   // Imported lazily, so that the help does not load the clients.
   const { openStore } = await import('./open-store.ts')
-  const store = await openStore(shell, options, command)
+  const store = await openStore(shell, options, command, anyFormat)
   try {
     return await run(store)
   } finally {
     await store.close({ timeoutMs: 0 })
   }
 }
+
+/** Like `withStore`, for an operator's command that uses no block, and so works on a cluster before its migration. */
+export const withOperatorStore = <Result>(
+  context: CommandContext,
+  options: GlobalOptions,
+  command: string,
+  run: (store: KeyValueStore) => Promise<Result>,
+): Promise<Result> => withStore(context, options, command, run, true)

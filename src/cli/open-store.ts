@@ -15,6 +15,7 @@ export async function openStore(
   shell: Shell,
   options: GlobalOptions,
   command: string,
+  anyFormat = false,
 ): Promise<KeyValueStore> {
   const given = (['connect', 'etcd', 'postgres', 'cassandra'] as const).filter(
     (name) => options[name] !== undefined,
@@ -52,12 +53,12 @@ export async function openStore(
   }
   const target = storeAddresses(options, command)
   await requireRunning(options, command)
-  return shell.connect(target)
+  return shell.connect({ ...target, ...(anyFormat && { anyFormat }) })
 }
 
 async function openEmbedded(directory: string): Promise<KeyValueStore> {
-  const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
-  return openDirectory(directory).catch((error: unknown) => {
+  const { openMigratedDirectory } = await import('../app/open-migrated-directory.ts')
+  return openMigratedDirectory(directory).catch((error: unknown) => {
     const cause = error instanceof DureError ? error.cause : undefined
     if (!(cause instanceof DiskError) || cause.reason !== 'locked') throw error
     const message = asLines([

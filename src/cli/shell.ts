@@ -30,6 +30,8 @@ export interface ConnectOptions {
   readonly tls?: TlsSource
   /** The user's token (default: `DURE_USER_TOKEN`). */
   readonly token?: string
+  /** Works on a cluster of any format. By default calls fail until the cluster is migrated. */
+  readonly anyFormat?: boolean
 }
 
 /** The color style of each stream. */

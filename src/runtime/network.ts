@@ -58,3 +58,6 @@ export interface Network {
   /** Whether a member is connected right now, as far as is known. */
   isReachable(endpoint: Endpoint): boolean
 }
+
+/** The store format of a client that works on every format, such as an operator's command. */
+export const ANY_FORMAT = 0

@@ -3,6 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { HEADER_BYTES, PAYLOAD_BYTES_MAX, writeHeader } from '../../src/cluster/wire/frame/frame.ts'
 import { StreamFrameDecoder } from '../../src/cluster/wire/frame/frame-decoder.ts'
 import { decodeGreeting, encodeGreeting } from '../../src/cluster/wire/frame/greeting.ts'
+import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import type { Greeting, Hello } from '../../src/runtime/node/network/framing.ts'
 
 /** A payload, prefixed with its length and checksum. */
@@ -14,7 +15,16 @@ export function frame(payload: Uint8Array): Uint8Array {
 }
 
 export const hello = (clusterId: string, nodeId = 0): Uint8Array => {
-  const found: Hello = { kind: 'hello', versionMin: 2, versionMax: 2, clusterId, nodeId, expectedNodeId: 0 }
+  const { versionMin, versionMax } = tcpFraming
+  const found: Hello = {
+    kind: 'hello',
+    versionMin,
+    versionMax,
+    clusterId,
+    nodeId,
+    expectedNodeId: 0,
+    format: 0,
+  }
   return frame(encodeGreeting(found))
 }
 

@@ -8,11 +8,11 @@ import { MutatedProgram } from './mutated-program.ts'
 const SITES = syncCallSites(join(import.meta.dirname, '../../src'))
 const KEYS = 30
 
-/** When a node raises its protocol version it syncs its directory once more, sometimes before it is killed. */
+/** When a node marks its directory with the protocol version it syncs its directory once more, sometimes before it is killed. */
 const RAISES_NO_VERSION = {
-  file: 'cluster/wire/protocol-version.ts',
-  from: /VERSION_MAX = \d+/,
-  to: 'VERSION_MAX = PROTOCOL_VERSION_MIN',
+  file: 'cluster/node/host/node.ts',
+  from: /> UNRECORDED_VERSION/,
+  to: '> Infinity',
 }
 
 /**

@@ -6,7 +6,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type GlobalOptions, localCluster, storeElsewhere } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -101,7 +101,7 @@ async function checkSchedules(context: CommandContext, options: StatusOptions): 
   // Imported lazily, so that the help does not load the blocks.
   const { scheduleNotices } = await import('./schedule-notices.ts')
   try {
-    return await withStore(context, { ...options, timeoutMs }, 'status', (store) =>
+    return await withOperatorStore(context, { ...options, timeoutMs }, 'status', (store) =>
       scheduleNotices({ store, runtime: nodeTime }, { consistency: 'eventual', timeoutMs }),
     )
   } catch (error) {

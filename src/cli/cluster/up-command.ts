@@ -344,7 +344,11 @@ async function importOnce(
   // Internal: `npm start` imports a sample of this file, which a cluster that has the whole file does not need.
   const whole = context.shell.env.DURE_DEMO_SAMPLE_OF
   try {
-    const store = await context.shell.connect({ addresses: nodes.map(({ peer }) => peer), pinned: false })
+    const store = await context.shell.connect({
+      addresses: nodes.map(({ peer }) => peer),
+      pinned: false,
+      anyFormat: true,
+    })
     try {
       const has = (file: string): Promise<boolean> =>
         wasImported(store, { ...source, file }, context.shell.interrupted)

@@ -11,7 +11,7 @@ import { isSplitDone, splitKeyspace } from '../../cluster/client/partitions/spli
 import { DureError } from '../../foundation/errors.ts'
 import { PARTITIONS_MAX } from '../../ports/cluster/split-settings.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -205,7 +205,7 @@ async function create(
   const given = withPrimary ?? (split === undefined ? leaderlessOptions(own) : splitOptions(own, split))
   const settings = settingsFrom(given)
   const { timeoutMs } = options
-  const weakened = await withStore(context, options, 'keyspace create', (store) =>
+  const weakened = await withOperatorStore(context, options, 'keyspace create', (store) =>
     // Pass a silent monitor. It would otherwise warn about too few replicas, which this command reports itself below.
     createKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
       timeoutMs,

@@ -8,7 +8,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { describeRemoval } from '../../ports/key-value/keyspace-removal.ts'
 import { printable } from '../../terminal/style.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { sayWarning } from '../removal.ts'
 import { describeGuarantee, describeSettings, weakenedFields } from './describe-settings.ts'
@@ -24,7 +24,7 @@ const ORDINARY_MAX = 1_000
 export async function listKeyspaces(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const reading = { timeoutMs, consistency: 'eventual' } as const
-  const { created, ordinary, removals, guarantees } = await withStore(
+  const { created, ordinary, removals, guarantees } = await withOperatorStore(
     context,
     options,
     'keyspace list',

@@ -7,7 +7,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { latestStatus } from '../cluster/remote-overview.ts'
-import { type CommandContext, withStore } from '../command-context.ts'
+import { type CommandContext, withOperatorStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { untilFinished } from '../until-finished.ts'
 import { withMembers } from '../with-members.ts'
@@ -47,7 +47,7 @@ export function withMovingCluster<Result>(
   const { timeoutMs } = options
   const call = { timeoutMs, signal: context.shell.interrupted }
   return withMembers(context, options, command, (members) =>
-    withStore(context, options, command, async (store) => {
+    withOperatorStore(context, options, command, async (store) => {
       const status = await latestStatus(context, options)
       const voters = status.members
         .filter(({ role }) => role === 'voter')

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { type LostPartition, recoverKeyspace } from '../../cluster/client/partitions/recover-keyspace.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -42,7 +42,7 @@ async function recover(context: CommandContext, name: string, options: RecoverFl
     say(context, context.styles.stderr('quiet', 'fencing the old replicas (11 s), then copying the rows'))
   }
   const given = { partitions, allowEmpty, dryRun, confirm, timeoutMs, signal: context.shell.interrupted }
-  const lost = await withStore(context, options, 'keyspace recover', (store) =>
+  const lost = await withOperatorStore(context, options, 'keyspace recover', (store) =>
     recoverKeyspace({ store, runtime: nodeTime }, name, given),
   )
   if (json) {

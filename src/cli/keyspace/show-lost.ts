@@ -11,7 +11,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { recoveriesOf } from '../../protocols/partitions/recover-partition.ts'
 import { printable } from '../../terminal/style.ts'
 import { renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 
 const EXTENTS = { all: 'all keys', 'some-keys': 'some keys', 'recent-writes': 'recent writes, if any,' }
@@ -20,7 +20,7 @@ const EXTENTS = { all: 'all keys', 'some-keys': 'some keys', 'recent-writes': 'r
 export async function showLost(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const prefix = lostKey(name)
-  const { found, removals } = await withStore(context, options, 'keyspace lost', async (store) => {
+  const { found, removals } = await withOperatorStore(context, options, 'keyspace lost', async (store) => {
     const notes: (LostWrites & { readonly epoch: number; readonly node: number })[] = []
     for await (const { key, value } of store.range(prefixRange(prefix), { timeoutMs })) {
       const [epoch, node] = text(key.subarray(prefix.length)).split('.').map(Number) as [number, number]

@@ -3,7 +3,7 @@ import { type LinkSummary, listLinks } from '../../blocks/link/inspect.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { printable } from '../../terminal/style.ts'
 import { renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { createLink, pauseLink, removeLink, resumeLink } from './change-link.ts'
@@ -42,7 +42,7 @@ const FORCE = 'link a restored copy although its original may still run; the ori
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const read = { timeoutMs: options.timeoutMs }
-  const found = await withStore(context, options, 'link list', (store) => listLinks(store, read))
+  const found = await withOperatorStore(context, options, 'link list', (store) => listLinks(store, read))
   if (options.json) {
     for (const link of found) await writeJson(context, link)
     return

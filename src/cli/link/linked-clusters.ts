@@ -64,6 +64,7 @@ export class LinkedClusters implements AsyncDisposable {
     const certificates = this.#certificates.get(cluster.name) ?? this.#options.certificates
     const token = shell.env[`DURE_USER_TOKEN_${cluster.name.toUpperCase().replaceAll('-', '_')}`]
     const store = await shell.connect({
+      anyFormat: true,
       addresses: this.addressesOf(cluster),
       pinned: false,
       ...(certificates !== undefined && { tls: clientCertificatesIn(certificates) }),

@@ -38,7 +38,7 @@ export async function startWithFirstUser(
   const { addFirstUser } = await import('../../server/process/first-user.ts')
   const { connectRemote } = await import('../../cluster/client/remote/connect-remote.ts')
   const { token, fingerprint } = newToken(name)
-  await using store = await connectRemote({ addresses })
+  await using store = await connectRemote({ addresses, anyFormat: true })
   if (await addFirstUser(store, { name, fingerprint }))
     await printUser(context, { name, roles, token }, options)
   else say(context, 'The first user already exists: see dure user list')

@@ -19,7 +19,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { fingerprintOf } from '../../runtime/node/network/fingerprint.ts'
 import { printable } from '../../terminal/style.ts'
 import { renderTable } from '../../terminal/table.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { confirmOnNodes, warnUnconfirmed } from './confirm-on-nodes.ts'
 
@@ -75,7 +75,7 @@ export const changeUser = (
   }))
 
 export const removeUser = (context: CommandContext, name: string, options: GlobalOptions): Promise<void> =>
-  withStore(context, options, 'user remove', async (store) => {
+  withOperatorStore(context, options, 'user remove', async (store) => {
     await writeUser(context, store, { name }, options, async () => {
       const operations = [{ kind: 'delete', key: userKey(name) }] as const
       const result = await store.commit({ operations }, { timeoutMs: options.timeoutMs })
@@ -86,7 +86,7 @@ export const removeUser = (context: CommandContext, name: string, options: Globa
   })
 
 export const listUsers = (context: CommandContext, options: GlobalOptions): Promise<void> =>
-  withStore(context, options, 'user list', async (store) => {
+  withOperatorStore(context, options, 'user list', async (store) => {
     const users: (RedactedUser & { readonly name: string })[] = []
     const all = prefixRange(userKey('a').subarray(0, USERS.length))
     for await (const { key, value } of store.range(all, { timeoutMs: options.timeoutMs })) {
@@ -138,7 +138,7 @@ function change(
   options: GlobalOptions,
   decide: (found: User | undefined) => Changed,
 ): Promise<void> {
-  return withStore(context, options, 'user', async (store) => {
+  return withOperatorStore(context, options, 'user', async (store) => {
     const { timeoutMs } = options
     const key = userKey(name)
     const found = await store.get(key, { timeoutMs })

@@ -3,7 +3,7 @@ import { AUDIT, type AuditRecord, decodeAuditRecords } from '../../ports/access/
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { printable } from '../../terminal/style.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 
 export interface AuditOptions extends GlobalOptions {
@@ -14,7 +14,7 @@ export interface AuditOptions extends GlobalOptions {
 
 /** `dure audit`: prints the latest audit records, oldest first, and with `--follow` new ones as they arrive. */
 export const showAudit = (context: CommandContext, options: AuditOptions): Promise<void> =>
-  withStore(context, options, 'audit', async (store) => {
+  withOperatorStore(context, options, 'audit', async (store) => {
     const { timeoutMs, follow = false } = options
     const from = follow ? await store.cursor({ timeoutMs }) : undefined
     const last = await lastRecords(store, options)

@@ -117,4 +117,4 @@ export class SessionManager {
 
 /** The error for a write that was never sent, and so certainly did not happen. */
 const notSent = (code: ErrorCode, message: string): DureError =>
-  new DureError(code, message, { retryable: code !== 'unsupported' })
+  new DureError(code, message, { retryable: code !== 'unsupported' && code !== 'data-directory' })

@@ -1,3 +1,5 @@
+import { type StoredFormat, UNNUMBERED_FORMAT } from '../../ports/key-value/store-format.ts'
+
 /**
  * What `GET /status` and `dure status` show of one node: the system group's view. The field names are part of the API.
  */
@@ -36,6 +38,10 @@ export interface NodeStatus {
   readonly protocol_version: number
   /** The highest protocol version that this node supports. */
   readonly protocol_version_max: number
+  /** The format of the store; see `storeFormatIn`. A node of protocol version 13 omits it. */
+  readonly store_format?: number
+  /** Whether the migration to that format is unfinished. */
+  readonly store_migrating?: boolean
   /** Absent if no keyspace is split. */
   readonly partitions?: PartitionsStatus
   /** The keyspaces that were created with settings; absent if there are none. */
@@ -54,6 +60,13 @@ export type NodeHealth = Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catchi
 
 /** A node's view of a partition. Clients poll it for the leader, and do not need the health each time. */
 export type GroupStatus = Omit<NodeStatus, keyof NodeHealth>
+
+export const storeFormatIn = (
+  status: Pick<NodeStatus, 'store_format' | 'store_migrating'>,
+): StoredFormat => ({
+  format: status.store_format ?? UNNUMBERED_FORMAT,
+  isMigrating: status.store_migrating ?? false,
+})
 
 /** One node's replica of a keyspace, while it is catching up. */
 export interface LaggingReplica {

@@ -1,5 +1,6 @@
 /**
- * The protocol versions that this build knows. Peers with no version in common refuse the connection.
+ * The protocol versions. Peers whose ranges have no version in common refuse the connection. Each release accepts the
+ * version of the release before it, so nodes are upgraded one at a time.
  *
  * | version | what came with it |
  * | --- | --- |
@@ -16,16 +17,19 @@
  * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
  * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests; TTLs in leaderless keyspaces and in range responses |
  * | 13 | range requests that count or search rows; writes to linked keyspaces are stamped in their commit |
+ * | 14 | the format of the store: the commands that found a cluster and set its format; a client's greeting names its format |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
- * every member has reported support for it (`cluster/node/membership/upgrade`). This allows rolling upgrades.
+ * every member has reported support for it (`cluster/node/group/members/protocol-upgrade.ts`). A new cluster starts at the highest version.
  *
  * A new kind of command, operation or entry needs a new version here, its row in `versionOf` (`command/command.ts`), and a new format of
  * the data directory (`cluster/storage/identity/identity.ts`).
  */
-export const PROTOCOL_VERSION_MIN = 2
-export const PROTOCOL_VERSION_MAX = 13
+export const PROTOCOL_VERSION_MIN = 13
+export const PROTOCOL_VERSION_MAX = 14
+/** The version of a state machine that has no version row. Stored logs are replayed from it, so it never changes. */
+export const UNRECORDED_VERSION = 2
 /** The first version with partitions. Partition groups start at this version. */
 export const PARTITIONS_VERSION = 6
 /** The first version with `requirements` in reads and writes, and with gossip. */
@@ -53,3 +57,5 @@ export const COUNT_VERSION = 13
 export const SEARCH_VERSION = 13
 /** The first protocol version in which the state machine stamps the writes of linked keyspaces. */
 export const LINK_STAMPS_VERSION = 13
+/** The first protocol version in which a cluster stores and enforces the format of its rows. */
+export const STORE_FORMAT_VERSION = 14

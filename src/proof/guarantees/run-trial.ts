@@ -93,7 +93,6 @@ function noting(workload: Workload, { settings }: KeyspaceKind, notes: Notes): W
   return {
     name: workload.name,
     description: workload.description,
-    appends: true,
     ...(mayBeOnOneDisk && { trustsDisks: true }),
     plan({ workers }) {
       const plan = workload.plan({ workers, prefix: text(keyspacePrefix(KEYSPACE)) })

@@ -370,6 +370,8 @@ export class ExpectedState {
       case 'raise-protocol':
       case 'compare-copies':
       case 'set-wall-clock':
+      case 'found-cluster':
+      case 'set-format':
         return
       default:
         return unreachable(command)

@@ -103,8 +103,7 @@ export async function runWorkloadSeed(
   workload: Workload,
 ): Promise<SeedReport> {
   const without = [...(options.without ?? []), ...(workload.trustsDisks ? (['wipe', 'rot'] as const) : [])]
-  const drawn = withClockSkew(drawScenario(seed, { ...options, without }), seed, workload.clockSkewMs)
-  const scenario = workload.appends ? { ...drawn, firstProtocolVersion: undefined } : drawn
+  const scenario = withClockSkew(drawScenario(seed, { ...options, without }), seed, workload.clockSkewMs)
   const life = lifeOf(seed, options, (world) => new WorkloadLoad(world, scenario, workload), scenario)
   let step = life.next()
   while (!step.done) {

@@ -53,7 +53,7 @@ export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'stor
   /** Whether the randomly chosen storage faults may include failed flushes (default true). */
   readonly tablesFail?: boolean
   /**
-   * The protocol version that the initial members run at their first start, to simulate an earlier release. A restart
+   * The protocol version that the initial members run at their first start, to simulate the previous release. A restart
    * upgrades the node.
    */
   readonly firstProtocolVersion?: number | undefined
@@ -69,6 +69,9 @@ export class SimulatedCluster {
   readonly #plan: ClusterPlan
   readonly #invariants: readonly Invariant[]
   readonly #nodes: SimulatedNode[] = []
+  /** The nodes that run the previous release. */
+  readonly #old = new Set<NodeId>()
+  readonly #foundedGroups = new Set<GroupId>()
   /**
    * Nodes that were missing from the membership at some point. The cluster may have raised its protocol version without
    * waiting for them to upgrade.
@@ -143,7 +146,9 @@ export class SimulatedCluster {
     for (const invariant of this.#invariants) invariant.restarted?.(simulated.id)
     const { nodeCount, groupCount = 1, raft, storage, wrapRuntime, firstProtocolVersion } = this.#plan
     const { zones, deadAfterMs, rebuildBytesPerSecond } = this.#plan
-    const isOld = this.#isOld(simulated)
+    const isOld = this.#startsOld(simulated)
+    if (isOld) this.#old.add(simulated.id)
+    else this.#old.delete(simulated.id)
     const runtime = wrapRuntime?.(given, simulated.id) ?? given
     const faults = this.#plan.tableFaults ?? drawTableFaults(runtime, this.#plan.tablesFail ?? true)
     openNode(
@@ -182,11 +187,13 @@ export class SimulatedCluster {
   }
 
   /**
-   * Whether the node is simulating an earlier release. Only original members do, and only until their first restart.
+   * Whether the node starts as the previous release. Only original members do, until they are restarted in a founded
+   * cluster: the founders of a cluster run one release.
    */
-  #isOld({ id, process }: SimulatedNode): boolean {
-    const { nodeCount, firstProtocolVersion } = this.#plan
-    return firstProtocolVersion !== undefined && id <= nodeCount && process.incarnations === 1
+  #startsOld({ id, process }: SimulatedNode): boolean {
+    const { nodeCount, groupCount = 1, firstProtocolVersion } = this.#plan
+    const isFounded = this.#foundedGroups.size >= groupCount
+    return firstProtocolVersion !== undefined && id <= nodeCount && (process.incarnations === 1 || !isFounded)
   }
 
   #refused(simulated: SimulatedNode, error: DureError, runtime: Runtime): void {
@@ -214,7 +221,7 @@ export class SimulatedCluster {
       if (simulated.lostItsData && reason.code === 'corrupt') return
       // This abort is expected: the cluster raised its protocol version while this outdated node was not a member. The
       // node restarts upgraded, as its error message advises.
-      if (reason.code === 'data-directory' && this.#isOld(simulated) && this.#leftOut.has(simulated.id))
+      if (reason.code === 'data-directory' && this.#old.has(simulated.id) && this.#leftOut.has(simulated.id))
         return
     }
     throw new BrokenInvariant('only a failed disk stops a node', `${process.name} stopped: ${reason.message}`)
@@ -260,6 +267,7 @@ export class SimulatedCluster {
       },
       applied: (group, entry, result) => {
         if (entry.kind === 'membership') this.#noteLeftOut(node, group)
+        if (entry.kind === 'command') this.#foundedGroups.add(group)
         for (let i = 0; i < applied.length; i++) applied[i]!(node, group, entry, result)
       },
       ...(changed.length > 0 && {

@@ -21,11 +21,6 @@ export interface Workload {
   /** One line that says what the workload does and what it checks. */
   readonly description: string
   /**
-   * True if the workload uses append operations. A cluster rejects those until all its nodes are upgraded, so the run
-   * starts with upgraded nodes.
-   */
-  readonly appends?: true
-  /**
    * True if the workload splits and moves partitions. The simulator then also drains nodes and rebalances during the
    * run.
    */

@@ -29,7 +29,8 @@ export class LinkConnection implements PeerStore, AsyncDisposable {
 
   /** Call it again only after it has failed. */
   async connect(): Promise<void> {
-    const open = async () => connectRemote({ addresses: this.#addresses, ...this.#credentials.read() })
+    const open = async () =>
+      connectRemote({ addresses: this.#addresses, anyFormat: true, ...this.#credentials.read() })
     try {
       this.#attempt = open()
       await this.#attempt

@@ -10,6 +10,6 @@ import { openTransport, type RemoteOptions } from './connect-remote.ts'
  * ```
  */
 export async function connectMembers(options: RemoteOptions): Promise<MembersClient> {
-  const { runtime, transport } = await openTransport(options)
+  const { runtime, transport } = await openTransport({ ...options, anyFormat: true })
   return new MembersClient(runtime, transport, () => runtime.close())
 }

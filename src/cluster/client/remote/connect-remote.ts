@@ -1,11 +1,14 @@
-import type { DureError } from '../../../foundation/errors.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import type { Logger } from '../../../foundation/logger.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
+import { formatError, STORE_FORMAT, UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { parseAddress } from '../../../runtime/node/network/address.ts'
+import type { Hello } from '../../../runtime/node/network/framing.ts'
 import type { TlsSource } from '../../../runtime/node/network/tls.ts'
 import { createNodeRuntime, type NodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
+import { STORE_FORMAT_VERSION } from '../../wire/protocol-version.ts'
 import { Client } from '../client.ts'
 import { ClientStore } from '../client-store.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
@@ -35,6 +38,8 @@ export interface RemoteOptions {
   readonly token?: string | undefined
   /** Sends every request to the first address, to inspect a single node. */
   readonly pinned?: boolean
+  /** Works on a cluster of any format, as operators' commands and links must. By default calls fail until it is migrated. */
+  readonly anyFormat?: boolean | undefined
   /** Receives warnings. By default they go to stderr. */
   readonly logger?: Logger | undefined
 }
@@ -54,6 +59,13 @@ export async function connectRemote(options: RemoteOptions): Promise<ClientStore
   return new ClientStore(runtime, client, remoteGuarantees, () => runtime.close())
 }
 
+/** A node that knows no formats would serve the client, so the client refuses the node. */
+function checkNode(address: string, { versionMax }: Hello): DureError | undefined {
+  if (versionMax >= STORE_FORMAT_VERSION) return undefined
+  const { code, message } = formatError('the cluster', { format: UNNUMBERED_FORMAT, isMigrating: false })
+  return new DureError(code, `${address} has not been upgraded: upgrade the nodes first. Then ${message}`)
+}
+
 /** Creates the network and the transport of a client. The caller closes the runtime. */
 export async function openTransport(
   options: RemoteOptions,
@@ -66,6 +78,7 @@ export async function openTransport(
       clusterId: options.clusterId ?? '',
       tls: options.tls,
       token: options.token,
+      ...(options.anyFormat !== true && { format: STORE_FORMAT, checkNode }),
       onProblem: (found) => (problem = found),
     },
   })

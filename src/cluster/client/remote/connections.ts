@@ -47,6 +47,9 @@ interface Outbox {
   ids: number[]
 }
 
+/** A node that refuses the client's format shows that the cluster is not migrated, so no other node would serve it. */
+const isOfFormat = (code: ErrorCode): boolean => code === 'data-directory'
+
 const isAnswered = (): void => {}
 
 /**
@@ -97,7 +100,7 @@ export class Connections {
       nextId: () => ++this.#lastId,
       whyUnreachable: (at) => {
         const [code, reason] = this.#whyUnreachable(this.#addressOf(at))
-        return errorResponse(code, reason, { retryable: true })
+        return errorResponse(code, reason, { retryable: !isOfFormat(code) })
       },
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
@@ -192,7 +195,7 @@ export class Connections {
         ? (['overloaded', 'the send buffer of the connection is full: slow down'] as const)
         : this.#whyUnreachable(this.#addressOf(to))
     const requesters = new Set(ids.map((id) => this.#waiting.get(id)?.requester))
-    for (const id of ids) this.#finish(id, errorResponse(code, reason, { retryable: true }))
+    for (const id of ids) this.#finish(id, errorResponse(code, reason, { retryable: !isOfFormat(code) }))
     if (outcome === 'unreachable') for (const requester of requesters) requester?.disconnected(to)
   }
 
@@ -225,10 +228,13 @@ export class Connections {
   /** A write that was never sent has certainly failed, so its caller may send it to another partition. */
   #disconnected(from: Endpoint, isUnsent = false): void {
     const reason = this.#whyLost(from)
+    const [code, problem] = this.#whyUnreachable(this.#addressOf(from))
     if (isUnsent) this.#outboxes.delete(from)
     this.watches.disconnected(from)
     for (const [id, waiting] of [...this.#waiting]) {
-      if (waiting.endpoint === from) this.#lost(id, reason, isUnsent)
+      if (waiting.endpoint !== from) continue
+      if (isUnsent && isOfFormat(code)) this.#finish(id, errorResponse(code, problem))
+      else this.#lost(id, reason, isUnsent)
     }
     for (const requester of this.#requesters) requester.disconnected(from)
   }

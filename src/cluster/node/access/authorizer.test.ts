@@ -248,6 +248,12 @@ const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], read
   'end-lease': [['', command({ kind: 'end-lease', logTimeMs: 0, lease: leaseId(7) }), everybody]],
   'advance-time': [['', command({ kind: 'advance-time', logTimeMs: 0 }), ['administrator']]],
   'raise-protocol': [['', command({ kind: 'raise-protocol', logTimeMs: 0, version: 9 }), ['administrator']]],
+  'found-cluster': [
+    ['', command({ kind: 'found-cluster', logTimeMs: 0, version: 14, format: 9 }), ['administrator']],
+  ],
+  'set-format': [
+    ['', command({ kind: 'set-format', logTimeMs: 0, format: 9, isMigrating: true }), ['administrator']],
+  ],
   'set-wall-clock': [['', command({ kind: 'set-wall-clock', logTimeMs: 0, wallMs: 1 }), ['administrator']]],
   'compare-copies': [
     ['', command({ kind: 'compare-copies', logTimeMs: 0, from: key, bytesMax: 1 }), ['administrator']],

@@ -122,6 +122,8 @@ export function permissionsForCommand(command: Command): readonly RequiredPermis
       return command.leases.map((lease) => ({ kind: 'lease', lease }))
     case 'end-lease':
       return [{ kind: 'lease', lease: command.lease }]
+    case 'set-format':
+      return [{ kind: 'administer', what: 'migrate the store' }]
     default:
       return [{ kind: 'administer', what: 'write commands that are reserved for the leader' }]
   }

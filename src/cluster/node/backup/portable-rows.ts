@@ -1,6 +1,7 @@
 import { concatBytes, text } from '../../../foundation/bytes.ts'
 import { logIndex, nodeId, term } from '../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../foundation/version.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { RecordSnapshot, StoreRecord } from '../../../ports/key-value/store-records.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
@@ -16,8 +17,8 @@ import {
   storedRow,
   userRowKey,
   userRowValue,
-  viewOf,
 } from '../state-machine/row.ts'
+import { versionRow } from '../state-machine/version-row.ts'
 
 // Converts between the rows of a backup and the records that other engines read and write.
 
@@ -89,9 +90,8 @@ export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number
  */
 export async function* rowsOfRecords(snapshot: RecordSnapshot): AsyncGenerator<Row[]> {
   // Record the newest protocol version for the restored cluster, because the rows may use any feature of this release.
-  const protocol = new Uint8Array(2)
-  viewOf(protocol).setUint16(0, PROTOCOL_VERSION_MAX)
-  yield [{ key: Uint8Array.of(space.protocol), value: protocol }]
+  // Only a store of the current format is copied.
+  yield [versionRow({ protocol: PROTOCOL_VERSION_MAX, store: { format: STORE_FORMAT, isMigrating: false } })]
   for await (const records of snapshot.records()) yield records.map(rowOf)
 }
 

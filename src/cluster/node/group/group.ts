@@ -21,6 +21,8 @@ import { WatchHub } from '../watch/watch-hub.ts'
 import type { ConsistencyChecker } from './consistency-check/consistency-checker.ts'
 import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
+import { FormatFence } from './format/format-fence.ts'
+import { foundingCommand, isFoundingDue } from './format/founding.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import { Housekeeping } from './housekeeping.ts'
 import { limitRetainedLog } from './log-retention.ts'
@@ -47,6 +49,7 @@ export class Group {
   readonly table: Table
   readonly stateMachine: StateMachine
   readonly watches: WatchHub
+  readonly formatFence: FormatFence
   readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
   readonly #linger: Linger
@@ -92,6 +95,7 @@ export class Group {
       this.#snapshotReads.afterOldest(resume),
     )
     this.#wallClock = new WallClock(dependencies)
+    this.formatFence = new FormatFence(dependencies)
     this.#proposals = new Proposals(dependencies.open)
     this.#linger = new Linger(dependencies.runtime, dependencies.lingerMs, dependencies.wake)
     this.#reads = new Reads(dependencies.open)
@@ -131,6 +135,7 @@ export class Group {
     this.#server = new RequestServer(dependencies, {
       logTimeMs: () => (this.raft.role === 'leader' ? this.#time.nowMs() : this.stateMachine.logTimeMs),
       proposals: this.#proposals,
+      formatFence: this.formatFence,
       reads: this.#reads,
       snapshotReads: this.#snapshotReads,
       memberRequests: this.#memberRequests,
@@ -230,6 +235,10 @@ export class Group {
   /** Passes the work batched in this event-loop iteration to the core. */
   runIteration(): void {
     if (this.#isClosed) return
+    if (isFoundingDue(this)) {
+      const commands = [foundingCommand(this.#dependencies.protocolVersion, this.#time.nowMs())]
+      this.#step({ type: 'propose', nowMs: this.#nowMs(), token: ++this.#lastToken, commands })
+    }
     this.#memberRequests.runIteration()
     const isProposalDue = this.#isProposalDue()
     if (this.stateMachine.hasLinks && (isProposalDue || this.#housekeeping.hasPending || this.#time.isDue))
@@ -246,6 +255,7 @@ export class Group {
       const nowMs = this.#nowMs()
       this.#linger.proposed(nowMs)
       this.#step({ type: 'propose', nowMs, token, commands })
+      this.formatFence.proposed()
     }
     if (this.#housekeeping.hasPending) {
       const commands = this.#housekeeping.takePending(this.#time.nowMs())
@@ -344,6 +354,7 @@ export class Group {
         if (effect.role === 'leader') {
           this.#time.start(this.#dependencies.storedClocks?.resume(this.id, this.stateMachine.logTimeMs))
           this.#wallClock.start()
+          this.formatFence.start()
           return this.#housekeeping.start()
         }
         this.#time.stop()

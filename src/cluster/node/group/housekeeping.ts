@@ -16,6 +16,7 @@ import {
   ChecksumVerdicts,
 } from './consistency-check/checksum-verdicts.ts'
 import { ConsistencyChecker } from './consistency-check/consistency-checker.ts'
+import { isFoundingDue } from './format/founding.ts'
 import { LeaderCommands, type LeaderDuty } from './leader-commands.ts'
 import { ProtocolUpgrade } from './members/protocol-upgrade.ts'
 import { requestVersions } from './members/request-versions.ts'
@@ -69,18 +70,10 @@ export class Housekeeping implements LeaderDuty {
       runtime,
       self: raft.id,
       members,
-      inUse: () => stateMachine.protocolVersion,
+      inUse: () => (isFoundingDue(dependencies) ? protocolVersion : stateMachine.protocolVersion),
       agreed: stateMachine.ownedRange.isPartition && dependencies.clusterVersion,
       known: protocolVersion,
-      ask: (member, reply) =>
-        requestVersions(dependencies, member, (versions) => {
-          // Wait until the member has recorded its zone, so that the first keyspaces of a cluster are placed by zones.
-          const isReady =
-            dependencies.id !== 0 ||
-            versions?.zone === undefined ||
-            versions.zone === stateMachine.keyspaces.recordedHealth.zones[member]
-          reply(isReady ? versions?.protocol : undefined)
-        }),
+      ask: (member, reply) => requestVersions(dependencies, member, (versions) => reply(versions?.protocol)),
       propose: (version) => this.#commands.enqueue({ kind: 'raise-protocol', logTimeMs: 0, version }),
     })
     const reportMsMax = dependencies.storage.compareIntervalMs + NEXT_REPORT_MS_MAX
@@ -121,7 +114,8 @@ export class Housekeeping implements LeaderDuty {
   /** Called on every node when a command that the leader proposed for housekeeping is applied. */
   applied({ data, index }: Entry): void {
     const command = decodeCommand(data)
-    if (command.kind === 'raise-protocol') this.#dependencies.protocolRaised()
+    if (command.kind === 'raise-protocol' || command.kind === 'found-cluster')
+      this.#dependencies.protocolRaised()
     if (command.kind === 'compare-copies') this.comparison.compare(command, index)
   }
 

@@ -5,6 +5,7 @@ import { errorResponse } from '../../client/error-response.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { CursorPosition, FeedPosition } from '../../wire/envelope/feed-position.ts'
 import type { OpenRequest } from '../routing/open-requests.ts'
+import type { FormatFence } from './format/format-fence.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import type { Housekeeping } from './housekeeping.ts'
 import type { MemberRequests } from './members/member-requests.ts'
@@ -21,6 +22,7 @@ const END_MS_MAX = 2_000
 /** The parts of a `Group` that complete requests as the Raft core makes progress. */
 interface GroupParts {
   readonly proposals: Proposals
+  readonly formatFence: FormatFence
   readonly reads: Reads
   readonly snapshotReads: SnapshotReads
   readonly memberRequests: MemberRequests
@@ -41,7 +43,7 @@ export class RequestServer {
     const { runtime, table, stateMachine, open, searches } = dependencies
     this.#dependencies = dependencies
     this.#group = group
-    this.#admission = new Admission(dependencies, group.proposals, group.snapshotReads)
+    this.#admission = new Admission(dependencies, group.proposals, group.snapshotReads, group.formatFence)
     this.#ranges = new RangeSnapshots(runtime)
     this.#tableReads = new TableReads(table, stateMachine, this.#ranges, open, group.logTimeMs, searches)
   }

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../foundation/version.ts'
+import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import type { MemberHealth } from '../../../protocols/placement/member-health.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -22,6 +23,7 @@ interface Described {
   readonly isDiskHung: boolean
   readonly partitions: PartitionsStatus | undefined
   readonly memberHealth: MemberHealth
+  readonly storeFormat: StoredFormat
 }
 
 export function describeNode({
@@ -35,6 +37,7 @@ export function describeNode({
   isDiskHung,
   partitions,
   memberHealth,
+  storeFormat,
 }: Described): GroupStatus {
   const { raft, appliedIndex, table, stateMachine, comparison } = group
   const { voters, votersOutgoing, learners } = raft.membership
@@ -77,6 +80,8 @@ export function describeNode({
     copies_differ: comparison.isUndecided,
     protocol_version: stateMachine.protocolVersion,
     protocol_version_max: options.protocolVersion ?? PROTOCOL_VERSION_MAX,
+    store_format: storeFormat.format,
+    store_migrating: storeFormat.isMigrating,
     ...(partitions && { partitions }),
     maintenance: memberHealth.isPaused,
   }

@@ -5,6 +5,7 @@ import type { EventLoopShare } from '../../../runtime/event-loop-share.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { Client } from '../../client/client.ts'
 import { ClientStore } from '../../client/client-store.ts'
+import { ClusterTarget } from '../../client/cluster-target.ts'
 import { MembersClient } from '../../client/members-client.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../../client/transport.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
@@ -13,7 +14,7 @@ import { embeddedGuarantees } from '../options/embedded-guarantees.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
 
 type LocalRuntime = Runtime & EventLoopShare
-type LocalNode = Pick<Dispatcher, 'request' | 'watch'>
+type LocalNode = Pick<Dispatcher, 'clientRequest' | 'watch'>
 
 /** Sends this process's requests directly to its node, which serves them or forwards them to the leader. */
 class LocalTransport implements Transport {
@@ -33,7 +34,7 @@ class LocalTransport implements Transport {
     // The node serves pages without I/O, so a long read would otherwise never let the event loop run.
     if (request.kind === 'range' && this.#runtime.deferIfBusy?.(() => this.request(request, timeoutMs, done)))
       return
-    this.#node.request(request, timeoutMs, done, this.#caller, this.#group)
+    this.#node.clientRequest(request, timeoutMs, done, this.#caller, this.#group)
   }
 
   watch(request: WatchRequest, received: WatchReceiver, ended: (reason: ErrorResponse) => void): OpenWatch {
@@ -76,6 +77,10 @@ export function embeddedStore(
 /** Like `embeddedStore`, for a user with restricted permissions. */
 export const storeFor = (runtime: Runtime, node: LocalNode, caller: Caller): ClientStore =>
   new ClientStore(runtime, new Client(runtime, new LocalTransport(runtime, node, caller)), embeddedGuarantees)
+
+/** The format of this process's node, for a migration through `store`. */
+export const embeddedTarget = (runtime: Runtime, node: LocalNode, store: ClientStore): ClusterTarget =>
+  new ClusterTarget({ runtime, transport: new LocalTransport(runtime, node), store })
 
 /** Changes the membership of this process's cluster. Its node forwards the requests to the leader. */
 export const embeddedMembers = (runtime: Runtime, node: LocalNode, caller?: Caller): MembersClient =>

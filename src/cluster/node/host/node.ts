@@ -3,6 +3,7 @@
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, groupId, type LogIndex, type NodeId } from '../../../foundation/ids.ts'
+import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import { raftDefaults } from '../../../protocols/raft/config.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -12,7 +13,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { TableStore } from '../../storage/table/table.ts'
 import type { ErrorResponse, Request } from '../../wire/envelope/envelope.ts'
 import type { GroupStatus, NodeStatus } from '../../wire/node-status.ts'
-import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
+import { UNRECORDED_VERSION } from '../../wire/protocol-version.ts'
 import type { Authorizer } from '../access/authorizer.ts'
 import { ClientConnections } from '../access/client-connections.ts'
 import { createAuthorizer } from '../access/create-authorizer.ts'
@@ -338,6 +339,11 @@ export class EmbeddedNode {
     return this.#addresses.removal
   }
 
+  /** The format of the store, as far as this node has applied the log. */
+  get storeFormat(): StoredFormat {
+    return this.#system.stateMachine.storeFormat
+  }
+
   /** The number of requests in flight. */
   get openRequests(): number {
     return this.#open.size
@@ -359,6 +365,11 @@ export class EmbeddedNode {
    */
   request(request: Request, timeoutMs: number, reply: Reply, caller?: Caller, to?: GroupId): void {
     this.#dispatcher.request(request, timeoutMs, reply, caller, to)
+  }
+
+  /** Like `request`, for a client in this process; see `VersionGate`. */
+  clientRequest(request: Request, timeoutMs: number, reply: Reply, caller?: Caller, to?: GroupId): void {
+    this.#dispatcher.clientRequest(request, timeoutMs, reply, caller, to)
   }
 
   /** Offers leadership of every group that this node leads to its most caught-up follower. */
@@ -442,7 +453,7 @@ export class EmbeddedNode {
 
   #markDirectoryFormat(): void {
     for (const { stateMachine } of this.#groups.all) {
-      if (stateMachine.protocolVersion > PROTOCOL_VERSION_MIN) {
+      if (stateMachine.protocolVersion > UNRECORDED_VERSION) {
         this.#formatMarker.make(stateMachine.protocolVersion)
       }
     }
@@ -503,6 +514,7 @@ export class EmbeddedNode {
       addresses: this.#addresses,
       partitions: this.#partitions.status,
       memberHealth: this.#system.stateMachine.keyspaces.memberHealth,
+      storeFormat: this.storeFormat,
     })
     return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
   }

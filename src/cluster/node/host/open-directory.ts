@@ -13,9 +13,10 @@ import {
 import { readDirectory } from '../../storage/identity/read-directory.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
+import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import type { DirectoryStore } from '../backup/directory-store.ts'
 import { embeddedGuarantees } from '../options/embedded-guarantees.ts'
-import { embeddedStore } from './embedded-store.ts'
+import { embeddedStore, embeddedTarget } from './embedded-store.ts'
 import { type EmbeddedNode, openNode } from './node.ts'
 
 const SELF = nodeId(1)
@@ -27,6 +28,8 @@ const POLL_MS = 5
 
 /**
  * A single-process store in a directory: a one-node cluster that listens on no port.
+ *
+ * It leaves the format as it is, which suits a backup: code that uses blocks calls `openMigratedDirectory`.
  *
  * It has the guarantees of a Dure cluster, except that a write is durable on only one disk. Errors: `data-directory` if
  * another process holds the directory or it belongs to a cluster node, `corrupt`, `disk`.
@@ -78,13 +81,14 @@ export async function shareDirectory(
     const node = await openOnlyNode(around(runtime), directory, await clusterIdOf(runtime), clocks)
     await awaitExpiries(runtime, node, clocks)
     return {
-      open: (onClose) =>
-        Object.assign(
-          embeddedStore(runtime, node, onClose, { ...embeddedGuarantees, durability: 'synced' }),
-          {
-            openBackup: (timeoutMs: number) => node.backups.opened(timeoutMs),
-          },
-        ),
+      open(onClose) {
+        const store = embeddedStore(runtime, node, onClose, { ...embeddedGuarantees, durability: 'synced' })
+        return Object.assign(store, {
+          openBackup: (timeoutMs: number) => node.backups.opened(timeoutMs),
+          storedFormat: () => node.storeFormat,
+          migrationTarget: embeddedTarget(runtime, node, store),
+        })
+      },
       holdsCluster: () =>
         // Treat a failure to list the directory as "no cluster". It was listed a moment ago, and a wrong answer only
         // suppresses a warning.
@@ -115,7 +119,10 @@ function clusterIdOf(runtime: Runtime): Promise<string> {
   )
 }
 
-/** Waits until the keys that expired while the directory was closed are removed, so that no read finds them. */
+/**
+ * Waits until the log is applied and the protocol is current, and until the keys that expired while the directory was
+ * closed are removed, so that no read finds them.
+ */
 async function awaitExpiries(runtime: Runtime, node: EmbeddedNode, clocks: ClockFile): Promise<void> {
   const startMs = runtime.clock.monotonicMs()
   let progress = ''
@@ -124,6 +131,7 @@ async function awaitExpiries(runtime: Runtime, node: EmbeddedNode, clocks: Clock
     const behind = [...node.groups, ...node.primaries.groups.all].filter(
       ({ id, raft, stateMachine }) =>
         raft.appliedIndex < raft.lastIndex ||
+        (id === 0 && stateMachine.protocolVersion < PROTOCOL_VERSION_MAX) ||
         (stateMachine.nextDueMs ?? Number.POSITIVE_INFINITY) <= clocks.read(id) - waitedMs,
     )
     if (behind.length === 0) return

@@ -43,7 +43,7 @@ export interface NodeOptions {
   readonly healing?: Partial<HealingOptions> | undefined
   /** The warnings that the node's status includes. */
   readonly warnings?: () => readonly NodeWarning[]
-  /** Identifies clients with restricted permissions. Omit it if all clients have full access. */
+  /** Identifies the clients. Omit it if all of them have full access, and work on every format. */
   readonly callers?: CallerSource
   /** Lets log time pass while the node is stopped. Only for a directory, which has a single wall clock. */
   readonly storedClocks?: StoredClocks
@@ -59,6 +59,8 @@ export interface StoredClocks {
 export interface CallerSource {
   /** Identifies the user of a connection. Undefined for a cluster member, and for a client with full access. */
   callerOf(from: Endpoint): Caller | undefined
+  /** The store format that a client's greeting names. Undefined once its connection has closed. */
+  formatOf(from: Endpoint): number | undefined
   /** Sets the handler that is called when a client with restricted permissions connects. */
   onCaller(arrived: (from: Endpoint, caller: Caller) => void): void
 }

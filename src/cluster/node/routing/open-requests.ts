@@ -25,6 +25,8 @@ export interface OpenRequest extends Indexed {
   outcomeOnTimeout: Outcome
   /** The user who made the request. It is sent along if the request is forwarded to another node. */
   readonly caller?: ForwardedCaller | undefined
+  /** The store format that the client requires, if any. It is sent along if the request is forwarded. */
+  clientFormat?: number | undefined
   /** The replication group that must serve the request. If it has lost its majority, the error says so. */
   group?: GroupId | undefined
 }
@@ -57,6 +59,7 @@ export class OpenRequests {
       outcomeOnTimeout: 'failed',
       setIndex: -1,
       caller,
+      clientFormat: undefined,
       group: undefined,
     }
     this.#open.add(request)

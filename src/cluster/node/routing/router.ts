@@ -70,7 +70,15 @@ export class Router {
     const id = ++this.#lastForward
     this.#forwarded.set(id, { to: endpoint(to), open })
     if (isWriteRequest(request)) open.outcomeOnTimeout = 'unknown'
-    const envelope = { type: 'request', id, group, timeoutMs, hops: 1, request } as const
+    const envelope = {
+      type: 'request',
+      id,
+      group,
+      timeoutMs,
+      hops: 1,
+      clientFormat: open.clientFormat,
+      request,
+    } as const
     const outbox = this.#add(endpoint(to), open.caller ? { ...envelope, caller: open.caller } : envelope)
     outbox.forwards.push(id)
   }

@@ -26,7 +26,7 @@ export const space = {
   changeStart: 0x08,
   /** Key prefix of the member records: the members' addresses, and the ids of removed members. */
   member: 0x09,
-  /** Key prefix of the single row that stores the cluster's protocol version. No row means `PROTOCOL_VERSION_MIN`. */
+  /** Key prefix of the single row that stores the protocol version and the store's format; see `version-row.ts`. */
   protocol: 0x0a,
   /** Key prefixes of the records of refused requests with an idempotency key, and of their index by expiry time. */
   refusal: 0x0b,

@@ -3,15 +3,17 @@ import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { sessionId } from '../../../foundation/ids.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { absent, versionFromNumber } from '../../../ports/key-value/version.ts'
 import { decodeCommand, encodeCommand } from '../../wire/command/codec.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import {
   APPEND_WITH_LEASE,
   COMMAND_FORMAT,
+  FOUND_CLUSTER,
   OPEN_SESSION,
   RAISE_PROTOCOL,
-  SET_WALL_CLOCK,
+  SET_FORMAT,
 } from '../../wire/command/format.ts'
 import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
@@ -184,7 +186,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1')] }))
   const rows = machine.rows()
-  const kinds = fc.integer({ min: OPEN_SESSION, max: SET_WALL_CLOCK })
+  const kinds = fc.integer({ min: OPEN_SESSION, max: SET_FORMAT })
   let refused = 0
   await fc.assert(
     fc.property(kinds, fc.uint8Array({ maxLength: 5 }), (kind, rest) => {
@@ -201,7 +203,7 @@ test('malformed bytes of a known kind of command change nothing and stop no node
 test('arbitrary bytes either produce a result or are reported as a command of a newer version', async () => {
   const machine = new Machine()
   await fc.assert(
-    fc.property(fc.nat({ max: SET_WALL_CLOCK + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
+    fc.property(fc.nat({ max: SET_FORMAT + 1 }), fc.uint8Array({ maxLength: 64 }), (kind, rest) => {
       const bytes = Uint8Array.of(COMMAND_FORMAT, kind, ...rest)
       let answer: string
       try {
@@ -211,6 +213,9 @@ test('arbitrary bytes either produce a result or are reported as a command of a 
           expect(decodeCommand(bytes)).toMatchObject({
             version: expect.toSatisfy((to) => to > PROTOCOL_VERSION_MAX),
           })
+        } else if (kind === FOUND_CLUSTER || kind === SET_FORMAT) {
+          const { version = 0, format } = decodeCommand(bytes) as { version?: number; format: number }
+          expect(version > PROTOCOL_VERSION_MAX || format > STORE_FORMAT).toBe(true)
         } else expect(() => decodeCommand(bytes)).toThrow(UnknownCommandError)
         answer = (error as DureError).code
       }
@@ -231,6 +236,20 @@ test('arbitrary bytes either produce a result or are reported as a command of a 
   )
 })
 
+test('the format is 8 until it is set, outlives a restart and a raise, and never goes back', () => {
+  const machine = new Machine()
+  const stored = () => new StateMachine(machine.tableOf([])).storeFormat
+  const set = (isMigrating: boolean) =>
+    machine.apply({ kind: 'set-format', logTimeMs: 0, format: STORE_FORMAT, isMigrating })
+  expect(stored()).toEqual({ format: 8, isMigrating: false })
+  set(true)
+  machine.apply({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX })
+  expect(stored()).toEqual({ format: STORE_FORMAT, isMigrating: true })
+  set(false)
+  set(true)
+  expect(stored()).toEqual({ format: STORE_FORMAT, isMigrating: false })
+})
+
 test('the state machine refuses to open a table whose cluster uses a newer protocol version', () => {
   const machine = new Machine()
   machine.apply({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX })
@@ -247,7 +266,7 @@ test('a command of a newer version is never skipped: it changes nothing, and sto
   operation[operation.length - 3] = APPEND_WITH_LEASE + 1
   for (const [what, bytes] of [
     ['the format 2', Uint8Array.of(2, 1, 0, 0, 0, 0, 0, 0)],
-    [`the kind ${SET_WALL_CLOCK + 1}`, Uint8Array.of(COMMAND_FORMAT, SET_WALL_CLOCK + 1, 0, 0, 0, 0, 0, 0)],
+    [`the kind ${SET_FORMAT + 1}`, Uint8Array.of(COMMAND_FORMAT, SET_FORMAT + 1, 0, 0, 0, 0, 0, 0)],
     [
       `the protocol version ${PROTOCOL_VERSION_MAX + 1}`,
       encodeCommand({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX + 1 }),

@@ -3,6 +3,12 @@ import { DureError } from '../../../foundation/errors.ts'
 import { type LeaseId, type LogIndex, leaseId, sessionId } from '../../../foundation/ids.ts'
 import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
+import {
+  formatError,
+  STORE_FORMAT,
+  type StoredFormat,
+  UNNUMBERED_FORMAT,
+} from '../../../ports/key-value/store-format.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { sealKey } from '../../../protocols/partitions/seal.ts'
 import type { MembershipChange } from '../../../protocols/raft/membership.ts'
@@ -23,8 +29,8 @@ import {
   LINK_STAMPS_VERSION,
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
-  PROTOCOL_VERSION_MIN,
   SHARED_LEASES_VERSION,
+  UNRECORDED_VERSION,
 } from '../../wire/protocol-version.ts'
 import { Keyspaces } from './catalog/keyspaces.ts'
 import { Members } from './catalog/members.ts'
@@ -41,6 +47,7 @@ import { LEASES_MAX } from './expiry/leases.ts'
 import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './feed/change-feed.ts'
 import { encodeExtra } from './feed/feed-entry.ts'
 import { rowContent, rowVersion, space, userRowKey, viewOf } from './row.ts'
+import { decodeVersionRow, versionRow, versionRowKey } from './version-row.ts'
 import { newWork, type Work } from './work.ts'
 import { Writes } from './writes.ts'
 
@@ -52,7 +59,7 @@ const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError 
   )
 
 const logTimeKey = new Uint8Array([space.time])
-const protocolKey = new Uint8Array([space.protocol])
+const unnumbered: StoredFormat = { format: UNNUMBERED_FORMAT, isMigrating: false }
 
 /** The state machine's limits. They affect the replicated state, so they must be the same on every node. */
 export interface StateMachineBounds {
@@ -106,7 +113,8 @@ export class StateMachine {
   readonly feed: ChangeFeed
   /** The highest timestamp of any applied command. It is not wall-clock time, and never decreases. */
   #logTimeMs = 0
-  #protocolVersion: number = PROTOCOL_VERSION_MIN
+  #protocolVersion: number = UNRECORDED_VERSION
+  #storeFormat: StoredFormat | undefined
 
   /**
    * `log` is the Raft log recovered at startup, which is needed to load the change feed (see `ChangeFeed`).
@@ -125,7 +133,7 @@ export class StateMachine {
     this.lockedKeys = partition && new LockedKeys(table)
     this.#tracked = partition ? undefined : new TrackedKeyspaces(table)
     this.#linked = partition ? undefined : new LinkedKeyspaces(table)
-    this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
+    this.#firstProtocolVersion = partition === undefined ? UNRECORDED_VERSION : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
     this.#hasClosedTime = bounds.hasClosedTime === true
     this.feed = new ChangeFeed(bounds.feed)
@@ -179,6 +187,11 @@ export class StateMachine {
     return this.#protocolVersion
   }
 
+  /** The format of the rows of the blocks. Only that of the system group has a meaning. */
+  get storeFormat(): StoredFormat {
+    return this.#storeFormat ?? unnumbered
+  }
+
   /** The log time at which the next lease or key expires; undefined if nothing can expire. */
   get nextDueMs(): number | undefined {
     return this.ownedRange.isSealed ? undefined : this.#expiry.nextDueMs
@@ -202,9 +215,11 @@ export class StateMachine {
     const time = this.#table.get(logTimeKey)
     this.#logTimeMs = time === undefined ? 0 : viewOf(time).getFloat64(0)
     this.#expiry.closedTime.load(time)
-    const protocol = this.#table.get(protocolKey)
-    this.#protocolVersion =
-      protocol === undefined ? this.#firstProtocolVersion : viewOf(protocol).getUint16(0)
+    const row = this.#table.get(versionRowKey)
+    const versions = row && decodeVersionRow(row)
+    this.#protocolVersion = versions?.protocol ?? this.#firstProtocolVersion
+    this.#storeFormat = versions?.store
+    if (this.storeFormat.format > STORE_FORMAT) throw formatError('the data directory', this.storeFormat)
     if (this.#protocolVersion > this.#knownVersion) throw this.#rowsOfNewer()
     this.#idempotency.load(this.#protocolVersion)
     this.#useProtocol(this.#protocolVersion)
@@ -310,6 +325,13 @@ export class StateMachine {
       case 'raise-protocol':
         this.#raiseProtocol(command.version, work)
         return { kind: 'time-advanced' }
+      case 'found-cluster':
+        this.#raiseProtocol(command.version, work)
+        this.#raiseFormat({ format: command.format, isMigrating: false }, work)
+        return { kind: 'time-advanced' }
+      case 'set-format':
+        this.#raiseFormat(command, work)
+        return { kind: 'time-advanced' }
       case 'advance-time':
       case 'compare-copies':
       case 'set-wall-clock':
@@ -361,9 +383,17 @@ export class StateMachine {
     }
     if (version <= this.#protocolVersion) return
     this.#useProtocol(version)
-    const value = new Uint8Array(2)
-    viewOf(value).setUint16(0, version)
-    work.changes.push({ key: protocolKey, value })
+    work.changes.push(versionRow({ protocol: version, store: this.#storeFormat }))
+  }
+
+  /** A delayed duplicate of the command that began a migration must not begin it again. */
+  #raiseFormat({ format, isMigrating }: StoredFormat, work: Work): void {
+    if (format > STORE_FORMAT)
+      throw writtenByNewer(work.index, new UnknownCommandError('store format', format, 0))
+    const stored = this.storeFormat
+    if (format < stored.format || (format === stored.format && isMigrating)) return
+    this.#storeFormat = { format, isMigrating }
+    work.changes.push(versionRow({ protocol: this.#protocolVersion, store: this.#storeFormat }))
   }
 
   /**

@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { isSingleProcessDirectory, migrateDataAdvice } from './directory-kinds.ts'
-import { type FoundIdentity, IDENTITY_FORMAT, type Identity } from './identity.ts'
+import { type FoundIdentity, IDENTITY_FORMAT, IDENTITY_FORMAT_MAX, type Identity } from './identity.ts'
 import { REPLACE_NODE } from './replace-node.ts'
 
 export interface DirectoryClaim {
@@ -74,7 +74,7 @@ export function checkDirectory(claim: DirectoryClaim): DirectoryVerdict {
     case 'newer':
       return refuse(
         'data-directory',
-        `${asked}, which has format ${found.format}, written by a newer version of Dure: start that version, or a later one`,
+        `${asked}, which has format ${found.format}, written by a newer version of Dure, while this version reads formats up to ${IDENTITY_FORMAT_MAX}: start that version, or a later one`,
       )
     case 'damaged':
       return refuse(

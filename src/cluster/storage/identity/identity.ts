@@ -33,12 +33,13 @@ export interface Identity {
  * | 12 | protocol version 11 is in use; the change feed may hold change marks |
  * | 13 | protocol version 12 is in use; the placement of replicas depends on dead members and zones; leaderless values may expire |
  * | 14 | protocol version 13 is in use; the change feed may hold the tags of linked keys |
+ * | 15 | protocol version 14 is in use; the store may have a format number |
  *
  * A directory gets format 3 from its first start on, and a later one only when its cluster raises its protocol version:
  * until then the previous release can still start on it.
  */
 export const IDENTITY_FORMAT = 3
-export const IDENTITY_FORMAT_MAX = 14
+export const IDENTITY_FORMAT_MAX = 15
 
 /** The format of a directory whose cluster uses this protocol version. */
 export const formatForProtocol = (protocolVersion: number): number => protocolVersion + 1

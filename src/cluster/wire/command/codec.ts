@@ -14,12 +14,14 @@ import {
   COMPARE_REPLICAS,
   END_LEASE,
   END_SESSION,
+  FOUND_CLUSTER,
   GRANT_LEASE,
   KEEP_LEASES,
   LOG_TIME_BYTES,
   LOG_TIME_OFFSET,
   OPEN_SESSION,
   RAISE_PROTOCOL,
+  SET_FORMAT,
   SET_WALL_CLOCK,
 } from './format.ts'
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
@@ -105,6 +107,18 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.uint48(command.logTimeMs)
       writer.varint(command.wallMs)
       break
+    case 'found-cluster':
+      writer.byte(FOUND_CLUSTER)
+      writer.uint48(command.logTimeMs)
+      writer.varint(command.version)
+      writer.varint(command.format)
+      break
+    case 'set-format':
+      writer.byte(SET_FORMAT)
+      writer.uint48(command.logTimeMs)
+      writer.varint(command.format)
+      writer.flag(command.isMigrating)
+      break
     default:
       unreachable(command)
   }
@@ -153,6 +167,10 @@ function readCommand(reader: ByteReader, kind: CommandKind, logTimeMs: number): 
       return { kind: 'end-session', logTimeMs, session: sessionId(reader.varint()) }
     case SET_WALL_CLOCK:
       return { kind: 'set-wall-clock', logTimeMs, wallMs: reader.varint() }
+    case FOUND_CLUSTER:
+      return { kind: 'found-cluster', logTimeMs, version: reader.varint(), format: reader.varint() }
+    case SET_FORMAT:
+      return { kind: 'set-format', logTimeMs, format: reader.varint(), isMigrating: reader.flag() }
     default:
       return unreachable(kind)
   }
@@ -171,6 +189,8 @@ type CommandKind =
   | typeof COMMIT_WITH_RANGES
   | typeof CLAIM
   | typeof SET_WALL_CLOCK
+  | typeof FOUND_CLUSTER
+  | typeof SET_FORMAT
 
 /**
  * Whether an encoded command is a lease renewal. Reads only the first two bytes, because it may be called for every
@@ -179,12 +199,15 @@ type CommandKind =
 export const isKeepLeases = (bytes: Uint8Array): boolean =>
   bytes[0] === COMMAND_FORMAT && bytes[1] === KEEP_LEASES
 
+export const isSetFormat = (bytes: Uint8Array): boolean =>
+  bytes[0] === COMMAND_FORMAT && bytes[1] === SET_FORMAT
+
 /** Reads a command's format and kind. Throws `UnknownCommandError` if this release does not know either of them. */
 export function readCommandKind(reader: ByteReader): CommandKind {
   const format = reader.byte()
   if (format !== COMMAND_FORMAT) throw new UnknownCommandError('format', format, 0)
   const kind = reader.byte()
-  if (kind < OPEN_SESSION || kind > SET_WALL_CLOCK) throw new UnknownCommandError('kind', kind, 1)
+  if (kind < OPEN_SESSION || kind > SET_FORMAT) throw new UnknownCommandError('kind', kind, 1)
   return kind as CommandKind
 }
 
@@ -273,6 +296,10 @@ function sizeBytesMax(command: Command): number {
       )
     case 'set-wall-clock':
       return size + varintSizeBytes(command.wallMs)
+    case 'found-cluster':
+      return size + varintSizeBytes(command.version) + varintSizeBytes(command.format)
+    case 'set-format':
+      return size + varintSizeBytes(command.format) + 1
     case 'end-lease':
       return size + varintSizeBytes(command.lease)
     case 'end-session':

@@ -1,8 +1,9 @@
 import type { LeaseId, SessionId } from '../../../foundation/ids.ts'
 import type { Selected, Selection } from '../../../ports/key-value/claim.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
+import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
-import { CLAIMS_VERSION, LINK_STAMPS_VERSION } from '../protocol-version.ts'
+import { CLAIMS_VERSION, LINK_STAMPS_VERSION, STORE_FORMAT_VERSION } from '../protocol-version.ts'
 
 /** The payload of a Raft entry of kind `command`: the input of the replicated state machine. */
 export type Command =
@@ -17,9 +18,12 @@ export type Command =
   | CompareReplicasCommand
   | EndSessionCommand
   | SetWallClockCommand
+  | FoundClusterCommand
+  | SetFormatCommand
 
 /** The protocol version that a cluster must use before its log may hold a command of this kind. */
 export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append'): number {
+  if (kind === 'set-format') return STORE_FORMAT_VERSION
   if (kind === 'claim') return CLAIMS_VERSION
   if (kind === 'set-wall-clock') return LINK_STAMPS_VERSION
   if (kind === 'append') return 4
@@ -161,6 +165,21 @@ export interface SetWallClockCommand extends Timed {
   readonly wallMs: number
 }
 
+/**
+ * The first command in the log of a new cluster. It sets the protocol version and the format of the store in one entry,
+ * without asking the members. Only the leader proposes it.
+ */
+export interface FoundClusterCommand extends Timed {
+  readonly kind: 'found-cluster'
+  readonly version: number
+  readonly format: number
+}
+
+/** Begins or finishes a migration. It never takes the format back, so it is safe to repeat. Only an administrator may send it. */
+export interface SetFormatCommand extends Timed, StoredFormat {
+  readonly kind: 'set-format'
+}
+
 export type CommandOperation = RowOperation | AppendOperation
 
 /** A put or delete. Unlike an append, it carries its complete key. */
@@ -233,7 +252,7 @@ export type CommandResult =
    */
   | { readonly kind: 'elsewhere'; readonly message: string }
   /**
-   * The result of a housekeeping command that only the leader proposes. Its only effect for users is to advance log
+   * The result of a housekeeping command, such as those that only the leader proposes. Its only effect for users is to advance log
    * time (the replicated clock).
    */
   | { readonly kind: 'time-advanced' }

@@ -13,6 +13,7 @@
  * |   | of a raise: the protocol version; of a comparison: the key of the row to begin with, bytes |
  * |   | of the end of a session: its id |
  * |   | of a wall clock: its time |
+ * |   | of a founding: the protocol version, the store's format; of a new format: its number, whether the migration is unfinished |
  * |   | of a claim: session, sequence, low water, comparisons, label, skip marker, selections |
  *
  * An operation consists of its kind, its key, the count of numbers (appends only), the value (puts and
@@ -41,6 +42,8 @@ export const END_SESSION = 9
 export const COMMIT_WITH_RANGES = 10
 export const CLAIM = 11
 export const SET_WALL_CLOCK = 12
+export const FOUND_CLUSTER = 13
+export const SET_FORMAT = 14
 
 export const LOG_TIME_OFFSET = 2
 export const LOG_TIME_BYTES = 6

@@ -5,7 +5,11 @@ import { DureError } from '../../../foundation/errors.ts'
  * command it must not be skipped, because other nodes apply it.
  */
 export class UnknownCommandError extends DureError {
-  constructor(what: 'format' | 'kind' | 'operation' | 'protocol version', found: number, offset: number) {
+  constructor(
+    what: 'format' | 'kind' | 'operation' | 'protocol version' | 'store format',
+    found: number,
+    offset: number,
+  ) {
     super(
       'protocol',
       `a command has the ${what} ${found} (at offset ${offset}), which this version of Dure does not know: a newer version wrote it`,

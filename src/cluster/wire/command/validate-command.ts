@@ -12,6 +12,7 @@ import {
   DistinctKeys,
   refuseArgument,
 } from '../../../ports/key-value/limits.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { validateClaim } from '../../../ports/key-value/validation.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { readClaim } from './claim-codec.ts'
@@ -28,12 +29,14 @@ import {
   DELETE,
   END_LEASE,
   END_SESSION,
+  FOUND_CLUSTER,
   GRANT_LEASE,
   KEEP_LEASES,
   KEEP_LEASES_MAX,
   PUT_WITH_LEASE,
   PUT_WITH_TTL,
   RAISE_PROTOCOL,
+  SET_FORMAT,
   SET_WALL_CLOCK,
 } from './format.ts'
 import { readOperationKind } from './operation-codec.ts'
@@ -49,7 +52,10 @@ export function validateCommand(command: Command): void {
     case 'raise-protocol':
     case 'compare-copies':
     case 'set-wall-clock':
+    case 'found-cluster':
       return refuseLeadersOwn()
+    case 'set-format':
+      return checkFormat(command.format)
     case 'grant-lease':
       return checkTtl(command.ttlMs)
     case 'keep-leases':
@@ -100,7 +106,14 @@ export function validateCommand(command: Command): void {
 export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   const reader = new ByteReader(bytes, 'command')
   const kind = readCommandKind(reader)
-  if (kind === RAISE_PROTOCOL || kind === COMPARE_REPLICAS || kind === SET_WALL_CLOCK) refuseLeadersOwn()
+  if (
+    kind === RAISE_PROTOCOL ||
+    kind === COMPARE_REPLICAS ||
+    kind === SET_WALL_CLOCK ||
+    kind === FOUND_CLUSTER
+  )
+    refuseLeadersOwn()
+  if (kind === SET_FORMAT) checkVersion('set-format', protocolVersion)
   if (kind === END_SESSION) checkVersion('end-session', protocolVersion)
   if (kind === COMMIT_WITH_RANGES) checkVersion('commit with ranges', protocolVersion)
   if (kind === CLAIM) checkVersion('claim', protocolVersion)
@@ -111,11 +124,15 @@ export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   else if (kind === CLAIM) validateCommand(readClaim(reader, 0))
   else if (kind === KEEP_LEASES) checkKeep(reader)
   else if (kind === END_LEASE || kind === END_SESSION) reader.varint()
+  else if (kind === SET_FORMAT) {
+    checkFormat(reader.varint())
+    reader.flag()
+  }
   reader.expectEnd()
 }
 
 /**
- * Throws if the cluster's protocol version is too old for this kind of command. A retry may succeed, because a new or
+ * Throws if the cluster's protocol version is too old for this kind of command. A retry may succeed, because a
  * freshly upgraded cluster soon raises its version to the one that all members support.
  */
 function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: number): void {
@@ -124,6 +141,14 @@ function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: nu
     'unsupported',
     `the cluster uses protocol version ${protocolVersion}, and the command '${kind}' needs ${versionOf(kind)}: update the members that run an older version of Dure, and start any that are down`,
     kind === 'end-session' ? {} : { retryable: true, retryAfterMs: 100 },
+  )
+}
+
+function checkFormat(format: number): void {
+  if (format === STORE_FORMAT) return
+  refuseArgument(
+    `asked to migrate to format ${format}, but the nodes use format ${STORE_FORMAT}`,
+    'run dure migrate with the release that the nodes run',
   )
 }
 

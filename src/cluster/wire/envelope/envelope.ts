@@ -30,6 +30,8 @@ export interface RequestEnvelope {
   readonly timeoutMs: number
   /** How often the request has been forwarded: 0, or 1 if a follower forwarded it. It is forwarded at most once. */
   readonly hops: number
+  /** In a forwarded request, the store format that the client requires. Since protocol version 14. */
+  readonly clientFormat?: number | undefined
   readonly request: Request
   /** The user on whose behalf a node forwards the request. Trusted only from members. Since protocol version 9. */
   readonly caller?: ForwardedCaller

@@ -192,7 +192,10 @@ export function readRequest(reader: ByteReader, kind: number): RequestEnvelope {
   const group = groupId(reader.varint())
   const timeoutMs = reader.varint()
   const hops = reader.varint()
-  return { type: 'request', id, group, timeoutMs, hops, request: readRequestBody(reader, kind) }
+  const request = readRequestBody(reader, kind)
+  return hops <= 1
+    ? { type: 'request', id, group, timeoutMs, hops, request }
+    : { type: 'request', id, group, timeoutMs, hops: 1, clientFormat: hops - 1, request }
 }
 
 /** Decodes the rest of a request, after the kind `FORWARDED_REQUEST`. */
@@ -366,7 +369,9 @@ function writeHead(writer: ByteWriter, kind: number, envelope: RequestEnvelope):
   writer.varint(envelope.group)
   // The remaining time may be fractional or negative, and is sent as whole milliseconds.
   writer.varint(Math.max(Math.ceil(envelope.timeoutMs), 0))
-  writer.varint(envelope.hops)
+  // The two share a number, which a node of protocol version 13 only compares with 0. So a follower can name the
+  // client's format even if it lags too much to know the cluster's version.
+  writer.varint(envelope.hops + (envelope.clientFormat ?? 0))
 }
 
 export function writePosition(writer: ByteWriter, position: CursorPosition): void {

@@ -17,6 +17,7 @@ const hello = fc
     clusterId,
     nodeId: u16,
     expectedNodeId: u16,
+    format: u16,
     token: fc.option(fc.stringMatching(/^\w{1,120}$/), { nil: undefined }),
   })
   .map(({ token, ...found }) => ({
@@ -57,8 +58,21 @@ describe('a greeting', () => {
     )
   })
 
+  test('without a format is that of the releases that had no format number', () => {
+    const sent = { versionMin: 2, versionMax: 13, nodeId: 0, expectedNodeId: 0, clusterId: 'a', format: 9 }
+    const bytes = encodeGreeting({ kind: 'hello', ...sent })
+    expect(decodeGreeting(bytes.subarray(0, -2))).toMatchObject({ ...sent, format: 8 })
+  })
+
   test('with a long cluster id is refused before it is sent', () => {
-    const long = { kind: 'hello', versionMin: 1, versionMax: 1, nodeId: 1, expectedNodeId: 2 } as const
+    const long = {
+      kind: 'hello',
+      versionMin: 1,
+      versionMax: 1,
+      nodeId: 1,
+      expectedNodeId: 2,
+      format: 0,
+    } as const
     expect(() => encodeGreeting({ ...long, clusterId: 'x'.repeat(65) })).toThrow(/at most 64/)
   })
 
@@ -72,9 +86,10 @@ describe('a greeting', () => {
       fc.property(greeting, fc.nat(), (sent, cut) => {
         const bytes = encodeGreeting(sent)
         const end = cut % bytes.length
-        // Skip the case where the greeting is truncated right before its token. That is still a valid greeting, because
-        // older releases send no token.
-        fc.pre(sent.kind === 'refusal' || end !== 14 + utf8(sent.clusterId).length)
+        // A hello that ends right before its token, or before its format, is still valid.
+        fc.pre(
+          sent.kind === 'refusal' || (end !== 14 + utf8(sent.clusterId).length && end < bytes.length - 2),
+        )
         expect(decodeGreeting(bytes.subarray(0, end))).toBeInstanceOf(DureError)
       }),
     )

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { Greeting, Hello, Refusal } from '../../../runtime/node/network/framing.ts'
 
 /** The bytes that start every greeting. They never change, so that a peer of any version can recognize Dure. */
@@ -25,7 +26,7 @@ export const GREETING_BYTES_MAX = 1024
  * Encodes the first message of a connection, which is a hello or a refusal:
  *
  * ```
- * hello    'DURE' 1 versionMin:u16 versionMax:u16 nodeId:u16 expectedNodeId:u16 length:u8 clusterId length:u8 token
+ * hello    'DURE' 1 versionMin:u16 versionMax:u16 nodeId:u16 expectedNodeId:u16 length:u8 clusterId length:u8 token format:u16
  * refusal  'DURE' 2 reason:u8 length:u16 message
  * ```
  *
@@ -49,7 +50,7 @@ function encodeHello(hello: Hello): Uint8Array {
     )
   }
   const token = utf8(hello.token ?? '')
-  const bytes = new Uint8Array(15 + cluster.length + token.length)
+  const bytes = new Uint8Array(17 + cluster.length + token.length)
   const view = new DataView(bytes.buffer)
   bytes.set(MAGIC)
   bytes[4] = KIND_HELLO
@@ -61,6 +62,7 @@ function encodeHello(hello: Hello): Uint8Array {
   bytes.set(cluster, 14)
   bytes[14 + cluster.length] = token.length
   bytes.set(token, 15 + cluster.length)
+  view.setUint16(bytes.length - 2, hello.format, true)
   return bytes
 }
 
@@ -100,9 +102,10 @@ function decodeHello(payload: Uint8Array, view: DataView): Hello | DureError {
   if (clusterBytes > CLUSTER_ID_BYTES_MAX) return malformed(`its cluster id has ${clusterBytes} bytes`)
   if (payload.length < 14 + clusterBytes) return malformed(`it ends after ${payload.length} bytes`)
   const tokenAt = 14 + clusterBytes
-  // Older releases omit the token.
+  // A hello may end before the token or the format, and must still be read in order to refuse its version by name.
   const token = payload.subarray(tokenAt + 1, tokenAt + 1 + (payload[tokenAt] ?? 0))
   if (token.length < (payload[tokenAt] ?? 0)) return malformed(`it ends after ${payload.length} bytes`)
+  const formatAt = tokenAt + 1 + token.length
   const hello: Hello = {
     kind: 'hello',
     versionMin: view.getUint16(5, true),
@@ -110,6 +113,7 @@ function decodeHello(payload: Uint8Array, view: DataView): Hello | DureError {
     nodeId: view.getUint16(9, true),
     expectedNodeId: view.getUint16(11, true),
     clusterId: text(payload.subarray(14, tokenAt)),
+    format: payload.length < formatAt + 2 ? UNNUMBERED_FORMAT : view.getUint16(formatAt, true),
     ...(token.length > 0 && { token: text(token) }),
   }
   if (hello.versionMin > hello.versionMax)

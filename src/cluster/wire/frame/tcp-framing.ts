@@ -16,6 +16,10 @@ export const tcpFraming: Framing = {
   payloadBytesMax: PAYLOAD_BYTES_MAX,
   versionMin: PROTOCOL_VERSION_MIN,
   versionMax: PROTOCOL_VERSION_MAX,
+  versionAdvice: (peerVersionMax) =>
+    peerVersionMax > PROTOCOL_VERSION_MAX
+      ? 'update the older one'
+      : 'Dure 0.4.0 and older do not work with 0.9.0 and later: upgrade such a client; upgrade such a cluster to 0.8.0 first, or stop all its nodes and start them with the new release',
   writeHeader,
   decoder: () => new StreamFrameDecoder(GREETING_BYTES_MAX, PAYLOAD_BYTES_MAX),
   encodeGreeting,

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check'
 import { type LeaseId, leaseId, type SessionId, sessionId } from '../../../foundation/ids.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type {
   Command,
@@ -143,6 +144,24 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
       kind: fc.constant('raise-protocol' as const),
       logTimeMs: anyLogTime,
       version: fc.nat(65_535),
+    }),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.record({
+      kind: fc.constant('found-cluster' as const),
+      logTimeMs: anyLogTime,
+      version: fc.nat(65_535),
+      format: fc.nat(65_535),
+    }),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.record({
+      kind: fc.constant('set-format' as const),
+      logTimeMs: anyLogTime,
+      format: fc.constant(STORE_FORMAT),
+      isMigrating: fc.boolean(),
     }),
   },
   {

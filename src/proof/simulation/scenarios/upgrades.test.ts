@@ -3,6 +3,8 @@ import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from '../../../cluster/wire/protocol-version.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
+import type { DureError } from '../../../foundation/errors.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { overSeeds } from './testing/over-seeds.ts'
 import type { ScenarioCluster } from './testing/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './testing/test-seeds.ts'
@@ -28,52 +30,52 @@ test('nodes are updated one by one, and the protocol version is raised when the 
   })
 })
 
-test('the protocol version is not raised until an unreachable member returns', () => {
+test('a new cluster starts at the current version and format while a founder is unreachable', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
-    // Disconnect the node right away, before the leader can ask for its protocol version.
-    const [first] = cluster.ids
+    const [first, ...others] = cluster.ids
     cluster.cutOff(first!)
     cluster.agree({ on: 2 })
-    cluster.run(1_200)
-    expect(versionsInUse(cluster)).toEqual(new Set([PROTOCOL_VERSION_MIN]))
+    for (const id of others) {
+      expect(cluster.group(id).stateMachine).toMatchObject({
+        protocolVersion: PROTOCOL_VERSION_MAX,
+        storeFormat: { format: STORE_FORMAT, isMigrating: false },
+      })
+    }
     cluster.reconnect(first!)
     cluster.until('the version is raised everywhere', () => isRaised(cluster))
   })
 })
 
-test('a closing client ends its session only once every member supports that command', () => {
-  overSeeds(seeds, shape, (cluster) => {
-    cluster.leader()
-    closeAfterWriting(cluster)
-    expect(sessionCounts(cluster)).toEqual([1])
-    cluster.restartAll()
-    cluster.until('the version is raised everywhere', () => isRaised(cluster))
-    closeAfterWriting(cluster)
+test('a stopped cluster of an old version serves no data, and names the member that it waits for', () => {
+  overSeeds(seeds, { nodes: 3, firstProtocolVersion: PROTOCOL_VERSION_MIN - 1 }, (cluster) => {
     cluster.agree()
-    expect(sessionCounts(cluster)).toEqual([1])
+    const [first, ...others] = cluster.ids
+    cluster.crash(first!)
+    for (const id of others) cluster.restart(id)
+    cluster.leader()
+    expect(write(cluster)).toMatchObject({
+      outcome: 'failed',
+      retryable: true,
+      message: expect.stringContaining(`start node ${first} with this release`),
+    })
+    cluster.restart(first!)
+    expect(write(cluster)).toBeUndefined()
   })
 })
 
-function closeAfterWriting(cluster: ScenarioCluster): void {
-  let isClosed = false
-  cluster.world.spawn(`closes at ${cluster.world.nowMs}`, { promises: false }).start((runtime) => {
+/** Returns the error of a write, if any. */
+function write(cluster: ScenarioCluster): DureError | undefined {
+  let ended: { readonly error: DureError | undefined } | undefined
+  cluster.world.spawn(`writes at ${cluster.world.nowMs}`, { promises: false }).start((runtime) => {
     const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
-    const operations = [{ kind: 'delete', key: utf8('k') }] as const
-    client.commit({ operations }, 5_000, (error) => {
-      expect(error).toBeUndefined()
-      client.endSession(5_000, () => {
-        client.close()
-        isClosed = true
-      })
+    client.commit({ operations: [{ kind: 'delete', key: utf8('k') }] }, 4_000, (error) => {
+      client.close()
+      ended = { error }
     })
   })
-  cluster.until('the client closed', () => isClosed)
+  cluster.until('the write ended', () => ended !== undefined)
+  return ended!.error
 }
-
-/** Returns each node's number of client sessions, without duplicates. A single element means that all nodes agree. */
-const sessionCounts = (cluster: ScenarioCluster): number[] => [
-  ...new Set(cluster.ids.map((id) => cluster.group(id).stateMachine.sessionCount)),
-]
 
 const versionsInUse = (cluster: ScenarioCluster): Set<number> =>
   new Set(

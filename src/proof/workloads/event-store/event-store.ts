@@ -42,7 +42,6 @@ const streamOf = (value: number): string => `${value % STREAMS}`
 export const eventStore: Workload = {
   name: 'event-store',
   description: 'makes decisions on event streams; each decision saw all earlier events, and is applied once',
-  appends: true,
   plan({ prefix }) {
     let count = 0
     let repeated = 0

@@ -48,9 +48,6 @@ export const indexes: Workload = {
   name: 'indexes',
   description:
     'writes rows with and without their indexes, during online builds; index reads agree with full scans',
-  // `appends` makes the run start with all cluster nodes upgraded. Indexes need that, although this workload never
-  // appends.
-  appends: true,
   plan({ prefix }) {
     const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
     let calls = 0

@@ -25,7 +25,6 @@ const ADDED_MAX = 5
 export const additionsLoad = ({ isCounter = true, isCurrent = false }): Workload => ({
   name: 'additions',
   description: 'adds to a counter on all sides of a network partition; in the end each addition counts once',
-  appends: true,
   plan({ prefix }) {
     return {
       load: repeat(({ random }) =>

@@ -19,7 +19,6 @@ export const cartsLoad = ({ isSet = false, isCurrent = false }): Workload => ({
   name: 'carts',
   description:
     'reads, merges and writes carts on all sides of a network partition; in the end no item is lost',
-  appends: true,
   plan({ prefix }) {
     let items = 0
     const keys = Array.from({ length: CARTS }, (_, cart) => utf8(`${prefix}cart/${cart}`))

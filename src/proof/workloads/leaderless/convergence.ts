@@ -23,7 +23,6 @@ export const SETTLED_AFTER_MS = 5_000
 export const convergenceLoad: Workload = {
   name: 'convergence',
   description: 'writes on all sides of a network partition; in the end all nodes have the newest writes',
-  appends: true,
   trustsDisks: true,
   plan({ prefix }) {
     let values = 0

@@ -12,7 +12,6 @@ export const overlap: Workload = {
   name: 'overlap',
   description:
     'a leaderless keyspace with overlapping quorums; no client reads anything older than it wrote or read before',
-  appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('overlap', prefix, settings)
     return { ...session.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }

@@ -13,7 +13,6 @@ const KEYS = 20
 export const ownWritesLoad: Workload = {
   name: 'own-writes',
   description: 'session tokens on a keyspace that allows stale reads; every client reads its own writes',
-  appends: true,
   trustsDisks: true,
   plan({ prefix }) {
     let values = 0

@@ -20,7 +20,6 @@ const CLOCK_SKEW_MS = 250
 export const links: Workload = {
   name: 'links',
   description: 'writes on both sides of new and intermittent links; they converge, and the later write wins',
-  appends: true,
   clockSkewMs: CLOCK_SKEW_MS,
   plan({ prefix, hasSkewedClocks }) {
     let count = 0

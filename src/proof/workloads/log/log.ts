@@ -16,7 +16,6 @@ export const log: Workload = {
   name: 'log',
   description:
     'appends to a log and reads it by sequence number; no number is skipped, and no row appears late',
-  appends: true,
   plan({ prefix }) {
     let elements = 0
     return {

@@ -26,7 +26,6 @@ export const outbox: Workload = {
   name: 'outbox',
   description:
     'publishes events to an external log through the transactional outbox; each is delivered, in order',
-  appends: true,
   plan({ prefix }) {
     let count = 0
     const place = prefix.replaceAll('/', '-')

@@ -29,7 +29,6 @@ export const partitions: Workload = {
   name: 'partitions',
   description:
     'registers, a set and a counter on a keyspace whose partitions are split, each checked separately',
-  appends: true,
   splits: true,
   plan: splitPlanOf('partitions', planOf([register, set, counter])),
 }
@@ -43,7 +42,6 @@ const parts: readonly Workload[] = [
 export const spanning: Workload = {
   name: 'spanning',
   description: 'lists and transfers over several partitions, each checked separately',
-  appends: true,
   splits: true,
   plan: planOf(parts),
 }
@@ -52,7 +50,6 @@ export const spanning: Workload = {
 export const splitWatch: Workload = {
   name: 'split-watch',
   description: 'the same as watch, on a keyspace whose partitions are split',
-  appends: true,
   splits: true,
   plan: splitPlanOf(
     'watched',
@@ -81,7 +78,6 @@ const scattered = [
 const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: SplitSettings): Workload => ({
   name: `split-${name}`,
   description: `the same as ${name}, on a keyspace whose partitions are split and moved`,
-  appends: true,
   splits: true,
   plan: splitPlanOf('split', plan, split),
 })

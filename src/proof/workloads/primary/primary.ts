@@ -12,7 +12,6 @@ export const primary: Workload = {
   name: 'primary',
   description:
     'a keyspace with a primary, where two replicas acknowledge each write; each key is linearizable',
-  appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('primary', prefix, semiSynchronous)
     return { ...casRegister.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }
@@ -27,7 +26,6 @@ export const inStep: Workload = {
   name: 'in-step',
   description:
     'the same, where all in-sync replicas acknowledge each write; an unresponsive replica leaves that set and rejoins it',
-  appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('in-step', prefix, synchronous)
     return { ...casRegister.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }

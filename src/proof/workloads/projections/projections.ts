@@ -38,7 +38,6 @@ export const projections: Workload = {
   name: 'projections',
   description:
     'projects events into rows, and rebuilds them with each release of a program; they always reflect a prefix of the events',
-  appends: true,
   plan({ prefix }) {
     let count = 0
     let release = 1

@@ -45,7 +45,6 @@ export const remoteTopics: Workload = {
   name: 'remote-topics',
   description:
     'receives events on one server and acknowledges them on another; each is acknowledged once, in order',
-  appends: true,
   plan({ prefix }) {
     let count = 0
     const nextValue = (): number => (isBlocked(++count) ? ++count : count)

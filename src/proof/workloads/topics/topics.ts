@@ -80,7 +80,6 @@ export const topics: Workload = {
   name: 'topics',
   description:
     'publishes events, some in transactions, and handles them in a consumer group; each takes effect once, in order per key',
-  appends: true,
   plan({ prefix }) {
     let count = 0
     let terminalError: string | undefined

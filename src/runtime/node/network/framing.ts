@@ -12,6 +12,8 @@ export interface Framing {
   /** The range of wire protocol versions that this process supports. */
   readonly versionMin: number
   readonly versionMax: number
+  /** Says which program is too old and what to do, given the highest version of a peer that has none in common. */
+  versionAdvice?: ((peerVersionMax: number) => string) | undefined
   writeHeader(target: Uint8Array, offset: number, payload: Uint8Array): void
   /**
    * Creates a frame decoder for one connection. Until its `acceptMessages` is called, it accepts only small payloads,
@@ -49,6 +51,8 @@ export interface Hello {
   readonly nodeId: number
   /** The node that the sender wants to reach, or 0 for any. */
   readonly expectedNodeId: number
+  /** The store format that a client requires, or `ANY_FORMAT`. */
+  readonly format: number
   /** The access token with which a client authenticates as a user. */
   readonly token?: string
 }

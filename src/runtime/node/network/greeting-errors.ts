@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
-import type { Hello, Refusal } from './framing.ts'
+import type { Framing, Hello, Refusal } from './framing.ts'
 import { peerNodeOf } from './tls.ts'
 
 /** The error code for each reason to refuse a connection. */
@@ -14,16 +14,23 @@ export const refusalCodes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
   forbidden: 'forbidden',
 }
 
+const updateOlder = (): string => 'update the older one'
+
 /**
  * Checks a node's handshake response. Returns an error if the node at `address` is not the one that our own handshake
  * message, `sent`, asked for.
  */
-export function checkHelloResponse(address: string, sent: Hello, response: Hello): DureError | undefined {
+export function checkHelloResponse(
+  address: string,
+  sent: Hello,
+  response: Hello,
+  advice: Framing['versionAdvice'] = updateOlder,
+): DureError | undefined {
   const { versionMin, versionMax, clusterId, expectedNodeId } = sent
   if (response.versionMax < versionMin || response.versionMin > versionMax) {
     return new DureError(
       'unsupported',
-      `${address} speaks protocol versions ${response.versionMin} to ${response.versionMax}, this side ${versionMin} to ${versionMax}; update the older one`,
+      `${address} speaks protocol versions ${response.versionMin} to ${response.versionMax}, this side ${versionMin} to ${versionMax}; ${advice(response.versionMax)}`,
     )
   }
   if (clusterId !== '' && response.clusterId !== clusterId) {
@@ -51,10 +58,14 @@ export interface Acceptor {
 }
 
 /** Checks the handshake message of an incoming connection. */
-export function checkHello(hello: Hello, acceptor: Acceptor): Refusal | undefined {
+export function checkHello(
+  hello: Hello,
+  acceptor: Acceptor,
+  advice: Framing['versionAdvice'] = updateOlder,
+): Refusal | undefined {
   const { versionMin, versionMax, clusterId, nodeId: own } = acceptor.own
   if (hello.versionMax < versionMin || hello.versionMin > versionMax) {
-    const message = `this node speaks protocol versions ${versionMin} to ${versionMax}, the other side ${hello.versionMin} to ${hello.versionMax}; update the older one`
+    const message = `this node speaks protocol versions ${versionMin} to ${versionMax}, the other side ${hello.versionMin} to ${hello.versionMax}; ${advice(hello.versionMax)}`
     return { kind: 'refusal', reason: 'version', message }
   }
   const anyCluster = hello.nodeId === 0 && hello.clusterId === ''

@@ -77,8 +77,9 @@ async function silentNode(): Promise<string> {
       socket.pause()
       const hello = tcpFraming.encodeGreeting({
         kind: 'hello',
-        versionMin: 2,
-        versionMax: 2,
+        versionMin: tcpFraming.versionMin,
+        versionMax: tcpFraming.versionMax,
+        format: 0,
         clusterId: 'test',
         nodeId: 2,
         expectedNodeId: 1,
@@ -165,7 +166,7 @@ describe('a greeting that is refused', () => {
       expect(problem.code).toBe('unsupported')
       const ours = `${tcpFraming.versionMin} to ${tcpFraming.versionMax}`
       expect(problem.message).toMatch(
-        new RegExp(`protocol versions (1 to 1.*${ours}|${ours}.*1 to 1); update the older one`),
+        new RegExp(`protocol versions (1 to 1.*${ours}|${ours}.*1 to 1); .*0.4.0 or older`),
       )
     }
     expect(two.isReachable(endpoint(1))).toBe(false)
@@ -249,7 +250,8 @@ test('mutated real streams end connections, never the node', async () => {
     bytes.set(payload, tcpFraming.headerBytes)
     return bytes
   }
-  const hello = { kind: 'hello', versionMin: 2, versionMax: 2, nodeId: 0, expectedNodeId: 1 } as const
+  const { versionMin, versionMax } = tcpFraming
+  const hello = { kind: 'hello', versionMin, versionMax, nodeId: 0, expectedNodeId: 1, format: 0 } as const
   const messages = [utf8('first message'), new Uint8Array(300).fill(7), utf8('last message')]
   const stream = concatBytes([
     frame(tcpFraming.encodeGreeting({ ...hello, clusterId: 'test' })),

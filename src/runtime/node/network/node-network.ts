@@ -4,7 +4,7 @@ import { assert } from '../../../foundation/assert.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../../foundation/ids.ts'
-import { type Endpoint, endpoint, type Network, type SendOutcome } from '../../network.ts'
+import { ANY_FORMAT, type Endpoint, endpoint, type Network, type SendOutcome } from '../../network.ts'
 import type { Random } from '../../random.ts'
 import { type ConnectionLimits, connectionLimits } from '../open-files.ts'
 import { parseAddress } from './address.ts'
@@ -41,6 +41,10 @@ export interface NodeNetworkOptions {
   readonly tls?: TlsSource | undefined
   /** The access token with which a client authenticates as a user. */
   readonly token?: string | undefined
+  /** The store format that a client requires (default `ANY_FORMAT`). */
+  readonly format?: number | undefined
+  /** Returns an error if a client must not use the node that sent this hello. */
+  readonly checkNode?: ((address: string, hello: Hello) => DureError | undefined) | undefined
   /** Maximum bytes queued for one endpoint (default 32 MiB). */
   readonly queueBytesMax?: number
   /** Limits on incoming connections. By default they are derived from the process's open file limit. */
@@ -68,6 +72,8 @@ export class NodeNetwork implements Network {
   readonly #clients = new Map<Endpoint, Connection>()
   /** The identities of clients that do not have full access. */
   readonly #callers = new Map<Endpoint, Caller>()
+  /** The store format that each client requires. */
+  readonly #formats = new Map<Endpoint, number>()
   readonly #accepted = new Set<Connection>()
   /** The newest incoming connection from each member. It is used to send to a member that we cannot dial. */
   readonly #dialedByMembers = new Map<Endpoint, Connection>()
@@ -283,6 +289,10 @@ export class NodeNetwork implements Network {
     return this.#callers.get(id)
   }
 
+  formatOf(id: Endpoint): number | undefined {
+    return this.#formats.get(id)
+  }
+
   async close(): Promise<void> {
     this.#closed = true
     for (const timer of this.#delayed) clearTimeout(timer)
@@ -337,6 +347,7 @@ export class NodeNetwork implements Network {
       // on the same connection.
       nodeId: expectedNodeId === 0 ? 0 : this.#ownId,
       expectedNodeId,
+      format: this.#options.format ?? ANY_FORMAT,
     }
   }
 
@@ -345,7 +356,10 @@ export class NodeNetwork implements Network {
   }
 
   #checkGreetingResponse(address: string, expectedNodeId: number, response: Hello): DureError | undefined {
-    const problem = checkHelloResponse(address, this.#hello(expectedNodeId), response)
+    const { framing, checkNode } = this.#options
+    const problem =
+      checkHelloResponse(address, this.#hello(expectedNodeId), response, framing.versionAdvice) ??
+      checkNode?.(address, response)
     if (problem === undefined) this.#clusterId = response.clusterId
     return problem
   }
@@ -381,6 +395,7 @@ export class NodeNetwork implements Network {
         if (this.#dialedByMembers.get(from) === connection) this.#dialedByMembers.delete(from)
         if (this.#replyConnections.get(from) === connection) this.#replyConnections.delete(from)
         this.#callers.delete(from)
+        this.#formats.delete(from)
         if (this.#clients.delete(from) && !this.#closed) this.#onDisconnect(from)
         if (connection.wasClosedByPeer) this.#closedBy(from)
       },
@@ -407,12 +422,16 @@ export class NodeNetwork implements Network {
     const caller = hello.nodeId === 0 ? identifyCaller(connection.socket, hello.token) : 'everybody'
     const own = { ...this.#hello(hello.nodeId), nodeId: this.#ownId }
     const refusal =
-      checkHello(hello, {
-        own,
-        removedMembers: this.#removedMembers,
-        clients: this.#clients.size,
-        clientsMax: this.#connections.clients,
-      }) ??
+      checkHello(
+        hello,
+        {
+          own,
+          removedMembers: this.#removedMembers,
+          clients: this.#clients.size,
+          clientsMax: this.#connections.clients,
+        },
+        framing.versionAdvice,
+      ) ??
       (this.#options.tls === undefined ? undefined : checkCertificate(hello, connection.socket)) ??
       (caller !== 'everybody' && 'refusal' in caller
         ? { kind: 'refusal', reason: 'forbidden', message: caller.refusal }
@@ -432,6 +451,7 @@ export class NodeNetwork implements Network {
     }
     const client = endpoint(this.#nextEndpoint++)
     this.#clients.set(client, connection)
+    this.#formats.set(client, hello.format)
     if (caller !== 'everybody') {
       this.#callers.set(client, caller as Caller)
       this.#onCaller(client, caller as Caller)

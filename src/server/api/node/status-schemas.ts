@@ -67,6 +67,10 @@ const laggingReplica = z.object({
   unit: z
     .enum(['entries', 'keys'])
     .meta({ description: 'Log entries, or for a leaderless keyspace an estimate of the keys.' }),
+  store_format: count.optional().meta({
+    description: 'The format of the stored rows. A node of 0.8.0 omits it, which means 8.',
+  }),
+  store_migrating: z.boolean().optional().meta({ description: '`dure migrate` has begun and not finished.' }),
   partitions: z
     .array(count)
     .optional()

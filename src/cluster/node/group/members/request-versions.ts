@@ -1,7 +1,6 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { NodeStatus } from '../../../wire/node-status.ts'
-import { PROTOCOL_VERSION_MIN } from '../../../wire/protocol-version.ts'
 import type { OpenRequests } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
 
@@ -13,7 +12,6 @@ export interface Versions {
   readonly dure: string
   /** The highest protocol version that the node supports. */
   readonly protocol: number
-  readonly zone?: string | undefined
 }
 
 interface Asking {
@@ -22,7 +20,7 @@ interface Asking {
   readonly router: Router
 }
 
-/** Requests a member's status, which every release serves. `reply` gets undefined if the member does not respond. */
+/** Requests a member's status. `reply` gets undefined if the member does not respond. */
 export function requestVersions(
   { id, open, router }: Asking,
   member: NodeId,
@@ -32,14 +30,8 @@ export function requestVersions(
   router.forward(member, id, { kind: 'status' }, RESPONSE_MS_MAX, asked)
 }
 
-/**
- * The fields of a node's status that give its versions. The protocol version is optional, because Dure's first release
- * did not report it.
- */
-type FirstStatus = Pick<NodeStatus, 'version' | 'zone'> & Partial<Pick<NodeStatus, 'protocol_version_max'>>
-
 function versionsIn(response: Response): Versions | undefined {
   if (response.status !== 'json') return undefined
-  const { version, zone, protocol_version_max } = JSON.parse(response.json) as FirstStatus
-  return { dure: version, zone, protocol: protocol_version_max ?? PROTOCOL_VERSION_MIN }
+  const { version, protocol_version_max } = JSON.parse(response.json) as NodeStatus
+  return { dure: version, protocol: protocol_version_max }
 }

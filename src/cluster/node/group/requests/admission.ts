@@ -6,6 +6,7 @@ import { checkCommand } from '../../../wire/command/validate-command.ts'
 import { addsData } from '../../options/disk-guard.ts'
 import type { OpenRequest } from '../../routing/open-requests.ts'
 import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/catalog/owned-key-range.ts'
+import type { FormatFence } from '../format/format-fence.ts'
 import type { GroupDependencies } from '../group-dependencies.ts'
 import type { Proposals } from './proposals.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
@@ -18,8 +19,15 @@ export class Admission {
   readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
   readonly #snapshotReads: SnapshotReads
+  readonly #formatFence: FormatFence
 
-  constructor(dependencies: GroupDependencies, proposals: Proposals, snapshotReads: SnapshotReads) {
+  constructor(
+    dependencies: GroupDependencies,
+    proposals: Proposals,
+    snapshotReads: SnapshotReads,
+    formatFence: FormatFence,
+  ) {
+    this.#formatFence = formatFence
     this.#dependencies = dependencies
     this.#proposals = proposals
     this.#snapshotReads = snapshotReads
@@ -35,10 +43,10 @@ export class Admission {
       const { code, message, retryable, retryAfterMs = 0 } = error
       return open.finish(request, errorResponse(code, message, { retryable, retryAfterMs }))
     }
-    if (command === undefined) this.#enqueue(bytes, request)
+    if (command === undefined) this.#enqueue(bytes, request, request.clientFormat)
     else
       shareLeases(command, request, (own) =>
-        this.#snapshotReads.whenResumed(command, () => this.#enqueue(bytes, own)),
+        this.#snapshotReads.whenResumed(command, () => this.#enqueue(bytes, own, request.clientFormat)),
       )
   }
 
@@ -74,9 +82,14 @@ export class Admission {
     if (refusal !== undefined && addsData(operations())) throw refusal
   }
 
-  #enqueue(bytes: Uint8Array, request: OpenRequest): void {
+  #enqueue(bytes: Uint8Array, request: OpenRequest, clientFormat: number | undefined): void {
+    const { id, open } = this.#dependencies
     // Drop the command if its request timed out while it was waiting, because the client was told that it failed.
-    if (!this.#dependencies.open.isOpen(request)) return
+    if (!open.isOpen(request)) return
+    const refusal =
+      id === 0 && clientFormat !== undefined ? this.#formatFence.refusal(clientFormat) : undefined
+    if (refusal !== undefined) return open.finish(request, refusal)
+    this.#formatFence.queued(bytes)
     this.#proposals.enqueue(bytes, request)
     this.#dependencies.wake()
   }

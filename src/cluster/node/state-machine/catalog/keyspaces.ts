@@ -37,8 +37,8 @@ import { decodeRingRecord, type RingRecord, sourceRings } from '../../../../prot
 import type { Table } from '../../../storage/table/table.ts'
 import {
   PARTITIONS_VERSION,
-  PROTOCOL_VERSION_MIN,
   SELF_HEALING_VERSION,
+  UNRECORDED_VERSION,
 } from '../../../wire/protocol-version.ts'
 import { rowContent, storedRow, userRowKey } from '../row.ts'
 import {
@@ -74,7 +74,7 @@ export class Keyspaces implements OwnedKeyRange {
   onChange: () => void = () => {}
   /** The primary-replica keyspaces. */
   readonly primaries = new PrimaryKeyspaces()
-  #protocolVersion = PROTOCOL_VERSION_MIN
+  #protocolVersion = UNRECORDED_VERSION
 
   /** The cluster's protocol version. A kind of keyspace takes effect only once every member supports it. */
   get protocolVersion(): number {

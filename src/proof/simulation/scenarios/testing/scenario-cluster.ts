@@ -368,6 +368,12 @@ export class ScenarioCluster {
     const usesAll = (id: NodeId): boolean =>
       this.group(id).stateMachine.protocolVersion === PROTOCOL_VERSION_MAX
     this.until('the newest protocol version is in use', () => this.connected.every(usesAll))
+    const hasZone = (id: NodeId): boolean =>
+      this.connected.every(
+        (other) =>
+          this.group(id).stateMachine.keyspaces.recordedHealth.zones[other] === this.node(other).status.zone,
+      )
+    this.until('every zone is recorded', () => this.connected.every(hasZone))
   }
 
   newKey(): string {
