@@ -71,9 +71,9 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
 
 async function requestBody({ req }: Context): Promise<IncomingBody> {
   const body = await bodyCopy(req)
-  if (body === undefined) return { digest: undefined, print: 'none' }
+  if (body === undefined) return { digest: undefined, print: () => 'none' }
   const bytes = new Uint8Array(await body.arrayBuffer())
-  return { digest: rawDigest(bytes, req.header('content-type')), print: bytesPrint(bytes) }
+  return { digest: rawDigest(bytes, req.header('content-type')), print: () => bytesPrint(bytes) }
 }
 
 /** Reads the response into memory, and replaces it with one that sends the same bytes. */

@@ -44,7 +44,7 @@ export async function nodeRequestBody(
   parsed: Parsed,
   bytesMax: number,
 ): Promise<IncomingBody | 'too-large'> {
-  const print = parsedPrint(parsed.body)
+  const print = (): string => parsedPrint(parsed.body)
   if (raw.readableDidRead || raw.readableEnded || raw.readableFlowing === true)
     return { print, digest: await consumedDigest(raw, parsed) }
   const bytes = await peek(raw, bytesMax)

@@ -12,7 +12,7 @@ const KEPT_CHARACTERS = 200
 const HASH_DIGITS = 8
 /** A value row starts with the time of its write. */
 export const HEADER_BYTES = 8
-/** In place of the time, it announces a line of JSON. Earlier releases read such a row as expired. */
+/** In place of the time, it announces a line of JSON. */
 const HAS_METADATA = Number.NEGATIVE_INFINITY
 const NEWLINE = 10
 

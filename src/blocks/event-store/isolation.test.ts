@@ -299,8 +299,6 @@ test.for([
     await dure.store.put(snapshot, utf8(stored))
     await dure.eventStore('shows', shows).decide('friday', () => ['A3'])
     expect(logger.events()).toEqual(logged)
-    // The snapshot's version must be a string, so that older Dure releases, which expect a number or undefined, ignore
-    // the snapshot.
     const written = JSON.parse(text((await dure.store.get(snapshot)).value!))
     expect(written).toMatchObject({ version: expect.any(String), length: 3 })
     const fromSnapshot = dure.eventStore('shows', { ...shows, evolve: () => expect.unreachable() })

@@ -14,9 +14,8 @@ export interface Snapshot<State> {
 }
 
 /**
- * Encodes the application's snapshot version as a string, so that it never matches the numeric versions that older Dure
- * releases stored. Old and new releases must ignore each other's snapshots, because the old format was plain JSON,
- * which loses values such as a Set or NaN.
+ * Encodes the application's snapshot version as a string, so that it never matches the numeric versions of earlier releases.
+ * Their snapshots are plain JSON, which loses values such as a Set or NaN.
  *
  * The string also names the upcasts, because a new upcast changes the state that the same events produce.
  */

@@ -71,7 +71,7 @@ export interface Head {
   readonly snapshotAt: number
 }
 
-/** The head row of a removed stream, until its other rows are deleted. Earlier releases reject it as malformed. */
+/** The head row of a removed stream, until its other rows are deleted. */
 export const REMOVAL_MARKER: Uint8Array = utf8('{"isRemoving":true}')
 
 export const isRemovalMarker = (head: Uint8Array | undefined): boolean =>

@@ -23,7 +23,7 @@ export class RelayProgress {
 
   private constructor(topic: string, position: number, partitions: StoredPartitions | undefined) {
     this.#topic = topic
-    // A relay of an earlier release advances only the position.
+    // The position may be ahead of the offsets, for example after a trim.
     this.#offsets = partitions?.offsets.map((offset) => Math.max(offset, position)) ?? [position]
     this.#forwarded = Math.max(partitions?.forwarded ?? 0, position)
     this.#mayHavePartitionsRow = partitions !== undefined

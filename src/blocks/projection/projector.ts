@@ -219,8 +219,8 @@ export class Projector<Data, Access> {
     if ((await target.recover?.(version)) === false) throw checkpointConflict()
     const checkpoint = await target.checkpoint(version)
     let extent = await verifyCheckpoint(source, checkpoint)
-    const { position, origin } = checkpoint
-    const hasApplied = position !== undefined && !(origin && isAtLeast(origin, position))
+    const { position, origin = [] } = checkpoint
+    const hasApplied = position !== undefined && !isAtLeast(origin, position)
     // A trim that began before the first checkpoint can overtake a version. It starts again, unless its rows are in use.
     const canContinue = (): boolean =>
       position !== undefined && (isAtLeast(position, extent.start) || (hasApplied && live === version))
@@ -236,7 +236,7 @@ export class Projector<Data, Access> {
         const advice = `to rebuild it from the retained events, raise the version to ${version + 1} and set allowTrimmed: true`
         throw new DureError('compacted', `${found}: ${advice}`)
       }
-      await this.#seen.recall({ start: later(start, origin ?? []), end }, position, leadership.signal)
+      await this.#seen.recall({ start: later(start, origin), end }, position, leadership.signal)
       return { from: position, end }
     }
     const where = `projection ${name}`

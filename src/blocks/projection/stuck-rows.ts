@@ -16,7 +16,7 @@ export interface Stuck {
   readonly cursor?: string | undefined
   readonly error: string
   readonly errorDetails: ErrorDetails
-  /** Set if the version cannot start with the options of its leader. Earlier releases do not store it. */
+  /** Set if the version cannot start with the options of its leader. */
   readonly refusedWith?: { readonly allowTrimmed: boolean } | undefined
 }
 
@@ -24,15 +24,11 @@ export interface Stuck {
 export const stuckKey = (projection: string, version: number | ''): Uint8Array =>
   utf8(`${PROJECTIONS}+${projection}\0stuck\0${version}`)
 
-/** Lists the rows of a projection, including those that earlier releases store without the `+`. */
-export async function* stuckRows(
+export const stuckRows = (
   store: KeyValueStore,
   projection: string,
   options?: ReadOptions,
-): AsyncIterable<StoredRow> {
-  yield* store.range(prefixRange(utf8(`${PROJECTIONS}${projection}\0stuck\0`)), options)
-  yield* store.range(prefixRange(stuckKey(projection, '')), options)
-}
+): AsyncIterable<StoredRow> => store.range(prefixRange(stuckKey(projection, '')), options)
 
 export async function recordStuck(
   store: KeyValueStore,

@@ -6,7 +6,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { awaitRange } from '../core/rows/await-row.ts'
 import { abortedKey } from './debounce.ts'
 import { attemptName, rowKey, type StoredJob } from './job-rows.ts'
-import { abortedSlotKey, hashOf, putNotice, putTurn } from './keys/group-rows.ts'
+import { abortedSlotKey, hashOf, putNotice } from './keys/group-rows.ts'
 
 // A cancellation, a timeout or a shutdown ends an attempt at once, but cannot stop its handler. Until the handler has
 // returned, marks hold back what must not run beside it: the next job of its key or debounce key, and the compensation of
@@ -14,8 +14,6 @@ import { abortedSlotKey, hashOf, putNotice, putTurn } from './keys/group-rows.ts
 
 /** How often to check on a mark. No row of the queue changes when its worker dies. */
 export const ABORTED_POLL_MS = 1_000
-/** Allows for the delay with which a store deletes expired rows. */
-const EXPIRY_DELAY_MS = 2_000
 
 /** The value of each mark of an attempt. It is stored as JSON, so the field names are fixed. */
 interface Mark {
@@ -32,27 +30,19 @@ export const holdsBackOthers = ({ slot, debounce, callback, isExclusive }: Store
 
 /** Returns the operations that mark the handler of a claimed job as still running. */
 export function markAborted(
-  { runtime }: BlockContext,
   queue: string,
   job: StoredJob & { readonly session: string },
   graceMs: number,
 ): Operation[] {
   if (!holdsBackOthers(job) || graceMs === 0) return []
-  const { id, version, group, slot, debounce, session, priority } = job
+  const { id, version, group, slot, debounce, session } = job
   const ttlMs = Math.min(Math.max(Math.ceil(graceMs), limits.ttlMsMin), limits.ttlMsMax)
   const hash = slot === undefined ? undefined : hashOf(group!)
   const marks = [rowKey(queue, 'aborted', attemptName(id, version))]
-  const turns: Operation[] = []
   if (debounce !== undefined) marks.push(abortedKey(queue, debounce.key, version))
-  if (hash !== undefined) {
-    marks.push(abortedSlotKey(queue, hash, slot!, version))
-    // Workers of 0.3 count the slot, but do not poll for its end.
-    const dueAt = Math.ceil(runtime.clock.wallMs()) + ttlMs + EXPIRY_DELAY_MS
-    turns.push(putTurn(queue, { id: hash, priority, dueAt }, true))
-  }
-  const keys = [...marks, ...turns.map(({ key }) => key)].map((key) => text(key))
-  const value = utf8(JSON.stringify({ session, keys, hash } satisfies Mark))
-  return [...marks.map((key): Operation => ({ kind: 'put', key, value, ttlMs })), ...turns]
+  if (hash !== undefined) marks.push(abortedSlotKey(queue, hash, slot!, version))
+  const value = utf8(JSON.stringify({ session, keys: marks.map((key) => text(key)), hash } satisfies Mark))
+  return marks.map((key): Operation => ({ kind: 'put', key, value, ttlMs }))
 }
 
 /** Deletes the marks of an attempt, if it has any, and lets its key continue. */

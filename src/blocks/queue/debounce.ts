@@ -157,8 +157,7 @@ export function addDebounced(
   const add = { subject, kind: 'add', request: job, options: given, admittedAs: debouncedAdds(queue) }
   return combineInCallOrder<DebouncedAdd, string>(context, add, async (calls, options) => {
     const { value, version } = await store.get(key, options)
-    // Merge only if the job that the `next` row points to still exists. Workers of older Dure releases leave that row
-    // behind when the job ends, and adds that were merged into such a job would never run.
+    // An add that was merged into a job that no longer exists, such as a malformed one, would never run.
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
     if (value === undefined) await finishStart(store, queue, name, options)

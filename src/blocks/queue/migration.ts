@@ -9,6 +9,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { stampOf } from '../core/elapsed-time.ts'
 import type { Migration, MigrationStep } from '../core/migration.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { type Requeue, requeue } from './claim/job-recovery.ts'
@@ -25,6 +26,7 @@ import {
   rowKey,
   withoutLabel,
 } from './job-rows.ts'
+import { putGate } from './rate-gate.ts'
 
 const PAGE_ROWS = 1_000
 /** Ends a page early on a store that does not truncate values. */
@@ -76,6 +78,7 @@ async function* migrateQueue(
   queue: string,
   resumeAt: Uint8Array = new Uint8Array(),
 ): AsyncGenerator<MigrationStep> {
+  await migrateGate(context, queue)
   // The internal queues of sagas need no locators, because a run's own row has its position.
   const hasLocators = !queue.startsWith('+')
   for (const kind of hasLocators ? (['job', 'run'] as const) : (['job'] as const)) {
@@ -91,6 +94,18 @@ async function* migrateQueue(
       page = following
     }
   }
+}
+
+/** Up to 0.8.0, a `gate` row without a name held the time at which the queue's rate limit opens. From 0.4.0 on, `all` was written with it. */
+async function migrateGate({ store, runtime }: BlockContext, queue: string): Promise<void> {
+  const [key, currentKey] = [rowKey(queue, 'gate'), rowKey(queue, 'gate', 'all')]
+  const [unnamed, current] = await getMany(store, [key, currentKey])
+  if (!unnamed!.exists) return
+  const operations: Operation[] = [{ kind: 'delete', key }]
+  const closedMs = Number(text(unnamed!.value)) - runtime.clock.wallMs()
+  if (current!.version !== unnamed!.version && closedMs > 0)
+    operations.push(putGate(currentKey, { ...stampOf(runtime), closedMs }))
+  await store.commit({ comparisons: [{ key, version: unnamed!.version }], operations })
 }
 
 async function readPage(

@@ -1,5 +1,4 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { Version } from '../../ports/key-value/version.ts'
@@ -68,25 +67,17 @@ export async function reserveStarts(
   wanted: number,
   signal: AbortSignal,
 ): Promise<Reservation | undefined> {
-  // Workers of earlier releases use only the first row, which holds the time at which the gate opens.
-  const [key, gateKey] = [rowKey(queue, 'gate'), rowKey(queue, 'gate', 'all')]
-  const [opensAt, gate] = await getMany(store, [key, gateKey])
-  const { value, version } = opensAt!
-  let waitMs = 0
-  if (value !== undefined)
-    waitMs =
-      gate!.version === version
-        ? gateWaitMs(runtime, gate!.value!)
-        : Number(text(value)) - runtime.clock.wallMs()
+  const key = rowKey(queue, 'gate', 'all')
+  const { value, version } = await store.get(key)
+  const waitMs = value === undefined ? 0 : gateWaitMs(runtime, value)
   const { count } = takeStarts(limit, waitMs, wanted)
   if (count === 0) return void (await pause(runtime, waitMs, signal))
   const stamp = stampOf(runtime)
   const advance = (from: Version, used: number) => {
     const { closedMs } = takeStarts(limit, 0, used)
-    const put = putGate(gateKey, { ...stamp, closedMs })
     return store.commit({
       comparisons: [{ key, version: from }],
-      operations: [{ ...put, key, value: utf8(String(stamp.wallMs + closedMs)) }, put],
+      operations: [putGate(key, { ...stamp, closedMs })],
     })
   }
   const reserved = await advance(version, count)

@@ -8,7 +8,7 @@ import { decodeJobOrError, isExpired, kindOf, type QueueRef, rowKey } from './jo
 
 /**
  * Returns the id of the pending job that has this unique key, or undefined if the key is free. It frees a key whose job
- * has expired, or has ended without deleting the key's row, as with a worker of 0.4.
+ * has expired or no longer exists.
  */
 export async function findKeyOwner(
   ref: QueueRef,

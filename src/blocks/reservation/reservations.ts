@@ -79,7 +79,7 @@ export interface Reserving {
 
 /**
  * Identifies a `try` call: its sequence number, a dot, and the random number of the reservation. Earlier releases
- * store only the sequence number, but their workers derive the same hold key and order from either form.
+ * stored only the sequence number.
  */
 type Place = number | string
 

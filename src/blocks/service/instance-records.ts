@@ -3,7 +3,6 @@ import type { Comparison, KeyValueStore, ReadOptions } from '../../ports/key-val
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, housekeepingTimers, pause } from '../core/block-context.ts'
-import { hasCode } from '../core/classify-error.ts'
 import { encodeInstance, type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
 
 export const RECORDS = '+instance\0'
@@ -84,8 +83,7 @@ export class InstanceRecords {
       await work()
       this.#task.succeeded()
     } catch (error) {
-      // On the nodes of earlier releases, the role of a service does not cover records. The service works without them.
-      if (!hasCode(error, 'forbidden')) return this.#task.failed(error)
+      return this.#task.failed(error)
     }
     return RENEWAL_MS
   }

@@ -11,7 +11,7 @@ import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
-import { externalMarkerKey } from './topic-location.ts'
+import { externalMarkerKey, readGroupLocation } from './topic-location.ts'
 
 /** Maximum number of active members in a group. Additional members are assigned no keys, and stand by. */
 export const ACTIVE_MEMBERS_MAX = SLOTS
@@ -164,7 +164,11 @@ export function sampleGroups(
   }
   return readConcurrently(groups(), async ({ rows, extent }) => {
     const state = await groupState(store, log, rows, extent, options)
-    return { ...state, topic: rows.topic, isExternal: await readsExternalLog(store, rows, options) }
+    return {
+      ...state,
+      topic: rows.topic,
+      isExternal: (await readGroupLocation(store, rows, options)).isExternal,
+    }
   })
 }
 
@@ -172,20 +176,7 @@ export function sampleGroups(
 export async function* externalGroups(store: KeyValueStore, options: ReadOptions): AsyncIterable<GroupRows> {
   for await (const topic of listNames(store, '+group\0', options))
     for await (const rows of groupRows(store, topic, options))
-      if (await readsExternalLog(store, rows, options)) yield rows
-}
-
-async function readsExternalLog(
-  store: KeyValueStore,
-  rows: GroupRows,
-  options: ReadOptions,
-): Promise<boolean> {
-  const [marker, { value }] = await Promise.all([
-    store.get(rows.logId, options),
-    store.get(rows.position(0), options),
-  ])
-  // A group of an earlier release has no marker, but only an external log has several partitions.
-  return marker.exists || (value !== undefined && positionFromText(text(value)).length > 1)
+      if ((await readGroupLocation(store, rows, options)).isExternal) yield rows
 }
 
 async function* groupRows(

@@ -7,7 +7,6 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { rangeOfRow } from '../core/rows/await-row.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { keepKey } from './abandoned-topics.ts'
 import { deleteSchema } from './async-api/event-schema.ts'
@@ -64,7 +63,7 @@ export async function removeTopic(
       ? false
       : await deleteIfAllowed(store, outboxDeadLetterRange(topic), options)
   stopRetention(store, topic)
-  await deleteIfAllowed(store, rangeOfRow(keepKey(topic)), options)
+  await store.delete(keepKey(topic), options)
   await deleteSchema(store, topic, options)
   if (countBetween(start, end) > 0) await log.trim(topic, end, options)
   return groups.length > 0 || hadRefused || countBetween(start, end) > 0
@@ -94,7 +93,7 @@ async function deleteIfAllowed(
   try {
     return await deleteRange(store, range, options)
   } catch (error) {
-    // A user who may remove a topic may lack access to the outbox, and on nodes of an earlier release to `+keep`.
+    // A user who may remove a topic may lack access to the outbox.
     if (!hasCode(error, 'forbidden')) throw error
     return false
   }

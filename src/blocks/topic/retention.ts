@@ -114,7 +114,7 @@ export class Retention {
     state.storedUntilMs = untilMs
     storeKeepRow(this.#context.store, this.#topic, { keepMs: this.#keepMs, untilMs }).catch(
       (error: unknown) => {
-        // Nodes of an earlier release refuse the row. If the user lacks the role, the publish itself fails.
+        // If the user lacks the role, the publish itself fails.
         if (!hasCode(error, 'forbidden')) state.storedUntilMs = state.usedAtMs + state.task.failed(error)
       },
     )

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
+import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { logOf } from '../core/monitor.ts'
 import { listNames } from '../core/rows/list-names.ts'
@@ -60,12 +61,24 @@ function warnOfSplit(context: TopicContext, topic: string): void {
   logOf(context).warn({ event: 'topic-split', where }, message)
 }
 
-/** Throws `invalid` if the offsets of an existing group count the events of another log than this process reads. */
-export async function checkGroupLocation({ store, log }: TopicContext, rows: GroupRows): Promise<void> {
-  const [marker, { value }] = await Promise.all([store.get(rows.logId), store.get(rows.position(0))])
+/** Reads whether a group's offsets belong to an external log, and the position of its first slot. */
+export async function readGroupLocation(
+  store: KeyValueStore,
+  rows: GroupRows,
+  options?: ReadOptions,
+): Promise<{ readonly isExternal: boolean; readonly position: string }> {
+  const [marker, { value }] = await Promise.all([
+    store.get(rows.logId, options),
+    store.get(rows.position(0), options),
+  ])
   const position = value === undefined ? '' : text(value)
   // A group of an earlier release has no marker, but only an external log has several partitions.
-  const isExternal = marker.exists || /^\d+(\.\d+)+$/.test(position)
+  return { isExternal: marker.exists || /^\d+(\.\d+)+$/.test(position), position }
+}
+
+/** Throws `invalid` if the offsets of an existing group count the events of another log than this process reads. */
+export async function checkGroupLocation({ store, log }: TopicContext, rows: GroupRows): Promise<void> {
+  const { isExternal, position } = await readGroupLocation(store, rows)
   if (log instanceof StoredEventLog) {
     if (isExternal)
       refuseArgument(

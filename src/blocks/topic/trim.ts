@@ -52,13 +52,7 @@ export async function handledByAll(
   start?: LogPosition,
 ): Promise<LogPosition> {
   const before = await handledByAllGroups(store, topic, end)
-  try {
-    return await appliedByAllProjections(store, topic, { start, end: before })
-  } catch (error) {
-    // The roles that read a topic's groups also read checkpoints, except on nodes of an earlier release.
-    if (!hasCode(error, 'forbidden')) throw error
-    return before
-  }
+  return appliedByAllProjections(store, topic, { start, end: before })
 }
 
 /** Removes events that every group and projection has handled, and returns how many. */

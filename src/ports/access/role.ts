@@ -64,8 +64,11 @@ export function rolesOf(names: readonly string[]): readonly Role[] {
       return []
     }
   })
-  // For compatibility, also grant `writer:+outbox/*` to a user who has `publisher:*` and may join the outbox relay's
-  // election. In earlier releases, relays were configured with those two permissions.
+  return upgradeRoles(names, roles)
+}
+
+/** Before `writer:+outbox/*` existed, a relay had `publisher:*` and the right to join the relays' election. */
+function upgradeRoles(names: readonly string[], roles: readonly Role[]): readonly Role[] {
   const election = utf8(`+election\0${RELAY_ELECTION}\0`)
   const isRelay =
     names.includes('publisher:*') &&

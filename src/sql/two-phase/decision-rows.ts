@@ -39,11 +39,11 @@ export interface Decision {
    */
   readonly state: 'open' | 'commit' | 'abort' | 'done' | 'undone'
   readonly databases: readonly string[]
-  /** The branches, by the names in `databases`. Earlier releases omit them. */
+  /** The branches, by the names in `databases`. */
   readonly branches?: Readonly<Record<string, BranchRecord>>
   /** The names of the branches that are known to be finished. */
   readonly finished?: readonly string[]
-  /** The finished branches whose server confirmed how they ended. Earlier releases omit them. */
+  /** The finished branches whose server confirmed how they ended. */
   readonly confirmed?: readonly string[]
   /** Whether a branch was finished on a server that had restarted or been replaced, and which may be a clone. */
   readonly mayRemain?: boolean | undefined

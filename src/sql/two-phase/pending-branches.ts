@@ -136,7 +136,7 @@ export async function finishPending(
     if (holder === undefined && decision.finished?.includes(name)) return [name]
     try {
       const { identity, receipt } = decision.branches?.[name] ?? {}
-      // A decision of an earlier release has only names.
+      // Only its name locates a branch without an identity, such as one that an earlier release has recorded.
       const isNamed = identity === undefined && decision.databases.every((each) => databases.has(each))
       const named = reachable.get(name)
       const candidates = [...(named ? [named] : []), ...reachable.values()]
@@ -347,7 +347,7 @@ async function filterAbandoned(
     const [coordinator, row] = [rows[ids.length + coordinators.indexOf(coordinatorOf(id))]!, rows[i]!]
     if (!row.exists) return coordinator.exists ? [] : [{ id, branch, action: 'rollback' }]
     const state = tryDecodeDecision(id, row.value, onMalformed)?.state
-    // An earlier release marks a transaction as done once any databases with the same names lack its branches.
+    // Without identities, a transaction is marked as done once any databases with the same names lack its branches.
     if (state === 'done') return [{ id, branch, action: 'commit' }]
     return state === 'abort' || state === 'undone' ? [{ id, branch, action: 'rollback' }] : []
   })

@@ -1,12 +1,21 @@
 import { expect, test } from 'vitest'
 import { migrateStore } from '../../../src/app/migrate-store.ts'
 import { inVirtualTime, type Processes } from '../../../src/blocks/core/testing/in-virtual-time.ts'
-import { encodePosition, rowKey } from '../../../src/blocks/queue/job-rows.ts'
+import {
+  crashesOf,
+  decodeJob,
+  encodeJob,
+  encodePosition,
+  rowKey,
+  runsOf,
+  withAttempts,
+} from '../../../src/blocks/queue/job-rows.ts'
 import { jobsMigration } from '../../../src/blocks/queue/migration.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { type MigrationTarget, UNNUMBERED_FORMAT } from '../../../src/ports/key-value/store-format.ts'
+import { absent } from '../../../src/ports/key-value/version.ts'
 
 const by = { session: '+session\0gone', worker: 'w' }
 const LONG_ID = '주문'.repeat(60)
@@ -160,3 +169,26 @@ test('current jobs are not written, and each position continues with the rows th
     for (const [at, { position }] of steps.entries()) expect(await run(position)).toEqual(steps.slice(at + 1))
     expect(await rowsOf(store)).toEqual(before)
   }))
+
+test('a rate limit that a worker of 0.3.0 has closed stays closed', () =>
+  inVirtualTime(async (processes) => {
+    const { store } = processes.start()
+    const opensAtMs = processes.runtime.clock.wallMs() + 600_000
+    await store.put(rowKey('mails', 'gate'), utf8(String(opensAtMs)))
+    await migrate(processes, store)
+    expect((await store.get(rowKey('mails', 'gate'))).exists).toBe(false)
+    const queue = processes.start().dure.queue<number, number>('mails')
+    await using _worker = await queue.work(() => processes.runtime.clock.wallMs(), { perSecond: 0.001 })
+    const lateMs = (await (await queue.add(1)).result({ waitMs: 700_000 })) - opensAtMs
+    expect(lateMs).toBeGreaterThanOrEqual(0)
+    expect(lateMs).toBeLessThan(5_000)
+  }))
+
+test('the counts that an earlier release did not store are derived from the others', () => {
+  const key = rowKey('mails', 'job', encodePosition({ id: 'a', priority: 0, dueAt: 5 }))
+  const decode = (value: Uint8Array) => decodeJob({ key, value, version: absent })
+  const job = decode(utf8('{"id":"a","addedAt":5,"begun":2,"spared":3,"losses":1}\n1'))
+  expect([runsOf(job), crashesOf(job)]).toEqual([5, 1])
+  const rewritten = decode(encodeJob({ ...withAttempts(job, 5), losses: 0 }, job.data))
+  expect([runsOf(rewritten), crashesOf(rewritten)]).toEqual([5, 1])
+})

@@ -92,7 +92,7 @@ test('a replayed dead letter takes its unique key, and stays a dead letter while
   expect(await letter!.replay()).toBe(true)
 })
 
-test('an add frees a unique key that a worker of an earlier release has left behind', async () => {
+test('an add frees a unique key whose job no longer exists', async () => {
   const { dure } = await start()
   await dure.store.put(rowKey('syncs', 'unique', 'a'), utf8('a-job-that-has-ended'))
   expect((await dure.queue('syncs').add(1, { uniqueKey: 'a' })).isDuplicate).toBe(false)

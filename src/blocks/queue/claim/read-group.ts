@@ -39,15 +39,15 @@ export interface GroupState {
   readonly turn?: Position | undefined
   /** The earliest time at which the rate limit allows another attempt. */
   readonly nextAt?: number | undefined
-  /** Whether the key's `gate` row decides instead of `nextAt`, which workers of 0.3 use. */
+  /** Whether the key's `gate` row decides instead of `nextAt`. A state of 0.3.0 has only that time. */
   readonly hasGate?: boolean | undefined
   /** The lowest priority of the jobs that occupy this key's concurrency slots. */
   readonly priority?: number | undefined
   /** The result of one worker's scan, which the others need not repeat. */
   readonly sorted?: Sorted | undefined
   /**
-   * Set by the commit that starts the key's only job. Nothing reads it, but any later visit rewrites the state without it,
-   * also in earlier releases. So an unchanged row proves that no worker relies on the turn of the job's completion.
+   * Set by the commit that starts the key's only job. Nothing reads it, but any later visit rewrites the state without it.
+   * So an unchanged row proves that no worker relies on the turn of the job's completion.
    */
   readonly hasOneJob?: true | undefined
 }

@@ -139,8 +139,7 @@ class OutcomePoller {
   #found(identity: string | undefined): void {
     const { id, identity: awaited = identity } = this.#job
     this.#job = { id, identity: awaited, isAdded: true }
-    // A worker of 0.3 that requeues a job drops the random part of its identity.
-    if (identity === undefined || awaited?.startsWith(identity)) return
+    if (identity === undefined || identity === awaited) return
     throw new DureError(
       'invalid',
       `the outcome of the job ${id} of ${this.#reader.queue} is no longer kept, and its idempotency key names another job: read a result before its key is used again`,

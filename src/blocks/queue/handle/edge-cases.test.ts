@@ -108,7 +108,7 @@ test('a successor that waits an hour for its predecessor polls less and less oft
     expect(polls).toBeLessThan(200)
   }))
 
-test('a debounce key recovers if a worker of an earlier release has ended its job', () =>
+test('a debounce key recovers if its job no longer exists', () =>
   inVirtualTime(async ({ start }) => {
     const { dure, store } = start()
     const queue = dure.queue<number, number>('index')

@@ -70,9 +70,7 @@ export async function cancellationOf(
   if (lease !== undefined) {
     // A remote worker learns of the cancellation only at its next heartbeat.
     const noticeMs = withoutLabel(live!).holder.worker === REMOTE_WORKER ? decodeLease(lease).leaseMs : 0
-    operations.push(
-      ...markAborted(context, queue, { ...job, session: session! }, DEFAULT_GRACE_MS + noticeMs),
-    )
+    operations.push(...markAborted(queue, { ...job, session: session! }, DEFAULT_GRACE_MS + noticeMs))
   }
   return {
     comparisons,

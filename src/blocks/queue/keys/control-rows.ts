@@ -29,7 +29,7 @@ export const NO_CONTROL: Omit<KeyControl, 'key'> = { limits: {}, isPaused: false
 
 /**
  * Returns the queue that holds the pause and the key controls of `queue`. The versions of a saga share one, so that a
- * deploy keeps them. Earlier releases ignore that name. `controlPrefixSql` has the same rule.
+ * deploy keeps them. `controlPrefixSql` has the same rule.
  */
 const controlQueueOf = (queue: string): string =>
   queue.startsWith('+') ? `${queue.slice(0, queue.indexOf(':'))}:ended:control` : queue

@@ -52,10 +52,7 @@ export const runKeyOfGroupJob = (runPrefix: Uint8Array, key: Uint8Array): Uint8A
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)
 
-/**
- * The slot of a handler that still runs after its attempt was aborted. Its name sorts after the other slots, and is a
- * number, so that workers of 0.3 count it too.
- */
+/** The slot of a handler that still runs after its attempt was aborted. Its name sorts after the other slots. */
 export const abortedSlotKey = (queue: string, hash: string, slot: number, token: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\x009999${slot}.${token}`)
 

@@ -1,7 +1,6 @@
 // A job that starts while its key has no concurrency limit occupies no slot. If the key then gets a limit, a mark among
 // its slots makes the workers count these jobs in the queue's `run` rows, until none is left.
 
-import { utf8 } from '../../../foundation/bytes.ts'
 import type { KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { decodeJobOrError, METADATA_BYTES_MAX, partRange, withoutLabel } from '../job-rows.ts'
 import { groupKey, hashOf, Section } from './group-rows.ts'
@@ -9,11 +8,10 @@ import { groupKey, hashOf, Section } from './group-rows.ts'
 /** The rest of the mark's key, after the hash. */
 export const SLOTLESS_MARK = `${Section.slots}\0slotless`
 
-/** Earlier releases read the value as the mark of an aborted handler whose session has ended, and so ignore it. */
 export const putSlotlessMark = (queue: string, hash: string): Operation => ({
   kind: 'put',
   key: groupKey(queue, hash, SLOTLESS_MARK),
-  value: utf8(JSON.stringify({ session: '+session\0none' })),
+  value: new Uint8Array(),
 })
 
 export const deleteSlotlessMark = (queue: string, hash: string): Operation => ({

@@ -14,7 +14,6 @@ import { endingOf } from '../history/record-rows.ts'
 import { postpone, reschedule } from '../job-moves.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
 import {
-  crashesOf,
   describeJob,
   type FailedAttempt,
   logFieldsOf,
@@ -107,7 +106,6 @@ export function failureCompletion(
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = {
     ...withAttempts(claimed, begun),
-    crashes: crashesOf(claimed) || undefined,
     spared,
     failedAt,
     isLost: false,

@@ -8,11 +8,8 @@ export interface IncomingBody {
    * nothing to hash.
    */
   readonly digest: string | undefined
-  /**
-   * The body fingerprint in the legacy format that earlier Dure versions use. It is computed from the raw body on Hono,
-   * and from the parsed body on other frameworks.
-   */
-  readonly print: string
+  /** Computes the fingerprint that the rows of 0.2.0 have: of the raw body on Hono, and of the parsed body elsewhere. */
+  print(): string
 }
 
 export const bytesPrint = (bytes: Uint8Array): string => `${bytes.length} ${checksum(bytes).toString(36)}`
@@ -25,8 +22,7 @@ export function parsedPrint(body: unknown): string {
   try {
     return bytesPrint(utf8(typeof body === 'string' ? body : (JSON.stringify(body) ?? '')))
   } catch {
-    // The body is not JSON-serializable. Earlier Dure versions refused such bodies, so no stored fingerprint needs to
-    // match, and a placeholder is enough.
+    // No row has the fingerprint of a body that is not JSON-serializable.
     return 'none'
   }
 }

@@ -26,7 +26,7 @@ export class EventAttempts {
     this.isRecorded = before !== undefined
     if (before === undefined || before.replay !== entry.replay?.version) return
     this.counts = before.tries
-    this.runs = before.runs ?? before.tries.counted + (before.tries.spared ?? 0)
+    this.runs = before.runs
     this.firstError = before.firstError
     this.retryAtMs = before.retryAtMs
     this.#crashes = before.crashes ?? 0

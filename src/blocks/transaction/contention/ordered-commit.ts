@@ -72,7 +72,7 @@ export async function commitInOrder(
       result = await send(deletions.length === 0 ? operations : [...operations, ...deletions], flags)
     } catch (error) {
       if (!isRefusal(error)) throw error
-      // The added rows may be the cause: older nodes grant no access to them, and some keyspaces commit only one key.
+      // The added rows may be the cause: some keyspaces commit only one key.
       result = await send(operations, [])
       for (const table of written) table.separate()
       return result

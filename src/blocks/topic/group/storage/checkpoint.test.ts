@@ -23,9 +23,10 @@ test('binary keys with the same text keep their own positions', () => {
   expect(doneOf(decode(stored), 6)).toEqual([false, false, true, true])
 })
 
-test('an earlier release finds the earliest position under the text, and its entry stands for all such keys', () => {
-  const { next, behind } = JSON.parse(text(stored))
-  expect(behind).toEqual([['\ufffd', '3']])
+test('a stored text stands for all keys that have it, unless they are listed', () => {
+  const { next, exact } = JSON.parse(text(stored))
+  const behind = [['\ufffd', '3']]
+  expect(decode(utf8(JSON.stringify({ next, behind, exact })))).toEqual(decode(stored))
   const rewritten = utf8(JSON.stringify({ next, behind }))
   expect(doneOf(decode(rewritten), 4)).toEqual([false, false, false, false])
   expect(encodeCheckpoint(decode(rewritten))).toEqual(rewritten)

@@ -27,9 +27,9 @@ type StoredEntry = readonly [key: string, position: string]
 
 interface StoredCheckpoint {
   readonly next: string
-  /** By the text of each key, which is what earlier releases look up. */
+  /** By the text of each key. An ambiguous text stands for all keys that have it, unless `exact` has one of them. */
   readonly behind: readonly StoredEntry[]
-  /** The keys behind each ambiguous text. Earlier releases leave it out, and their entry then stands for all such keys. */
+  /** The keys whose text is ambiguous. */
   readonly exact?: readonly StoredEntry[]
 }
 
@@ -46,29 +46,30 @@ export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean
 export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   const oldestFirst = [...checkpoint.behind].sort(([, a], [, b]) => countBetween([], a) - countBetween([], b))
   const byText = new Map<string, LogPosition>()
-  const exact: StoredEntry[] = []
+  const exact = new Map<string, LogPosition>()
   let { next } = checkpoint
   let sizeBytes = 0
   for (const [key, position] of oldestFirst) {
     const textKey = textKeyOf(key)
-    const entry = [key, positionToText(position)] as const
     const isExact = isAmbiguous(textKey) && !checkpoint.behind.has(anyKeyOf(textKey))
-    if (isExact) sizeBytes += sizeOf(entry)
-    if (!byText.has(textKey)) sizeBytes += sizeOf([textKey, entry[1]])
+    const [entries, name] = isExact ? [exact, key] : [byText, textKey]
+    if (!entries.has(name)) sizeBytes += sizeOf([name, positionToText(position)])
     if (sizeBytes > BYTES_MAX) {
       next = earlier(next, position)
       continue
     }
-    byText.set(textKey, earlier(byText.get(textKey) ?? position, position))
-    if (isExact) exact.push(entry)
+    entries.set(name, earlier(entries.get(name) ?? position, position))
   }
   const stored: StoredCheckpoint = {
     next: positionToText(next),
-    behind: [...byText].map(([key, position]) => [key, positionToText(position)]),
-    ...(exact.length > 0 && { exact }),
+    behind: storedEntries(byText),
+    ...(exact.size > 0 && { exact: storedEntries(exact) }),
   }
   return utf8(JSON.stringify(stored))
 }
+
+const storedEntries = (positions: ReadonlyMap<string, LogPosition>): StoredEntry[] =>
+  [...positions].map(([key, position]) => [key, positionToText(position)])
 
 const sizeOf = (entry: StoredEntry): number => utf8(JSON.stringify(entry)).length + 1
 

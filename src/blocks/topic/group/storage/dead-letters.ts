@@ -82,7 +82,7 @@ export async function toDeadEvent<Data>(
     id,
     key,
     attempts,
-    runs: deadLetter.runs ?? attempts,
+    runs: deadLetter.runs,
     firstError,
     error,
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),

@@ -14,8 +14,8 @@ import { offsetId } from './group-rows.ts'
 export interface FailedEvent {
   /** The attempt counts. The field name is part of the stored format. */
   readonly tries: AttemptCounts
-  /** How often the handler has started. Earlier releases do not record it. */
-  readonly runs?: number | undefined
+  /** How often the handler has started. */
+  readonly runs: number
   /** How many deliveries to remote consumers have expired. */
   readonly crashes?: number | undefined
   readonly firstError: string
@@ -24,6 +24,12 @@ export interface FailedEvent {
   /** For a replayed dead letter, the version of its row. Each replay has its own attempts. */
   readonly replay?: number | undefined
 }
+
+/** The rows of earlier releases lack `runs`. */
+export const upgradeFailure = <Failure extends FailedEvent>(stored: Failure): Failure => ({
+  ...stored,
+  runs: stored.runs ?? stored.tries.counted + (stored.tries.spared ?? 0),
+})
 
 type StoredFailure = FailedEvent & EventPlace
 
@@ -48,7 +54,7 @@ export class FailedEvents {
     return decodeRow(row, 'a list of failed events', (value) => {
       const stored = JSON.parse(value) as StoredFailure[]
       if (!stored.every(({ tries }) => Number.isSafeInteger(tries.counted))) throw new Error('no attempts')
-      return new FailedEvents(row.key, stored)
+      return new FailedEvents(row.key, stored.map(upgradeFailure))
     })
   }
 
@@ -69,7 +75,7 @@ export class FailedEvents {
   /** Adds the counts of a retry row, unless the previous owner has handed over later ones. */
   restore(event: EventPlace, failure: FailedEvent): void {
     const known = this.get(event)
-    const ahead = (known?.replay ?? 0) - (failure.replay ?? 0) || (known?.runs ?? 0) - (failure.runs ?? 0)
+    const ahead = (known?.replay ?? 0) - (failure.replay ?? 0) || (known?.runs ?? 0) - failure.runs
     if (ahead <= 0) this.record(event, failure)
   }
 

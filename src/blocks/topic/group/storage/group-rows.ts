@@ -81,10 +81,7 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'position', ''))
   }
 
-  /**
-   * The key of a slot's `Checkpoint`. It is under the `progress` prefix so that earlier Dure versions, which do not
-   * know checkpoints, also delete it together with the group.
-   */
+  /** The key of a slot's `Checkpoint`. */
   checkpoint(slot: number): Uint8Array {
     return this.#key('progress', 'checkpoint', twoDigits(slot))
   }

@@ -3,7 +3,7 @@ import type { EventPlace } from '../../../../ports/event-log/event-log.ts'
 import type { Operation, StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../../ports/key-value/limits.ts'
 import { decodeRow } from './checkpoint.ts'
-import type { FailedEvent } from './failed-events.ts'
+import { type FailedEvent, upgradeFailure } from './failed-events.ts'
 import { type GroupRows, offsetOfKey } from './group-rows.ts'
 
 // With `retryForMs`, each failing event has a row, so that the time of its first failure survives a crash.
@@ -30,5 +30,5 @@ export const decodeRetry = (row: StoredRow): { readonly event: EventPlace; reado
     const failure = JSON.parse(value) as FailedEvent
     const event = offsetOfKey(row.key)
     if (event === undefined || !Number.isSafeInteger(failure.tries.counted)) throw new Error('no attempts')
-    return { event, failure }
+    return { event, failure: upgradeFailure(failure) }
   })

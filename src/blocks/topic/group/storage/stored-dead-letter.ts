@@ -9,7 +9,7 @@ import { offsetOfKey } from './group-rows.ts'
 /** Why an event was dead-lettered. */
 export interface Failure {
   readonly attempts: number
-  /** How often the handler has started. Earlier releases do not record it. */
+  /** How often the handler has started (default `attempts`). */
   readonly runs?: number | undefined
   readonly firstError: string
   readonly error: string
@@ -61,7 +61,7 @@ const truncated = ({ partition, offset, timeMs, id, key, binaryKey, data }: LogE
  * Decodes a dead letter. For a malformed row it sets `corruption` instead of throwing, so that the rows after it can
  * still be listed.
  */
-export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
+export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter & { readonly runs: number } {
   const end = value.indexOf(0x0a)
   try {
     const header = JSON.parse(text(value.subarray(0, end))) as StoredDeadLetter
@@ -73,7 +73,7 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
     const data = value.subarray(end + 1)
     return {
       attempts,
-      runs: Number.isSafeInteger(runs) ? runs : undefined,
+      runs: Number.isSafeInteger(runs) ? runs! : attempts,
       firstError,
       error,
       errorDetails,
@@ -87,6 +87,7 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
     const id = `${eventOffset.partition}-${eventOffset.offset}`
     return {
       attempts: 0,
+      runs: 0,
       firstError: error,
       error,
       failedAt: 0,
