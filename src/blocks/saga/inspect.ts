@@ -18,6 +18,7 @@ import { listNames } from '../core/rows/list-names.ts'
 import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { readPage } from '../core/rows/read-pages.ts'
 import { type KeyReader, keyReaderOf } from '../queue/activity/key-page.ts'
+import type { KeyState } from '../queue/handle/key-handle.ts'
 import { keyScopeOf } from '../queue/handle/key-handle.ts'
 import { countUnfinished } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
@@ -112,7 +113,7 @@ export interface SagaStateOptions extends CallOptions {
   readonly results?: boolean | undefined
 }
 
-export { isSagaPaused, type PausedBy, readPauses, type StepState }
+export { isSagaPaused, type KeyState, type PausedBy, readPauses, type StepState }
 
 /** Reads the limits and pauses of keys. The keys of a saga are those of its queues, so this serves both blocks. */
 export function inspectKeys(context: BlockContext, kind: 'queue' | 'saga', name: string): KeyReader {

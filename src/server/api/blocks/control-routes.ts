@@ -1,7 +1,6 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import type { KeyState } from '../../../blocks/queue/handle/key-handle.ts'
-import { inspectKeys, isSagaPaused } from '../../../blocks/saga/inspect.ts'
+import { inspectKeys, isSagaPaused, type KeyState } from '../../../blocks/saga/inspect.ts'
 import { pageOf, pageQuery, queueParams } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
