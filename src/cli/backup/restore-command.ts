@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { PASSPHRASE } from '../../cluster/node/backup/file/read-backup.ts'
 import { counted, formatCount } from '../../foundation/text/counted.ts'
+import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { contentsJson, contentsText, warnOfMissing } from '../copy/show-contents.ts'
@@ -80,5 +81,12 @@ async function restore(
   warnOfMissing(context, restored.contents)
   say(context, `${stderr('good', 'restored')}  ${what} in ${own.into}, in ${formatDuration(tookMs)}`)
   say(context, `${stderr('quiet', 'next')}      ${nextStep(target)}`)
+  // A directory is migrated when it is opened.
+  const { store } = restored.header
+  if (!own.embedded && (store === undefined || !isCurrentFormat(store)))
+    say(
+      context,
+      `${stderr('quiet', 'then')}      dure migrate --directory ${own.into}, because the backup has an older format`,
+    )
   showPaused(context, paused)
 }

@@ -1,6 +1,12 @@
 import { byNode, describePlaces, isOnlyCatchingUp } from '../../cluster/wire/catching-up.ts'
-import { keyspacesOf, type LaggingReplica, type NodeStatus } from '../../cluster/wire/node-status.ts'
+import {
+  keyspacesOf,
+  type LaggingReplica,
+  type NodeStatus,
+  storeFormatIn,
+} from '../../cluster/wire/node-status.ts'
 import { namedList } from '../../foundation/text/counted.ts'
+import { formatError, isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import type { Cell } from '../../terminal/table.ts'
 
 /** The lines of `dure status` about self-healing and keyspaces. The worst come last, nearest to the prompt. */
@@ -15,7 +21,7 @@ export function healthNotices(status: NodeStatus, lagging: readonly LaggingRepli
   if (status.maintenance)
     warnings.push('maintenance is on, so no rebuild starts: end it with dure member maintenance off')
   warnings.push(...zoneWarnings(status))
-  const outages: string[] = []
+  const outages = formatNotices(status)
   for (const [node, replicas] of byNode(lagging)) {
     const advice = 'stop no other node until dure status --strict succeeds'
     warnings.push(`node ${node} is catching up in ${describePlaces(replicas)}: ${advice}`)
@@ -30,6 +36,19 @@ export function healthNotices(status: NodeStatus, lagging: readonly LaggingRepli
     ...warnings.map((text): Cell => ({ text, tone: 'warn' })),
     ...outages.map((text): Cell => ({ text, tone: 'bad' })),
   ]
+}
+
+function formatNotices(status: NodeStatus): string[] {
+  const stored = storeFormatIn(status)
+  // A node of the previous release reports no format, and a new node does not know it yet.
+  const isKnown =
+    status.store_format !== undefined && status.protocol_version >= status.protocol_version_max - 1
+  if (!isKnown || isCurrentFormat(stored)) return []
+  const first =
+    status.protocol_version < status.protocol_version_max
+      ? 'not every member is upgraded yet; after that, '
+      : ''
+  return [`${first}${formatError('the store', stored).message}`]
 }
 
 function zoneWarnings({ members, system_group, keyspaces = [] }: NodeStatus): string[] {

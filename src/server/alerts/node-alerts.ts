@@ -55,6 +55,7 @@ interface Condition {
 export class NodeAlerts {
   readonly #status: () => WatchedStatus
   readonly #store: KeyValueStore
+  readonly #isMigrated: () => boolean
   readonly #notify: (update: string) => void
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead-letter count of each queue and consumer group at the last poll. */
@@ -67,7 +68,13 @@ export class NodeAlerts {
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(status: () => WatchedStatus, store: KeyValueStore, tell: (update: string) => void) {
+  constructor(
+    status: () => WatchedStatus,
+    store: KeyValueStore,
+    tell: (update: string) => void,
+    isMigrated = () => true,
+  ) {
+    this.#isMigrated = isMigrated
     this.#status = status
     this.#store = store
     this.#notify = tell
@@ -104,7 +111,7 @@ export class NodeAlerts {
     }
     const { index, atMs, restsUntilMs } = this.#counted
     const isKnown = status.applied_index === index && nowMs - atMs < RECOUNT_MS
-    if (!isLeading || isKnown || nowMs < restsUntilMs) return
+    if (!isLeading || isKnown || nowMs < restsUntilMs || !this.#isMigrated()) return
     const beganMs = performance.now()
     await this.#pollDeadLetters()
     const restMs = Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (performance.now() - beganMs))

@@ -32,6 +32,8 @@ export interface BackupRateFloor {
 /** The methods of a cluster node that its HTTP server calls. */
 export interface ServedNode {
   status(): NodeStatus
+  /** Whether the rows of the blocks have this release's format. Without this method, they have. */
+  isMigrated?(): boolean
   metrics(): readonly Metric[]
   openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
   /** Stores the current time as that of the last backup. */

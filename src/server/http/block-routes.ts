@@ -2,6 +2,7 @@ import type { Hono } from 'hono'
 import { apiRouter } from '../api/blocks/api-router.ts'
 import type { RouteDependencies } from '../api/dependencies.ts'
 import { describeChange, detailsOf, operationOf } from '../api/operation.ts'
+import { requireMigrated } from '../api/require-migrated.ts'
 import type { NodeEnv } from '../transport/environment.ts'
 import type { NodeClients } from './node-clients.ts'
 
@@ -15,7 +16,8 @@ export function blockRoutes(dependencies: RouteDependencies, clients: NodeClient
   return apiRouter({
     stopping,
     overview: () => clients.of(overview),
-    dureFor({ access }) {
+    async dureFor({ access }) {
+      await requireMigrated(dependencies)
       if (access !== 'view' || isViewer?.() !== true) return clients.of(store)
       // Call `refusal` to count the request against the user's rate limit, because the unrestricted `overview` store
       // would not count it.

@@ -16,6 +16,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { Caller } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nodeId } from '../../foundation/ids.ts'
+import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import { raftDefaults } from '../../protocols/raft/config.ts'
 import { isOpenToOthers } from '../../runtime/node/disk/open-to-others.ts'
 import { certificatesIn, hostNamesOf } from '../../runtime/node/network/tls.ts'
@@ -125,7 +126,8 @@ export async function runNode(
       const unreachable = new Set([...found.unreachable, ...faults.blocked])
       return { ...found, unreachable: [...unreachable].toSorted((a, b) => a - b) }
     }
-    timeline.start(status, store, sampleLists)
+    const isMigrated = (): boolean => isCurrentFormat(opened.storeFormat)
+    timeline.start(status, store, sampleLists, isMigrated)
     const isLeading = (): boolean => opened.groups[0]!.raft.role === 'leader'
     const links = new Links({ store, log, isLeading, directory: given.certificates ?? directory })
     const checks = {
@@ -136,6 +138,7 @@ export async function runNode(
     const server = await startServer({
       node: {
         status,
+        isMigrated,
         metrics: () => [
           ...statusMetrics(status()),
           ...monitor.metrics,
@@ -189,10 +192,11 @@ export async function runNode(
       recordLatency: (tookMs, isError) => timeline.recordLatency(tookMs, isError),
     })
     const notify = given.webhook && webhook(given.webhook)
-    const alerts = notify && new NodeAlerts(status, store, (text) => notify(clusterTrouble(given, text)))
+    const alerts =
+      notify && new NodeAlerts(status, store, (text) => notify(clusterTrouble(given, text)), isMigrated)
     alerts?.start()
     monitor.start()
-    const retention = new RetentionService({ store, log, isLeading })
+    const retention = new RetentionService({ store, log, isLeading: () => isLeading() && isMigrated() })
     const stopped = new AbortController()
     if (given.firstUser)
       void addFirstUserWhenReady(store, given.firstUser, { log, audit, stopped: stopped.signal })

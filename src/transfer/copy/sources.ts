@@ -1,13 +1,13 @@
 import { existsSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { openMigratedDirectory } from '../../app/open-migrated-directory.ts'
 import { readClusterFile } from '../../cluster/local/cluster-file.ts'
 import { requireOneStore } from '../../cluster/local/directory-use.ts'
 import { addressesOf } from '../../cluster/local/layout.ts'
 import { writeBackupOf } from '../../cluster/node/backup/file/backup-store.ts'
 import { readBackup } from '../../cluster/node/backup/file/read-backup.ts'
 import { headerOfRecords, rowsOfRecords } from '../../cluster/node/backup/portable-rows.ts'
-import { openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { space } from '../../cluster/node/state-machine/row.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
@@ -148,7 +148,7 @@ function sourceIn(directory: string, options: SourceOptions): Source | Promise<S
 }
 
 async function directorySource(directory: string, options: SourceOptions): Promise<Source> {
-  const store = await openDirectory(directory).catch((error: unknown) => {
+  const store = await openMigratedDirectory(directory).catch((error: unknown) => {
     const cause = error instanceof DureError ? error.cause : error
     if (!(cause instanceof DiskError) || cause.reason !== 'locked') throw error
     const message = `another process is using ${directory}: stop it, and run the command again`

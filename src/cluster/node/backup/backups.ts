@@ -1,6 +1,8 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../foundation/version.ts'
+import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { BackupHeader, MissingData } from '../../storage/snapshot/backup-format.ts'
 import { decodeChunk } from '../../storage/table/chunk-codec.ts'
@@ -10,6 +12,7 @@ import type { Request } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../options/node-options.ts'
 import type { Reply } from '../routing/open-requests.ts'
 import { space, viewOf } from '../state-machine/row.ts'
+import { decodeVersionRow, versionRowKey } from '../state-machine/version-row.ts'
 
 /**
  * An open snapshot: a header, then its chunks in order. Close it after use, because it keeps the storage engine from
@@ -158,20 +161,32 @@ export class Backups {
     })
   }
 
-  #whenDurable(index: LogIndex, deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
+  /** `seen` is the version row at `index`. The snapshot has the same row if the table still has it once `index` is durable. */
+  #whenDurable(
+    index: LogIndex,
+    deadlineMs: number,
+    done: OpenCallback<SnapshotSource>,
+    seen?: Uint8Array,
+  ): void {
     const { table, flush, runtime } = this.#dependencies
     if (this.#isClosed) return done(closed(), undefined)
-    if (table.durablePosition.index >= index) return this.#begin(done)
+    if (table.position.index >= index) {
+      const row = new Uint8Array(table.get(versionRowKey) ?? [])
+      if (seen === undefined || !equalBytes(seen, row))
+        return this.#whenDurable(table.position.index, deadlineMs, done, row)
+      if (table.durablePosition.index >= index)
+        return this.#begin(row.length === 0 ? undefined : decodeVersionRow(row).store, done)
+    }
     if (this.#nowMs() >= deadlineMs) {
       const message = `this node applied only ${table.position.index} of ${index} entries in time: raise the timeout, or ask another node`
       return done(new DureError('timeout', message, { retryable: true }), undefined)
     }
-    const again = (): void => this.#whenDurable(index, deadlineMs, done)
+    const again = (): void => this.#whenDurable(index, deadlineMs, done, seen)
     if (table.position.index >= index) flush(again)
     else runtime.timer(POLL_MS, again)
   }
 
-  #begin(done: OpenCallback<SnapshotSource>): void {
+  #begin(store: StoredFormat | undefined, done: OpenCallback<SnapshotSource>): void {
     let snapshot: TableSnapshot
     try {
       snapshot = this.#dependencies.table.openSnapshot()
@@ -184,7 +199,8 @@ export class Backups {
     // needs.
     snapshot.read(0, (first, isLast) => {
       if (!this.#open.has(snapshot)) return done(closed(), undefined)
-      done(undefined, this.#source(snapshot, first, isLast))
+      const source = this.#source(snapshot, first, isLast)
+      done(undefined, { ...source, header: { ...source.header, ...(store && { store }) } })
     })
   }
 

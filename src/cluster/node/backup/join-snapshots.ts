@@ -67,6 +67,6 @@ function headerOf(parts: readonly Part[], { catalog, missing }: Found): BackupHe
       .filter(({ id }) => headers.has(id))
       .map((each) => ({ ...each, ...positionOf(each.id) })),
   }
-  const needsFormat3 = keyspaces.quorum.length > 0 || catalog.hasPrimaryKeyspaces || missing.length > 0
-  return { ...first, ...(partitions.length > 0 && { partitions }), ...(needsFormat3 && { keyspaces }) }
+  const hasKeyspaces = keyspaces.quorum.length > 0 || catalog.hasPrimaryKeyspaces || missing.length > 0
+  return { ...first, ...(partitions.length > 0 && { partitions }), ...(hasKeyspaces && { keyspaces }) }
 }

@@ -24,6 +24,8 @@ import { versionRow } from '../state-machine/version-row.ts'
 
 const PLUS = 0x2b
 const SPACE_BYTES_MAX = 32
+/** Only a store of the current format is copied. */
+const current = { format: STORE_FORMAT, isMigrating: false }
 
 /** Returns the prefix, such as `+queue`, of the key of an internal row or sequence. Undefined for any other key. */
 export function internalSpaceOf(key: Uint8Array): string | undefined {
@@ -81,6 +83,7 @@ export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number
     logTimeMs: 0,
     version: DURE_VERSION,
     createdAtMs,
+    store: current,
   }
 }
 
@@ -90,8 +93,7 @@ export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number
  */
 export async function* rowsOfRecords(snapshot: RecordSnapshot): AsyncGenerator<Row[]> {
   // Record the newest protocol version for the restored cluster, because the rows may use any feature of this release.
-  // Only a store of the current format is copied.
-  yield [versionRow({ protocol: PROTOCOL_VERSION_MAX, store: { format: STORE_FORMAT, isMigrating: false } })]
+  yield [versionRow({ protocol: PROTOCOL_VERSION_MAX, store: current })]
   for await (const records of snapshot.records()) yield records.map(rowOf)
 }
 

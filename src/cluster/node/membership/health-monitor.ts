@@ -24,7 +24,7 @@ import { FailureDetector } from './failure-detector.ts'
 import { nextVoterSwap } from './next-voter-swap.ts'
 
 const POLL_INTERVAL_MS = 250
-/** The interval while this node's zone is not recorded. A new cluster waits for the zones, and their commits conflict. */
+/** The interval while this node's zone is not recorded. A new cluster needs the zones soon, and their commits conflict. */
 const ANNOUNCE_INTERVAL_MS = 50
 /** A member counts as responding for this long after its last message, unless its connection closes. */
 const HEARD_MS_MAX = 1_000

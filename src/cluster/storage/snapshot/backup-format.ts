@@ -1,5 +1,6 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { GroupId, LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
+import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 
 /**
@@ -8,7 +9,7 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * | what | bytes |
  * | --- | --- |
  * | magic | 12, `dure backup` and a line feed |
- * | format | 4, big endian: 1; 2 with partitions; 3 with quorum or primary-replica keyspaces, or with missing data |
+ * | format | 4, big endian: 4. Formats 1 to 3 have the same layout, and a header without `store` |
  * | records | a header, any number of chunks, a trailer; nothing after it |
  *
  * A record is its kind (1), the length of its payload (4), a CRC-32 (4), the payload. The CRC-32 covers kind, length
@@ -26,17 +27,7 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * partition. The groups of primary-replica keyspaces follow in the same way, and the merged replicas of all quorum keyspaces
  * come last, under the group id 0xffffffff.
  */
-export const BACKUP_FORMAT = 1
-/**
- * The format number of a backup with partitions. Older releases reject this format, so they cannot silently omit the
- * partitions from a restore.
- */
-export const PARTITIONS_FORMAT = 2
-/**
- * The format number of a backup with quorum or primary-replica keyspaces, or with missing data. Older releases reject
- * it, instead of restoring it without those keyspaces or without reporting what is missing.
- */
-export const KEYSPACES_FORMAT = 3
+export const BACKUP_FORMAT = 4
 
 export const MAGIC: Uint8Array = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4
@@ -65,9 +56,11 @@ export interface BackupHeader {
   readonly version: string
   /** The creation time, by the node's wall clock. */
   readonly createdAtMs: number
+  /** The format of the rows, which a restored store keeps. Absent means `UNNUMBERED_FORMAT`. */
+  readonly store?: StoredFormat
   /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]
-  /** The quorum and primary-replica keyspaces. Present if and only if the backup has format 3. */
+  /** The quorum and primary-replica keyspaces. Present if there are any, or if data may be missing. */
   readonly keyspaces?: {
     readonly quorum: readonly KeyspaceHeader[]
     readonly primary: readonly (KeyspaceHeader & PartitionHeader)[]

@@ -1,16 +1,17 @@
 import { compareBytes, concatBytes, equalBytes, text } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { formatError, STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { decodeChunk } from '../table/chunk-codec.ts'
 import type { Row } from '../table/table.ts'
 import {
+  BACKUP_FORMAT,
   type BackupHeader,
   type BackupTrailer,
   CHUNK_RECORD,
   type Digest,
   HEADER_RECORD,
   hex,
-  KEYSPACES_FORMAT,
   type KeyspaceHeader,
   MAGIC,
   type MissingData,
@@ -112,10 +113,10 @@ export class BackupReader {
     }
     if (this.#pending.length < PREAMBLE_BYTES) return false
     const format = viewOf(this.#pending).getUint32(MAGIC.length)
-    if (format > KEYSPACES_FORMAT) {
+    if (format > BACKUP_FORMAT) {
       throw new DureError(
         'data-directory',
-        `${this.#source} is a backup of format ${format}, and this version of Dure reads formats up to ${KEYSPACES_FORMAT}: use the version that wrote it, or a later one`,
+        `${this.#source} is a backup of format ${format}, and this version of Dure reads formats up to ${BACKUP_FORMAT}: use the version that wrote it, or a later one`,
       )
     }
     if (format === 0) throw this.#corrupt(MAGIC.length, 'it has the invalid format 0')
@@ -159,9 +160,13 @@ export class BackupReader {
 
   #understand(kind: number, payload: Uint8Array): Row[] {
     switch (kind) {
-      case HEADER_RECORD:
+      case HEADER_RECORD: {
         this.#header = this.#parse(payload, isHeader)
+        const { store } = this.#header
+        if (store !== undefined && store.format > STORE_FORMAT)
+          throw formatError(`the backup ${this.#source}`, store)
         return []
+      }
       case CHUNK_RECORD:
         return this.#chunk(payload)
       default: {
@@ -244,6 +249,7 @@ function isHeader(value: unknown): value is BackupHeader {
     logTimeMs,
     version,
     createdAtMs,
+    store,
     partitions,
     keyspaces,
   } = value as Partial<BackupHeader>
@@ -255,6 +261,7 @@ function isHeader(value: unknown): value is BackupHeader {
     isNodes(membership?.voters) &&
     isNodes(membership?.votersOutgoing) &&
     isNodes(membership?.learners) &&
+    (store === undefined || isWhole(store?.format)) &&
     (partitions === undefined || (Array.isArray(partitions) && partitions.every(isPartition))) &&
     (keyspaces === undefined || areKeyspaces(keyspaces))
   )

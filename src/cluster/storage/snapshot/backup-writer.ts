@@ -10,10 +10,8 @@ import {
   type Digest,
   HEADER_RECORD,
   hex,
-  KEYSPACES_FORMAT,
   MAGIC,
   type MissingData,
-  PARTITIONS_FORMAT,
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
   TRAILER_RECORD,
@@ -44,7 +42,7 @@ export class BackupWriter {
     assert(this.#records === 0, 'the header comes first')
     const preamble = new Uint8Array(MAGIC.length + 4)
     preamble.set(MAGIC)
-    new DataView(preamble.buffer).setUint32(MAGIC.length, formatOf(header))
+    new DataView(preamble.buffer).setUint32(MAGIC.length, BACKUP_FORMAT)
     return this.#digested(concatBytes([preamble, this.#record(HEADER_RECORD, utf8(JSON.stringify(header)))]))
   }
 
@@ -86,13 +84,4 @@ export class BackupWriter {
     view.setUint32(5, checksum(payload, checksum(record.subarray(0, 5), this.#records++)))
     return record
   }
-}
-
-/**
- * Chooses the oldest backup format that can hold this content, so that older releases accept every backup that they can
- * restore completely.
- */
-function formatOf({ keyspaces, partitions }: BackupHeader): number {
-  if (keyspaces !== undefined) return KEYSPACES_FORMAT
-  return partitions === undefined ? BACKUP_FORMAT : PARTITIONS_FORMAT
 }

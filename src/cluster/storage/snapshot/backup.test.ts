@@ -144,12 +144,21 @@ describe('a backup that is not as it was written is refused', () => {
 
   test('of a newer format, with what to do', () => {
     const bytes = small.slice()
-    bytes[15] = 4
+    bytes[15] = 5
     expect(refusal(bytes)).toMatchObject({
       code: 'data-directory',
       message: expect.stringContaining(
-        'format 4, and this version of Dure reads formats up to 3: use the version',
+        'format 5, and this version of Dure reads formats up to 4: use the version',
       ),
+    })
+  })
+
+  test('of a store with a newer format, with both numbers', () => {
+    const writer = new BackupWriter(createHash('sha256'))
+    const bytes = writer.header({ ...header, store: { format: 10, isMigrating: false } })
+    expect(refusal(concatBytes([bytes, writer.trailer()]))).toMatchObject({
+      code: 'data-directory',
+      message: 'the backup snapshot.dure has format 10, but this release of Dure uses format 9: upgrade Dure',
     })
   })
 

@@ -166,7 +166,7 @@ describe('a greeting that is refused', () => {
       expect(problem.code).toBe('unsupported')
       const ours = `${tcpFraming.versionMin} to ${tcpFraming.versionMax}`
       expect(problem.message).toMatch(
-        new RegExp(`protocol versions (1 to 1.*${ours}|${ours}.*1 to 1); .*0.4.0 or older`),
+        new RegExp(`protocol versions (1 to 1.*${ours}|${ours}.*1 to 1); Dure 0.4.0 and older`),
       )
     }
     expect(two.isReachable(endpoint(1))).toBe(false)

@@ -15,6 +15,8 @@ export interface ContentsDependencies {
   readonly registry?: KeyValueStore | undefined
   /** It holds restricted lists too, so the users of a node must not share it. */
   readonly listCache: ResponseCache
+  /** Throws while the rows of the blocks have another format. Omit it if `store` does that itself. */
+  readonly requireMigrated?: () => Promise<void>
 }
 
 /** How long a response is cached and shared between viewers. It is shorter than the dashboard's polling interval. */
@@ -23,6 +25,16 @@ const SHARED_MS = 2_000
 export const createListCache = (): ResponseCache => new ResponseCache(SHARED_MS)
 
 const kinds = Object.keys(lists) as ContentsKind[]
+
+/** The lists that read no rows of a block, so that an operator has them before a migration. */
+const operatorKinds: readonly ContentsKind[] = [
+  'keyspaces',
+  'placements',
+  'links',
+  'verdicts',
+  'users',
+  'audit',
+]
 
 export const listOwner = z
   .string()
@@ -64,7 +76,8 @@ export const contentsRoute = routeWith<ContentsDependencies>()({
     to: moment('For `audit`: only records up to this time, in Unix milliseconds.'),
   }),
   response: listPage,
-  async handle({ c, query }, { store, overview = store, registry = overview, listCache }) {
+  async handle({ c, query }, { store, overview = store, registry = overview, listCache, requireMigrated }) {
+    if (!operatorKinds.includes(query.kind)) await requireMigrated?.()
     // A client that has just changed something bypasses the cache.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')

@@ -1,5 +1,6 @@
 import type { RouteDefinition } from '../definition.ts'
 import type { RouteDependencies } from '../dependencies.ts'
+import { requireMigrated } from '../require-migrated.ts'
 import { type CapabilitiesDependencies, capabilitiesRoute } from './capabilities-route.ts'
 import { type ClusterDependencies, clusterRoutes, createPlacementCache } from './cluster-routes.ts'
 import { type ContentsDependencies, contentsRoute, createListCache } from './contents-route.ts'
@@ -24,6 +25,7 @@ export const consoleDependenciesOf = (node: RouteDependencies): ConsoleDependenc
     has_traces: true,
   }),
   listCache: createListCache(),
+  requireMigrated: () => requireMigrated(node),
   observer: membersObserver(node),
   keyspace: (request, timeoutMs) => node.members.keyspace(request, timeoutMs),
   placementCache: createPlacementCache(),

@@ -70,7 +70,9 @@ export const statusRoutes: readonly NodeRoute[] = [
   nodeRoute({
     ...getMetrics,
     async handle({ c }, { node, store, overview = store, traces, metrics }) {
-      const blocks = await blockMetrics({ store: overview, runtime: nodeTime })
+      // The node's own metrics are needed most during an upgrade, so only those of the blocks are left out.
+      const blocks =
+        node.isMigrated?.() === false ? [] : await blockMetrics({ store: overview, runtime: nodeTime })
       const all = [...node.metrics(), ...blocks, ...traceMetrics(traces.statistics), ...metrics.read()]
       return c.body(renderPrometheus(all), 200, { 'content-type': PROMETHEUS_CONTENT_TYPE })
     },

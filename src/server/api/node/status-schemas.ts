@@ -67,10 +67,6 @@ const laggingReplica = z.object({
   unit: z
     .enum(['entries', 'keys'])
     .meta({ description: 'Log entries, or for a leaderless keyspace an estimate of the keys.' }),
-  store_format: count.optional().meta({
-    description: 'The format of the stored rows. A node of 0.8.0 omits it, which means 8.',
-  }),
-  store_migrating: z.boolean().optional().meta({ description: '`dure migrate` has begun and not finished.' }),
   partitions: z
     .array(count)
     .optional()
@@ -121,6 +117,10 @@ export const nodeStatus = z.object({
       'The protocol version that the cluster uses. It rises once every member supports a newer one.',
   }),
   protocol_version_max: count.meta({ description: 'The newest protocol version that this node supports.' }),
+  store_format: count.optional().meta({
+    description: 'The format of the stored rows. A node of 0.8.0 omits it, which means 8.',
+  }),
+  store_migrating: z.boolean().optional().meta({ description: '`dure migrate` has begun and not finished.' }),
   partitions: z
     .object({
       total: count.meta({ description: 'The number of partitions in the cluster.' }),
