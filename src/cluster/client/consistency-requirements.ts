@@ -5,7 +5,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import type { Consistency, ReadRequirements, WriteRequirements } from '../wire/envelope/envelope.ts'
 
-/** Whether a read asks for causal consistency, a read session or a read quorum, which older clusters do not support. */
+/** Whether a read asks for causal consistency, a read session or a read quorum. */
 export const hasRequirements = ({ consistency, session, read }: ReadOptions): boolean =>
   consistency === 'causal' || session !== undefined || read !== undefined
 
@@ -37,7 +37,7 @@ export function readWithRequirements(
 
 /**
  * Returns a write's ordering requirements: the version that the write must follow, and the siblings (concurrent values)
- * that it replaces. Returns undefined if there are no requirements, so that older nodes understand the request.
+ * that it replaces. Returns undefined if there are no requirements.
  */
 export function writeRequirements(
   key: Uint8Array,

@@ -32,10 +32,6 @@ export const PROTOCOL_VERSION_MAX = 14
 export const UNRECORDED_VERSION = 2
 /** The first version with partitions. Partition groups start at this version. */
 export const PARTITIONS_VERSION = 6
-/** The first version with `requirements` in reads and writes, and with gossip. */
-export const SESSIONS_VERSION = 8
-/** The first version in which a forwarded request names its user. */
-export const FORWARDED_CALLER_VERSION = 9
 /** The first version with leases in partitions, snapshot scans across partitions, and quiescent partitions. */
 export const SHARED_LEASES_VERSION = 9
 /** The first version with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
@@ -45,16 +41,10 @@ export const CLAIMS_VERSION = 10
  * state machine flags the row for reindexing.
  */
 export const CHANGE_TRACKING_VERSION = 11
-/** The first protocol version that can delete an explicitly configured keyspace, such as a quorum keyspace. */
-export const KEYSPACE_REMOVAL_VERSION = 11
 /** The first protocol version that rebuilds the replicas of dead members, and spreads replicas over zones. */
 export const SELF_HEALING_VERSION = 12
 /** The first protocol version with TTLs in leaderless keyspaces, and with `withExpiry` in range requests. */
 export const EXPIRY_VERSION = 12
-/** The first protocol version with `count` in range requests. */
-export const COUNT_VERSION = 13
-/** The first protocol version with `search` in range requests. */
-export const SEARCH_VERSION = 13
 /** The first protocol version in which the state machine stamps the writes of linked keyspaces. */
 export const LINK_STAMPS_VERSION = 13
 /** The first protocol version in which a cluster stores and enforces the format of its rows. */

@@ -1,6 +1,6 @@
 /**
- * Tells a client which nodes hold which keyspaces. It is the field `routing` of the response to a `status` request,
- * since protocol version 12. It is only a hint, because every node can serve or forward every request.
+ * Tells a client which nodes hold which keyspaces. It is the field `routing` of the response to a `status` request.
+ * It is only a hint, because every node can serve or forward every request.
  */
 export interface RoutingTable {
   readonly clusterId: string

@@ -23,7 +23,7 @@ export async function getInChunks(store: KeyValueStore, keys: Keys, options: Rea
   return (await Promise.all(reads)).flat()
 }
 
-export function getSingly(store: KeyValueStore, keys: Keys, options: ReadOptions): Promise<Stored[]> {
+function getSingly(store: KeyValueStore, keys: Keys, options: ReadOptions): Promise<Stored[]> {
   return inSequence(chunksOf(keys, GETS_IN_FLIGHT_MAX), (chunk) =>
     Promise.all(chunk.map((key) => store.get(key, options))),
   )

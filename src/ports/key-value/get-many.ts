@@ -4,7 +4,7 @@ import type { KeyValueStore, ReadOptions, Stored } from './key-value-store.ts'
  * Reads several keys from one snapshot on a store that lacks `getMany`. It reads the keys individually, validates their
  * versions with a commit that writes nothing, and rereads those that changed until the validation succeeds.
  */
-export async function emulateGetMany(
+async function emulateGetMany(
   store: Pick<KeyValueStore, 'get' | 'commit'>,
   keys: readonly Uint8Array[],
   options?: ReadOptions,

@@ -132,8 +132,8 @@ export interface KeyValueStore extends AsyncDisposable {
   eraseRange?(range: KeyRange, options?: CallOptions): Promise<void>
 
   /**
-   * Whether the store gives each write to a linked keyspace its timestamp in the same commit. A cluster does so once all
-   * its members run 0.5.0 or later. Only Dure clusters implement this method.
+   * Whether the store gives each write to a linked keyspace its timestamp in the same commit. Only Dure's own store
+   * implements this method, and it always returns true.
    */
   stampsLinkedWrites?(options?: CallOptions): Promise<boolean>
 

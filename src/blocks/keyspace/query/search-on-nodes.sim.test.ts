@@ -3,7 +3,6 @@ import { expect, test, vi } from 'vitest'
 import { z } from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { Client, type PageRequest } from '../../../cluster/client/client.ts'
-import { SEARCH_VERSION } from '../../../cluster/wire/protocol-version.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { parseCondition } from '../../../ports/key-value/search/condition.ts'
 import { Order } from '../../../ports/key-value/search/order.ts'
@@ -165,16 +164,6 @@ test('later slices send only the rows that can still enter the page', () => {
     using recorded = recordSearches(() => 20)
     expect(keysOf(await items.query({ where: 'price > 4', sort: 'price', limit: 2 }))).toEqual([5, 6])
     expect(recorded.seen).toEqual({ requests: 10, rows: 3 })
-  })
-})
-
-test('the client evaluates the query while a member is too old', () => {
-  const cluster = new DrivenCluster(1, { nodeCount: 1, firstProtocolVersion: SEARCH_VERSION - 1 })
-  return cluster.play(async () => {
-    const items = await fill(cluster.open(), 10, (price) => ({ price }))
-    using recorded = recordSearches()
-    expect(keysOf(await items.query({ where: 'price < 3', sort: 'price:desc' }))).toEqual([2, 1, 0])
-    expect(recorded.seen.requests).toBe(0)
   })
 })
 

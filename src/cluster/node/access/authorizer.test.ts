@@ -15,7 +15,6 @@ import type {
   KeepLeasesCommand,
 } from '../../wire/command/command.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
-import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { Users } from '../state-machine/catalog/users.ts'
 import { claim, source } from '../state-machine/testing/machine.ts'
 import { Authorizer } from './authorizer.ts'
@@ -39,7 +38,6 @@ const authorizer = new Authorizer({
   sessionsUpTo: (group) => (group === PARTITION ? Number.POSITIVE_INFINITY : 100),
   appliedIndex: () => 100,
   rowIn: () => undefined,
-  protocolVersion: () => PROTOCOL_VERSION_MAX,
   nowMs: () => nowMs,
 })
 const admit = (caller: Caller, request: Request, group = groupId(0)) =>

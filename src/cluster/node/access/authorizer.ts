@@ -7,7 +7,6 @@ import { type ClusterOperation, operations, type Role } from '../../../ports/acc
 import { errorResponse } from '../../client/error-response.ts'
 import { isKeepLeases } from '../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
-import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import { isShareRow } from '../replication/partitions/lease-shares.ts'
 import type { KnownUser, Users } from '../state-machine/catalog/users.ts'
 import { isEventAppend, type LocalRows, replayPublication } from './append-only-access.ts'
@@ -46,7 +45,6 @@ export interface AuthorizerDependencies extends LocalRows {
    * log, because such a group rejects unknown ids itself.
    */
   readonly sessionsUpTo: (group: GroupId) => number
-  readonly protocolVersion: () => number
   readonly nowMs: () => number
 }
 
@@ -117,15 +115,9 @@ export class Authorizer {
     return 'status' in admitted && admitted.status === 'error' ? admitted : undefined
   }
 
-  /**
-   * Returns the caller's identity, to attach to a request that is forwarded to another node. Returns undefined until
-   * all members are known to run a release that can parse it.
-   */
-  forwardedCaller(caller: Caller): ForwardedCaller | undefined {
-    const { protocolVersion, appliedIndex } = this.#dependencies
-    return protocolVersion() < FORWARDED_CALLER_VERSION
-      ? undefined
-      : { ...caller, admittedAt: appliedIndex() }
+  /** Returns the caller's identity, to attach to a request that is forwarded to another node. */
+  forwardedCaller(caller: Caller): ForwardedCaller {
+    return { ...caller, admittedAt: this.#dependencies.appliedIndex() }
   }
 
   /**

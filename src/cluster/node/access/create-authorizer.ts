@@ -24,6 +24,5 @@ export const createAuthorizer = (
         return storedRow(row)
       return undefined
     },
-    protocolVersion: () => system.stateMachine.protocolVersion,
     nowMs: () => runtime.clock.monotonicMs(),
   })

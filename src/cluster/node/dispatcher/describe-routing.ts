@@ -1,7 +1,6 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import { groupId } from '../../../foundation/ids.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
-import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { LogName, ProbeReport, RoutingTable } from '../../wire/routing.ts'
 import type { Group } from '../group/group.ts'
 import type { HostedGroups } from '../group/hosting/hosted-groups.ts'
@@ -21,15 +20,8 @@ export interface RoutingDependencies {
   readonly leaderless: Leaderless
 }
 
-/** Undefined until every member understands probes. */
-export function routingTable({
-  options,
-  addressOf,
-  system,
-  leaderless,
-}: RoutingDependencies): RoutingTable | undefined {
-  const { protocolVersion, keyspaces } = system.stateMachine
-  if (protocolVersion < SELF_HEALING_VERSION) return undefined
+export function routingTable({ options, addressOf, system, leaderless }: RoutingDependencies): RoutingTable {
+  const { keyspaces } = system.stateMachine
   return {
     clusterId: options.clusterId,
     members: membersOf(system.raft.membership).map((node) => [node, addressOf(node)]),

@@ -16,7 +16,6 @@ import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { ErrorResponse, MemberRequest, Response } from '../../wire/envelope/envelope.ts'
 import { type DepartureOperation, encodeReservedOperation } from '../../wire/envelope/reserved-operation.ts'
 import { STILL_HANDING_OVER } from '../../wire/peer-errors.ts'
-import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
 import { isDown } from '../group/members/is-down.ts'
 import { refusal } from '../group/requests/proposals.ts'
@@ -173,10 +172,6 @@ export class DataHandover {
       const weakened = kept.length > 0 ? [] : this.replicas.weakenedWithout(node)
       reply(json<Drain>({ moving, kept, weakened }))
     }
-    const { protocolVersion } = this.#dependencies.system.stateMachine
-    // Skip the handover if no keyspace needs one and the cluster uses an older protocol version, because its members
-    // would not understand a request for their handover progress.
-    if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return respond([])
     this.#step(node, reply, (progress) => {
       if (progress.state !== 'blocked') return respond(progress.state === 'moving' ? progress.keyspaces : [])
       if (progress.atRisk.length > 0) return reply(wouldLose(`drain node ${node}`, progress))

@@ -12,7 +12,6 @@ import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { MaintenanceOperation } from '../../wire/envelope/reserved-operation.ts'
-import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { CatchUpWindows } from '../group/catch-up-windows.ts'
 import type { Group } from '../group/group.ts'
 import { requestVersions } from '../group/members/request-versions.ts'
@@ -91,9 +90,9 @@ export class HealthMonitor {
   #poll(elapsedMs: number): void {
     const { system, options } = this.#dependencies
     const { raft, stateMachine } = system
-    const { recordedHealth: health, protocolVersion } = stateMachine.keyspaces
+    const { recordedHealth: health, hasSelfHealing } = stateMachine.keyspaces
     const members = membersOf(raft.membership).toSorted((a, b) => a - b)
-    const decides = raft.role === 'leader' && protocolVersion >= SELF_HEALING_VERSION
+    const decides = raft.role === 'leader' && hasSelfHealing
     const heard = decides ? [raft.id, ...this.#responding.map(({ id }) => id)] : undefined
     this.#detector.advance(elapsedMs, members, health, heard)
     if (this.#isRequestInFlight || !members.includes(raft.id)) return

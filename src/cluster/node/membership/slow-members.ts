@@ -5,7 +5,6 @@ import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
 import { encodeReservedOperation } from '../../wire/envelope/reserved-operation.ts'
 import type { LaggingReplica } from '../../wire/node-status.ts'
-import { SELF_HEALING_VERSION } from '../../wire/protocol-version.ts'
 import type { Group } from '../group/group.ts'
 import type { DiskGuard } from '../options/disk-guard.ts'
 import type { OpenRequests, Reply } from '../routing/open-requests.ts'
@@ -93,7 +92,7 @@ export class SlowMembers {
   get isProbing(): boolean {
     const { self, system } = this.#dependencies
     const peers = membersOf(system.raft.membership).filter((node) => node !== self)
-    return peers.length >= 2 && system.stateMachine.protocolVersion >= SELF_HEALING_VERSION
+    return peers.length >= 2
   }
 
   /** The members that count as slow. */

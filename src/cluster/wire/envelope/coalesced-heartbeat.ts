@@ -14,7 +14,6 @@ export interface QuiescentGroup {
 
 /**
  * One heartbeat between two nodes that stands in for the Raft heartbeats of all their idle (quiescent) partitions.
- * Since protocol version 9.
  */
 export type CoalescedHeartbeatEnvelope =
   /**

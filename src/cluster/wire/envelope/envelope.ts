@@ -33,7 +33,7 @@ export interface RequestEnvelope {
   /** In a forwarded request, the store format that the client requires. Since protocol version 14. */
   readonly clientFormat?: number | undefined
   readonly request: Request
-  /** The user on whose behalf a node forwards the request. Trusted only from members. Since protocol version 9. */
+  /** The user on whose behalf a node forwards the request. Trusted only from members. */
   readonly caller?: ForwardedCaller
 }
 
@@ -56,13 +56,10 @@ export interface WatchEnvelope {
   readonly allowedBytes: number
 }
 
-/**
- * A read's consistency level. `own` means the level configured for the keyspace, and needs protocol version 5; older
- * nodes close the connection when they receive it.
- */
+/** A read's consistency level. `own` means the level configured for the keyspace. */
 export type Consistency = 'strong' | 'eventual' | 'own'
 
-/** The requirements of a read in addition to its consistency level. Since protocol version 8. */
+/** The requirements of a read in addition to its consistency level. */
 export interface ReadRequirements {
   readonly isCausal: boolean
   /**
@@ -74,7 +71,7 @@ export interface ReadRequirements {
   readonly read: number
 }
 
-/** The requirements of a write to a leaderless keyspace. Since protocol version 8. */
+/** The requirements of a write to a leaderless keyspace. */
 export interface WriteRequirements {
   /** The write must get a higher version than this, so that it is ordered after the session's last write to the key. */
   readonly after: number
@@ -117,30 +114,29 @@ export type Request =
       /** The ID of the read snapshot that the first page's response returned; 0 on the first page, to open one. */
       readonly snapshot: number
       /**
-       * Reads in descending key order. The response's `next` is then the upper bound of the next page. Since protocol
-       * version 4.
+       * Reads in descending key order. The response's `next` is then the upper bound of the next page.
        */
       readonly reverse?: true
-      /** The node may truncate each value to this size. From protocol version 10 on. */
+      /** The node may truncate each value to this size. */
       readonly valueBytesMax?: number
-      /** The client needs no row beyond `limit`, so the node holds no snapshot after a full page. From protocol version 10 on. */
+      /** The client needs no row beyond `limit`, so the node holds no snapshot after a full page. */
       readonly isLastPage?: true
-      /** Each value of the response begins with its expiry; see `prependExpiry`. From protocol version 12 on. */
+      /** Each value of the response begins with its expiry; see `prependExpiry`. */
       readonly withExpiry?: true
       /**
        * The ranges of `KeyValueStore.count`; see `count-codec.ts`. The node may replace the rows that are not listed
-       * with their subtotals, and `limit` then bounds the rows that it reads. From protocol version 13 on.
+       * with their subtotals, and `limit` then bounds the rows that it reads.
        */
       readonly count?: string
       /**
        * A `RowSearch`; see `search-codec.ts`. The node may leave out the rows that it does not need, and `limit` then
-       * bounds the rows that it reads. From protocol version 13 on.
+       * bounds the rows that it reads.
        */
       readonly search?: string
     }
   /**
    * Reads several keys. The `rows` response has the keys that exist, in request order. If not all keys were read, its
-   * `next` field is the first unread key. Since protocol version 4; older nodes close the connection.
+   * `next` field is the first unread key.
    */
   | {
       readonly kind: 'get-many'
@@ -172,7 +168,7 @@ export type Request =
     }
   /** Answers with the node's status as JSON. */
   | { readonly kind: 'status' }
-  /** Answers with a `ProbeReport` as JSON. Since protocol version 12. */
+  /** Answers with a `ProbeReport` as JSON. */
   | { readonly kind: 'probe' }
   | MemberRequest
   /** Reports a member's checksum at a `compare-copies` entry to the leader. Answered by a verdict in JSON. */
@@ -187,8 +183,7 @@ export type Request =
   | BackupRequest
 
 /**
- * Stands for one `get` of each key, so the keys share no snapshot. Answered by `each`, or by the first error. Since
- * protocol version 12.
+ * Stands for one `get` of each key, so the keys share no snapshot. Answered by `each`, or by the first error.
  */
 export interface GetEachRequest {
   readonly kind: 'get-each'
@@ -202,8 +197,7 @@ export interface GetEachRequest {
 export type GetResponse = Extract<Response, { status: 'value' | 'rows' }>
 
 /**
- * A request about a keyspace that was created with settings, mostly for operators. Answered by `json`. Since
- * protocol version 5.
+ * A request about a keyspace that was created with settings, mostly for operators. Answered by `json`.
  *
  * - `repair`: compares all replicas and reports the differences.
  * - `where`: the nodes that store a key, and the version on each.
@@ -227,7 +221,7 @@ export interface KeyspaceRequest {
 }
 
 /**
- * Sent by the node that streams a backup to a node that holds a partition. Since protocol version 7.
+ * Sent by the node that streams a backup to a node that holds a partition.
  *
  * - `open`: opens a snapshot with all acknowledged writes. Answered by `json` with its id and header.
  * - `next`: reads the next chunk. Answered by `value`, which is absent after the last chunk.
@@ -246,7 +240,7 @@ export interface BackupRequest {
 
 /**
  * A node-to-node request about the rows of leaderless keyspaces. Each `action` uses only some of the fields.
- * Answered by `rows`. Since protocol version 5.
+ * Answered by `rows`.
  */
 export interface ReplicaRequest {
   readonly kind: 'replica'
@@ -270,7 +264,7 @@ export interface ReplicaRequest {
  *   are newer.
  * - `standing`: returns the node's progress after a membership change, as JSON in a row's value.
  * - `forget`: removes tombstones. Each row identifies a deletion; a node with a different value keeps it.
- * - `gossip`: carries a SWIM message, as JSON in a row's value. Since protocol version 8.
+ * - `gossip`: carries a SWIM message, as JSON in a row's value.
  * - `time`: returns the node's wall-clock time in a row's version.
  */
 export type ReplicaAction =

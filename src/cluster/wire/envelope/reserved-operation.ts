@@ -1,6 +1,5 @@
-// The operations that travel as a `KeyspaceRequest` under a reserved name, such as `+removal`. A node of an earlier
-// release closes the connection on an unknown kind of request, but answers an unknown name with an error. Only this file
-// knows which fields carry an operation's arguments, and released nodes depend on that layout.
+// The operations that travel as a `KeyspaceRequest` under a reserved name, such as `+removal`. Only this file knows
+// which fields carry an operation's arguments. Nodes of the previous release depend on that layout.
 
 import { unreachable } from '../../../foundation/assert.ts'
 import type { SurveyRequest } from '../../../ports/cluster/replica-survey.ts'

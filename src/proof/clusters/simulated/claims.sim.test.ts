@@ -6,9 +6,6 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { testCluster } from '../start-test-cluster.ts'
 
-/** How long to wait for a new cluster to upgrade to the newest protocol version. */
-const RAISE_MS = 3_000
-
 const request = (limit: number, space = 'jobs'): ClaimRequest => ({
   selections: [
     { sources: [{ prefix: utf8(`${space}\0wait/`), from: utf8(''), into: utf8(`${space}\0run/`) }], limit },
@@ -43,7 +40,6 @@ test.for([1, 2])(
     await using cluster = await testCluster({ simulated: true, seed, onTestFailed })
     const stores = [(await cluster.open()).store, (await cluster.open()).store] as const
     await cluster.run(async () => {
-      await cluster.sleep(RAISE_MS)
       await enqueue(stores[0], numbers(80))
       const claimed: string[] = []
       for (let round = 0; round < 8; round++) {
@@ -65,7 +61,6 @@ test('a commit and a claim of one tick are consecutive entries, in the order of 
   await using cluster = await testCluster({ simulated: true, seed: 1 })
   const { store } = await cluster.open()
   await cluster.run(async () => {
-    await cluster.sleep(RAISE_MS)
     await enqueue(store, ['a', 'b'])
     await store.claim!(request(1))
     const running = utf8('jobs\0run/1000000')
@@ -82,7 +77,7 @@ test('a commit and a claim of one tick are consecutive entries, in the order of 
   })
 })
 
-test('a claim is emulated before the protocol version is raised, in a split keyspace, and behind many skipped rows', async () => {
+test('a new cluster claims natively with a member down; a claim is emulated in a split keyspace, and behind many skipped rows', async () => {
   await using cluster = await testCluster({ simulated: true, seed: 1 })
   await cluster.kill(3)
   const dure = await cluster.open()
@@ -90,12 +85,9 @@ test('a claim is emulated before the protocol version is raised, in a split keys
   await cluster.run(async () => {
     await cluster.leader()
     await enqueue(store, numbers(100), 'early')
-    expect(valuesOf(await store.claim!(request(100, 'early')))).toHaveLength(63)
-    expect(await read(store, 'early\0run/', { valueBytesMax: 0, limit: 1 })).toEqual(['w:1000'])
+    expect(valuesOf(await store.claim!(request(100, 'early')))).toHaveLength(100)
+    expect(await read(store, 'early\0run/', { valueBytesMax: 0, limit: 1 })).toEqual([''])
     await cluster.start(3)
-    await cluster.sleep(3 * RAISE_MS)
-    await enqueue(store, numbers(100), 'late')
-    expect(valuesOf(await store.claim!(request(100, 'late')))).toHaveLength(100)
 
     await enqueue(store, [...Array<string>(4_100).fill('taken'), 'free'])
     expect(valuesOf(await store.claim!(request(1)))).toEqual(['free'])
@@ -118,7 +110,6 @@ test('ranges truncate values on request, and those that end at their limit hold 
   await using cluster = await testCluster({ simulated: true, seed: 1 })
   const { store } = await cluster.open()
   await cluster.run(async () => {
-    await cluster.sleep(RAISE_MS)
     await enqueue(store, ['first', 'second', 'third'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 2, pageSize: 2 })).toEqual(['fi', 'se', 'th'])
     expect(await read(store, 'jobs\0', { valueBytesMax: 0, reverse: true, limit: 2 })).toEqual(['', ''])

@@ -1,7 +1,6 @@
 import { beforeAll, expect, test } from 'vitest'
 import { encodeInternalCommit } from '../../../cluster/wire/command/internal-commit.ts'
 import type { Response } from '../../../cluster/wire/envelope/envelope.ts'
-import { EXPIRY_VERSION } from '../../../cluster/wire/protocol-version.ts'
 import { ring } from '../../../entries/placement.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
@@ -118,22 +117,19 @@ test.for([HOUR_MS, -HOUR_MS])(
   },
 )
 
-test.for([
-  [{ conflicts: 'siblings' }, EXPIRY_VERSION, 'conflicts newest'],
-  [{ conflicts: 'merge', type: 'counter' }, EXPIRY_VERSION, 'conflicts newest'],
-  [{}, EXPIRY_VERSION - 1, 'Upgrade every member'],
-] as const)('a TTL is refused with %j at protocol version %d', ([settings, firstProtocolVersion, advice]) => {
-  const refusal = { code: 'unsupported', outcome: 'failed', message: expect.stringContaining(advice) }
-  const scenario = (cluster: ScenarioCluster): void =>
-    expect(putFor(cluster, n1, 1_000)).toMatchObject(refusal)
-  overFeatures(seeds, { ...strict, ...settings }, scenario, { nodes: 3, firstProtocolVersion })
-})
-
-test('a single node that has not raised its protocol version asks for a retry', () => {
-  const scenario = (cluster: ScenarioCluster): void =>
-    expect(putFor(cluster, n1, 1_000)).toMatchObject({ code: 'unavailable', retryable: true })
-  overFeatures(seeds, strict, scenario, { nodes: 1, firstProtocolVersion: EXPIRY_VERSION - 1 })
-})
+test.for([{ conflicts: 'siblings' }, { conflicts: 'merge', type: 'counter' }] as const)(
+  'a TTL is refused with %j',
+  (settings) => {
+    const refusal = {
+      code: 'unsupported',
+      outcome: 'failed',
+      message: expect.stringContaining('conflicts newest'),
+    }
+    const scenario = (cluster: ScenarioCluster): void =>
+      expect(putFor(cluster, n1, 1_000)).toMatchObject(refusal)
+    overFeatures(seeds, { ...strict, ...settings }, scenario, { nodes: 3 })
+  },
+)
 
 test('an update refuses a TTL instead of ignoring it', async () => {
   const dure = await new SimulatedTestCluster(3, 7).open()

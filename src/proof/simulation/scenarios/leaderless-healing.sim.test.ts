@@ -1,6 +1,7 @@
 import { beforeAll, expect, test } from 'vitest'
 import { quorumMembersOf } from '../../../cluster/node/backup/catalog.ts'
 import { ReplicaMap } from '../../../cluster/node/membership/replica-map.ts'
+import { stableMembersKey } from '../../../cluster/node/state-machine/catalog/keyspaces.ts'
 import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { SELF_HEALING_VERSION } from '../../../cluster/wire/protocol-version.ts'
 import { ring } from '../../../entries/placement.ts'
@@ -325,9 +326,10 @@ test('replicas follow a change of zones, and reads miss no write meanwhile', () 
   overFilled(strict, scenario, { zones, deadAfterMs: 60_000 })
 })
 
-test('a keyspace of the previous protocol version heals after a rolling upgrade', () => {
+test('a keyspace whose ring was stored without an epoch heals once the protocol version is raised', () => {
   const scenario = (cluster: ScenarioCluster): void => {
     for (const key of keys) put(cluster, n3, key, 'old')
+    write(cluster, cluster.leader(), stableMembersKey, utf8(cluster.ids.join()))
     cluster.until('the ring is stable', () => !cluster.node(n3).leaderlessStatistics.isMoving)
     for (const node of cluster.ids) {
       expect(recordOn(cluster, n3)).toBeUndefined()

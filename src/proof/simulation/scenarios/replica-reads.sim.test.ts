@@ -5,7 +5,6 @@ import { ClientStore } from '../../../cluster/client/client-store.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { readEnvelopes } from '../../../cluster/wire/envelope/envelope-reader.ts'
-import { SELF_HEALING_VERSION } from '../../../cluster/wire/protocol-version.ts'
 import { ring } from '../../../protocols/placement/ring.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -258,10 +257,4 @@ test('getMany fails for the keys whose only replica is dead, instead of reportin
   await expect(single.getMany(lost)).rejects.toMatchObject({
     code: expect.stringMatching(/unavailable|timeout/),
   })
-})
-
-test('on nodes of the previous protocol version, all reads go to the leader', async () => {
-  const { leader, data, load } = await setUp('leaderless', { firstProtocolVersion: SELF_HEALING_VERSION - 1 })
-  expect((await load()).nodes).toEqual([leader])
-  expect((await data.getMany(KEYS)).map(({ value }) => value)).toEqual(KEYS)
 })

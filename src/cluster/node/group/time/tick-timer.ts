@@ -1,7 +1,6 @@
 import type { CatchUpEvent } from '../../../../protocols/raft/catch-up-protocol.ts'
 import type { RaftEvent } from '../../../../protocols/raft/event.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
-import { SHARED_LEASES_VERSION } from '../../../wire/protocol-version.ts'
 import type { GroupDependencies } from '../group-dependencies.ts'
 
 /**
@@ -70,8 +69,8 @@ export class TickTimer {
   }
 
   #isIdle(): boolean {
-    const { raft, stateMachine, electionTimeoutMs } = this.#dependencies
-    if (!this.#isPartition || stateMachine.protocolVersion < SHARED_LEASES_VERSION) return false
+    const { raft, electionTimeoutMs } = this.#dependencies
+    if (!this.#isPartition) return false
     return this.#nowMs() - this.#busyMs > IDLE_TIMEOUTS * electionTimeoutMs && raft.isSettled
   }
 

@@ -77,7 +77,7 @@ export class LeaseShares {
     if (command.kind !== 'commit' || !command.operations.some(leaseOf)) return propose(request)
     const { shared } = group.stateMachine.expiry
     if (shared === undefined) {
-      const message = 'some nodes are too old for a put with a lease in a split keyspace: upgrade them'
+      const message = 'the partition has just started, and accepts no put with a lease yet: try again'
       return open.finish(
         request,
         errorResponse('unsupported', message, { retryable: true, retryAfterMs: 50 }),

@@ -18,7 +18,6 @@ import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { CommandRange, CommitCommand } from '../../../wire/command/command.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
-import { SELF_HEALING_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
 import { countRange } from '../../state-machine/commit/range-comparison.ts'
@@ -82,8 +81,8 @@ export class Planner {
   /** On every node: records the actual voters of the partitions that it leads, which ends their moves. */
   poll(): void {
     const { system, groups } = this.#dependencies
-    const { maps, protocolVersion } = system.stateMachine.keyspaces
-    if (protocolVersion < SELF_HEALING_VERSION) return
+    const { maps, hasSelfHealing } = system.stateMachine.keyspaces
+    if (!hasSelfHealing) return
     for (const [keyspace, map] of maps) {
       const next = withVoters(map, (id) => {
         const raft = groups.get(id)?.raft
@@ -154,14 +153,11 @@ export class Planner {
 
   /** Commits new members together with the voters so far, so that a partition never looks moved before it is. */
   #move(keyspace: string, moved: PartitionMap): void {
-    const { maps, protocolVersion } = this.#dependencies.system.stateMachine.keyspaces
+    const { maps, hasSelfHealing } = this.#dependencies.system.stateMachine.keyspaces
     const before = new Map(
       maps.get(keyspace)!.partitions.map((partition) => [partition.id, votersOf(partition)]),
     )
-    this.propose(
-      keyspace,
-      protocolVersion < SELF_HEALING_VERSION ? moved : withVoters(moved, (id) => before.get(id)),
-    )
+    this.propose(keyspace, hasSelfHealing ? withVoters(moved, (id) => before.get(id)) : moved)
   }
 
   get #drained(): readonly NodeId[] {

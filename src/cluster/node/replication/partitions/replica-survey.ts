@@ -7,7 +7,6 @@ import { isVoter } from '../../../../protocols/raft/quorum/joint.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { ErrorResponse } from '../../../wire/envelope/envelope.ts'
 import { encodeReservedOperation, type SurveyOperation } from '../../../wire/envelope/reserved-operation.ts'
-import { SELF_HEALING_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequests, Reply } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
@@ -37,15 +36,11 @@ export function surveyReplicas(
   reply: Reply,
 ): void {
   const { self, system, router, open } = dependencies
-  const { keyspaces, protocolVersion } = system.stateMachine
+  const { keyspaces } = system.stateMachine
   const { keyspace, version } = operation
   if (system.appliedIndex < version) return reply(later(`node ${self} is catching up`))
   const map = keyspaces.maps.get(keyspace)
   if (map === undefined) return reply(errorResponse('invalid', adviceFor(system, keyspace)))
-  if (protocolVersion < SELF_HEALING_VERSION) {
-    const message = `cannot recover ${keyspace} until all members have run this version of Dure: upgrade them, and remove the dead ones with dure member remove --force`
-    return reply(errorResponse('unsupported', message, { retryable: true, retryAfterMs: 250 }))
-  }
   const reports = [localReplicas(dependencies, map)]
   const waiting = new Set(hops > 0 ? [] : membersOf(system.raft.membership).filter((node) => node !== self))
   const replyIfComplete = (): void => {

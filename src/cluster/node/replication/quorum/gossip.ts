@@ -10,7 +10,6 @@ import {
   TICK_MS,
 } from '../../../../protocols/gossip/swim.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import { SESSIONS_VERSION } from '../../../wire/protocol-version.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
 import type { Peers } from './peers.ts'
 import { absentReplicaRow } from './replica-codec.ts'
@@ -55,7 +54,6 @@ export class Gossip {
     this.#timer ??= runtime.timer(TICK_MS, () => {
       this.#timer = undefined
       this.start()
-      if (keyspaces.protocolVersion < SESSIONS_VERSION) return
       this.#swim ??= new Swim(self, () => runtime.random.next())
       this.#step({ type: 'members', members: allMembers() })
       this.#step({ type: 'tick' })

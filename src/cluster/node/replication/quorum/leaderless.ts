@@ -396,8 +396,7 @@ export class Leaderless {
         throw unsupported(asked, keyspaces.of(asked)!, 'an atomic read of several keys')
       }
       case 'command': {
-        const { raft } = this.#dependencies.system
-        const write = writeOf(request, keyspaces, () => membersOf(raft.membership).length === 1)
+        const write = writeOf(request, keyspaces)
         if (write === undefined) return undefined
         const asked = { request, isForwarded, open }
         return () =>

@@ -2,7 +2,6 @@ import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { ReplicaRequest, Response } from '../../../wire/envelope/envelope.ts'
-import { SELF_HEALING_VERSION } from '../../../wire/protocol-version.ts'
 import type { OpenRequests } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
 import { bytesIn, MESSAGE_BYTES_MAX, MESSAGE_ROWS_MAX, replicaRequest } from './replica-request.ts'
@@ -12,7 +11,6 @@ interface PeersDependencies {
   readonly router: Router
   readonly open: OpenRequests
   readonly wake: () => void
-  readonly keyspaces: { readonly protocolVersion: number }
 }
 
 /** Another node's response. `isSent` is false if the node certainly did not receive the request. */
@@ -140,9 +138,7 @@ export class Peers {
   }
 
   #timeoutMsOf({ rows }: ReplicaRequest): number {
-    // Without epochs, a ring transition relies on the fixed timeout.
-    if (rows.length <= 1 || this.#dependencies.keyspaces.protocolVersion < SELF_HEALING_VERSION)
-      return RESPONSE_MS_MAX
+    if (rows.length <= 1) return RESPONSE_MS_MAX
     const fullness = Math.max(rows.length / MESSAGE_ROWS_MAX, bytesIn(rows) / MESSAGE_BYTES_MAX)
     return RESPONSE_MS_MAX + Math.round(FULL_MESSAGE_MS * Math.min(1, fullness))
   }

@@ -9,7 +9,6 @@ import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Request, WriteRequirements } from '../../../wire/envelope/envelope.ts'
 import { INDEPENDENT_PUTS } from '../../../wire/envelope/independent-puts.ts'
-import { EXPIRY_VERSION } from '../../../wire/protocol-version.ts'
 import type { Keyspaces } from '../../state-machine/catalog/keyspaces.ts'
 
 export interface LeaderlessWrite {
@@ -36,7 +35,6 @@ export interface LeaderlessPuts {
 export function writeOf(
   { command: bytes, acknowledge = 0, requirements }: Extract<Request, { kind: 'command' }>,
   keyspaces: Keyspaces,
-  isOnlyMember: () => boolean,
 ): LeaderlessWrite | LeaderlessPuts | undefined {
   const command = decodeCommand(bytes)
   if (command.kind !== 'commit') return undefined
@@ -49,13 +47,12 @@ export function writeOf(
   const puts =
     requirements?.replaces === INDEPENDENT_PUTS.replaces ? plainPutsOf(command, settings) : undefined
   if (puts !== undefined) {
-    if (puts.some(({ ttlMs }) => ttlMs !== undefined))
-      checkTtlSupport(touched.key, settings, keyspaces.protocolVersion, isOnlyMember)
+    if (puts.some(({ ttlMs }) => ttlMs !== undefined)) checkTtlSupport(touched.key, settings)
     return { puts, settings }
   }
   if (asked !== undefined) throw unsupported(touched.key, settings, asked)
   const ttlMs = operation!.kind === 'put' ? operation!.ttlMs : undefined
-  if (ttlMs !== undefined) checkTtlSupport(touched.key, settings, keyspaces.protocolVersion, isOnlyMember)
+  if (ttlMs !== undefined) checkTtlSupport(touched.key, settings)
   if (settings.type !== undefined) throw unsupported(touched.key, settings, `a ${operation!.kind}`)
   const { key } = operation!
   const value = operation!.kind === 'delete' ? undefined : operation!.value
@@ -93,25 +90,12 @@ function plainPutsOf(
   return prefix.length > 0 && operations.every(isPlain) ? operations : undefined
 }
 
-function checkTtlSupport(
-  key: Uint8Array,
-  settings: KeyspaceSettings,
-  protocolVersion: number,
-  isOnlyMember: () => boolean,
-): void {
+function checkTtlSupport(key: Uint8Array, settings: KeyspaceSettings): void {
   if (settings.conflicts !== 'newest') {
     const advice =
       'it merges concurrent writes, so no single write decides when a key expires. Omit the TTL, or use a keyspace created with conflicts newest'
     throw unsupported(key, settings, 'a time to live', advice)
   }
-  if (protocolVersion >= EXPIRY_VERSION) return
-  // A directory of an earlier release raises its version a moment after it opens.
-  if (isOnlyMember())
-    throw new DureError('unavailable', 'the store is still raising its protocol version: retry', {
-      retryable: true,
-    })
-  const advice = `the cluster uses protocol version ${protocolVersion}, and this needs ${EXPIRY_VERSION}. Upgrade every member`
-  throw unsupported(key, settings, 'a time to live yet', advice)
 }
 
 export function refuseRead(

@@ -11,7 +11,6 @@ import {
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
-import { SELF_HEALING_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { Reply } from '../../routing/open-requests.ts'
 import { type Keyspaces, stableMembersKey } from '../../state-machine/catalog/keyspaces.ts'
@@ -167,7 +166,7 @@ export class RingTransition {
     if (members === '') return this.soon()
     if (!preferenceLists.isMoving) return
     if (this.#needsEpoch) {
-      if (system.raft.role !== 'leader') return this.soon()
+      if (system.raft.role !== 'leader' || !keyspaces.hasSelfHealing) return this.soon()
       const { record, target } = preferenceLists
       return this.#record(encodeRingRecord(startTransition(record, target.ring, target.dead)))
     }
@@ -201,9 +200,8 @@ export class RingTransition {
 
   /** Whether the leader has yet to record the start of the transition. */
   get #needsEpoch(): boolean {
-    const { keyspaces, preferenceLists } = this.#dependencies
-    const hasNoRecord = preferenceLists.record.epoch === FIRST_EPOCH
-    return hasNoRecord ? keyspaces.protocolVersion >= SELF_HEALING_VERSION : preferenceLists.isOutdated
+    const { record, isOutdated } = this.#dependencies.preferenceLists
+    return record.epoch === FIRST_EPOCH || isOutdated
   }
 
   /** Copies most rows cheaply. Safety does not depend on it, because `#synchronize` follows. */
@@ -253,8 +251,7 @@ export class RingTransition {
   /** Records that the current owners have all the rows of the `participants`. */
   #finish(participants: readonly NodeId[]): void {
     const { record, copiesMax } = this.#dependencies.preferenceLists
-    if (record.epoch === FIRST_EPOCH) this.#record(utf8(record.ring))
-    else this.#record(encodeRingRecord(finishTransition(record, participants, copiesMax)))
+    this.#record(encodeRingRecord(finishTransition(record, participants, copiesMax)))
   }
 
   /** Replaces the row of the rings, unless another node has changed it. The next poll repeats a write that failed. */

@@ -7,13 +7,11 @@ import { groupsOfMap } from '../../../../protocols/partitions/deleted-partitions
 import { decodeIntent } from '../../../../protocols/partitions/intent.ts'
 import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import { errorResponse } from '../../../client/error-response.ts'
 import { wellFormed } from '../../../client/partitions/resolve-request.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import { encodeReservedOperation, type RemovalOperation } from '../../../wire/envelope/reserved-operation.ts'
-import { KEYSPACE_REMOVAL_VERSION } from '../../../wire/protocol-version.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../group/hosting/hosted-groups.ts'
 import type { OpenRequests, Reply } from '../../routing/open-requests.ts'
@@ -88,12 +86,6 @@ export class KeyspaceRemovals {
     const { system, ask } = this.#dependencies
     if (operation.action === 'report') return reply(json(this.#reportOn(operation.keyspace)))
     const { keyspace: name, action, version } = operation
-    // Check the cluster's protocol version again here. The client checked it on one node, and this node may lag behind
-    // that one.
-    if (system.stateMachine.protocolVersion < KEYSPACE_REMOVAL_VERSION) {
-      const message = 'the cluster has a member that cannot delete keyspaces: upgrade all nodes'
-      return reply(errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
-    }
     this.#askMembers(name, (_, unreachable) => {
       const isLinked = countRange(system.table, linksOf(name)).rowCount > 0
       const respond = (isStarted: boolean): void =>

@@ -188,9 +188,17 @@ export class Keyspaces implements OwnedKeyRange {
     return this.#leavingMembers
   }
 
+  /**
+   * Whether the log may hold the records of self-healing: verdicts on members, the voters of partitions, and the epochs
+   * of rings. It may not in a directory from before 0.4.0, until the leader has raised the version.
+   */
+  get hasSelfHealing(): boolean {
+    return this.protocolVersion >= SELF_HEALING_VERSION
+  }
+
   /** The record that placement follows. It takes effect only once every member supports it. */
   get memberHealth(): MemberHealth {
-    return this.protocolVersion < SELF_HEALING_VERSION ? allHealthy : this.#health
+    return this.hasSelfHealing ? this.#health : allHealthy
   }
 
   /** The record as it is stored. Nodes write their zones to it before it takes effect. */
