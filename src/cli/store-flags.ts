@@ -170,7 +170,11 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   migrate: ({ sql }) =>
     sql
       ? { ...noStore, uses: ['cassandra'] }
-      : { uses: ['postgres', 'cassandra'], harmless: ['kafka'], does: 'works on PostgreSQL or Cassandra' },
+      : {
+          uses: ['postgres', 'cassandra', 'server', 'store'],
+          harmless: ['kafka'],
+          does: 'works on PostgreSQL or Cassandra',
+        },
   'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),
   backup: ({ verify, http }) => {
     if (verify) return noStore
@@ -213,7 +217,8 @@ export function storesAcceptedBy(command: Command): AcceptedStores {
   const [path, uses = []] = [pathOf(command), storeFlagsUsedBy(command)]
   const postgres = uses.includes('postgres')
   // For the other commands, --directory means a local cluster.
-  const directory = path === 'backup' || (postgres && uses.includes('etcd') && path !== 'dashboard')
+  const directory =
+    path === 'backup' || (postgres && uses.includes('etcd') && path !== 'dashboard' && path !== 'migrate')
   return { postgres, directory }
 }
 
@@ -238,8 +243,8 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     throw new DureError('invalid', `${names} select different stores: use only one of them`)
   }
   const [other] = elsewhere
-  // The dashboard shows all stores, or one.
-  if (other === 'server' && rule.uses.includes('store') && path !== 'dashboard')
+  // These two commands work on all stores, or on one.
+  if (other === 'server' && rule.uses.includes('store') && path !== 'dashboard' && path !== 'migrate')
     throw new DureError('invalid', `${path} works on one store: add --store with its number`)
   if ((other === 'server' || other === 'store') && used.includes('kafka'))
     throw new DureError('invalid', 'each store of openStores keeps its own topics: omit --kafka')

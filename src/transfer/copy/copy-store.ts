@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
+import { formatError, isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import type { Sink, Transferred } from './sink.ts'
 import type { Snapshot, Source } from './sources.ts'
 import { Survey } from './survey.ts'
@@ -32,7 +33,7 @@ export interface CopyOptions {
  * 3. Checks that a later snapshot is equal, writes it to the target, and reads it back.
  * 4. Checks that a final snapshot is still equal. Only then is the target marked as usable.
  *
- * Errors: `comparison-failed` if the source is in use; `invalid` if it has no rows; those of the source and the sink.
+ * Errors: `comparison-failed` if the source is in use; `invalid` if it has no rows; `data-directory` if it has another format; those of the source and the sink.
  */
 export async function copyStore(source: Source, sink: Sink, options: CopyOptions): Promise<Transferred> {
   const { name, signal, onProgress } = options
@@ -78,9 +79,10 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
   return { ...transferred, leftBehind: [...transferred.leftBehind, ...leftBehind] }
 }
 
-/** Reads a snapshot, and refuses one that is empty or that the target cannot hold. */
+/** Reads a snapshot, and refuses one that has another format, is empty, or that the target cannot hold. */
 export async function surveyAccepted(snapshot: Snapshot, sink: Sink, options: CopyOptions): Promise<Survey> {
   const survey = await surveyOf(snapshot, 'reading', options)
+  if (!isCurrentFormat(survey.storeFormat)) throw formatError(options.name, survey.storeFormat)
   if (survey.rows === 0)
     throw new DureError('invalid', `${options.name} has no data: ${options.emptyAdvice}. Nothing was copied`)
   sink.check(survey)

@@ -3,6 +3,7 @@ import { internalSpaceOf, recordConverter } from '../../cluster/node/backup/port
 import { RESTORED_INDEX_GAP } from '../../cluster/node/backup/seed-directory.ts'
 import { PostgresSink } from '../../engines/postgres/copy/postgres-sink.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { formatError, STORE_FORMAT } from '../../ports/key-value/store-format.ts'
 import { idempotencyRecordsLeft, type StoreRecord } from '../../ports/key-value/store-records.ts'
 import { Checksum } from './checksum.ts'
 import type { Sink, Transfer, Transferred } from './sink.ts'
@@ -66,6 +67,7 @@ function obstaclesIn({ spaces, distributedKeyspaces }: Survey): Obstacle[] {
 }
 
 function check(survey: Survey, { omit }: PostgresTarget): void {
+  if (survey.storeFormat.format > STORE_FORMAT) throw formatError('the source', survey.storeFormat)
   if (survey.spaces.has('+intent')) {
     const advice = 'let the cluster run until it has resolved it, and read the source again'
     throw new DureError(
@@ -127,7 +129,7 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
       await sink.discard()
     throw error
   }
-  await sink.finish(counter)
+  await sink.finish(counter, survey.storeFormat)
   const leftBehind = [
     ...obstaclesIn(survey).map(({ what }) => what),
     ...idempotencyRecordsLeft(survey.idempotencyRecords),

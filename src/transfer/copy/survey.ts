@@ -9,13 +9,15 @@ import {
   space,
   storedRow,
 } from '../../cluster/node/state-machine/row.ts'
+import { decodeVersionRow, versionRowKey } from '../../cluster/node/state-machine/version-row.ts'
 import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
 import type { Row } from '../../cluster/storage/table/table.ts'
-import { text } from '../../foundation/bytes.ts'
+import { equalBytes, text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { keyspaceOfSettings } from '../../ports/cluster/keyspace-settings.ts'
 import { keyspaceOfRemoval } from '../../ports/key-value/keyspace-removal.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { type StoredFormat, UNNUMBERED_FORMAT } from '../../ports/key-value/store-format.ts'
 import { Checksum } from './checksum.ts'
 
 /**
@@ -59,6 +61,7 @@ export class Survey {
   readonly distributedKeyspaces: string[] = []
   rows = 0
   idempotencyRecords = 0
+  storeFormat: StoredFormat = { format: UNNUMBERED_FORMAT, isMigrating: false }
 
   static async of(
     chunks: AsyncIterable<readonly Row[]>,
@@ -94,6 +97,8 @@ export class Survey {
   #add(found: Row): void {
     const { group, row } = rowOfGroup(found)
     if (row.key[0] === space.idempotency) this.idempotencyRecords++
+    if (group === 0 && equalBytes(row.key, versionRowKey))
+      this.storeFormat = decodeVersionRow(row.value).store ?? this.storeFormat
     if (group === 0 && row.key[0] === space.user) this.#inspect(row)
     if (!isApplicationRow(row)) return
     this.rows++

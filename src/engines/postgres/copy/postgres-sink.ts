@@ -1,12 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { compareBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { formatError, isCurrentFormat, STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
+import {
+  formatError,
+  isCurrentFormat,
+  STORE_FORMAT,
+  type StoredFormat,
+} from '../../../ports/key-value/store-format.ts'
 import type { StoreRecord } from '../../../ports/key-value/store-records.ts'
 import { UNFINISHED_FORMAT } from '../schema/format.ts'
 import { lockKeySql } from '../schema/lock-function.ts'
 import { readSchemaState, setUpSchema } from '../schema/migration.ts'
-import { storedFormatOf } from '../schema/stored-format.ts'
+import { formatValueOf, storedFormatOf } from '../schema/stored-format.ts'
 import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
 
 /**
@@ -129,9 +134,9 @@ export class PostgresSink {
 
   /**
    * Marks the copy as complete, so that programs can open the schema. New versions and fencing tokens start above
-   * `counter`.
+   * `counter`. A restored backup keeps its format, and so may need a migration first.
    */
-  async finish(counter: number): Promise<void> {
+  async finish(counter: number, format: StoredFormat): Promise<void> {
     const session = this.#session
     const { schema } = session
     await session.query(`analyze ${schema}.entry`)
@@ -147,7 +152,7 @@ export class PostgresSink {
       )
       // The rows were inserted without regard to the watermarks of expiry.
       await session.query(`delete from ${schema}.swept`)
-      await this.#unmark()
+      await this.#unmark(formatValueOf(format))
     })
   }
 
@@ -156,7 +161,7 @@ export class PostgresSink {
     return this.#locked(async () => {
       await this.#requireNoCommits()
       await this.#remove('true')
-      await this.#unmark()
+      await this.#unmark(STORE_FORMAT)
     })
   }
 
@@ -176,10 +181,10 @@ export class PostgresSink {
     }
   }
 
-  async #unmark(): Promise<void> {
+  async #unmark(format: number): Promise<void> {
     const { schema } = this.#session
     await this.#session.query(
-      `update ${schema}.state set format = ${STORE_FORMAT}, history = gen_random_uuid()::text`,
+      `update ${schema}.state set format = ${format}, history = gen_random_uuid()::text`,
     )
   }
 

@@ -13,6 +13,10 @@ export const storedFormatOf = (value: number): StoredFormat => ({
   isMigrating: value < 0,
 })
 
+/** Encodes `state.format`. It never yields `FIRST_VALUE`, whose clients these routines do not serve. */
+export const formatValueOf = ({ format, isMigrating }: StoredFormat): number =>
+  isMigrating ? -format : format
+
 /** An SQL condition on the row of `state`. */
 export const NEEDS_MIGRATION = `format between ${FIRST_VALUE} and ${STORE_FORMAT - 1} or format between ${1 - STORE_FORMAT} and -1`
 
