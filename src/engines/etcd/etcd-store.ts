@@ -115,9 +115,9 @@ export class EtcdStore implements KeyValueStore, Pipelining, ReportsSpace {
     (lease) => this.#leases.isOwn(lease),
   )
 
-  constructor(options: EtcdOptions) {
+  constructor(options: EtcdOptions, { isMigration = false } = {}) {
     this.#keys = new Keys(options.keyPrefix ?? '')
-    this.#connections = new Connections(options, this.#keys)
+    this.#connections = new Connections(options, this.#keys, isMigration)
     this.#rpc = new Rpc(this.#connections)
     this.#keeper = new LeaseKeeper(this.#connections)
     this.#slots = new Slots(this.#rpc, this.#keys, this.#keeper)

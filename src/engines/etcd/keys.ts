@@ -12,6 +12,7 @@ export interface EtcdRange {
  * The key layout in etcd. A user key is stored unchanged after the prefix, so that etcd's own tools can read it. The
  * engine's internal keys are also under the prefix, so that a role with access to the prefix can use them:
  *
+ * - `\0dure/format`: the format of the store's rows;
  * - `\0dure/history`: identifies the history of the data, written once;
  * - `\0dure/slot/<session>/<n>`: the number of the last write that used this deduplication slot;
  * - `\0dure/once/<idempotency key>`: the outcome of that request;
@@ -23,6 +24,7 @@ export class Keys {
   readonly #end: Uint8Array
   readonly #reserved: Uint8Array
   readonly #reservedEnd: Uint8Array
+  readonly format: Uint8Array
   readonly history: Uint8Array
 
   constructor(keyPrefix: string) {
@@ -30,6 +32,7 @@ export class Keys {
     this.#end = prefixEnd(this.#prefix) ?? toTheEnd
     this.#reserved = utf8(`${keyPrefix}\0dure/`)
     this.#reservedEnd = prefixEnd(this.#reserved)!
+    this.format = this.#own('format')
     this.history = this.#own('history')
   }
 

@@ -184,7 +184,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     const left: string[] = []
     for await (const { key } of direct.range({ from: utf8('closing/'), to: utf8('closing0') }))
       left.push(text(key))
-    expect(left).toEqual(['closing/\0dure/history', 'closing/a'])
+    expect(left).toEqual(['closing/\0dure/format', 'closing/\0dure/history', 'closing/a'])
   })
 
   test('a commit that is too large to deduplicate is sent once, and a lost response makes its outcome unknown', async () => {

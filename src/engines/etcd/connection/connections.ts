@@ -6,8 +6,16 @@ import { type Endpoint, type EtcdOptions, readEndpoints } from '../options.ts'
 import { decodeToken, encodeAuthenticate } from '../wire/control-messages.ts'
 import type { Header } from '../wire/header.ts'
 import { Connection } from './connection.ts'
+import { FormatGate } from './format.ts'
 import { type CallResult, classifyResult, grpc } from './grpc-status.ts'
-import { type Identity, RequestFailed, RolledBack, readIdentity, type SendRequest } from './identity.ts'
+import {
+  type Identity,
+  RequestFailed,
+  RolledBack,
+  readIdentity,
+  requireFormat,
+  type SendRequest,
+} from './identity.ts'
 import { toDureError } from './to-dure-error.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
@@ -27,6 +35,7 @@ const HANDSHAKE_TIMEOUT_MS_MAX = 16_000
  * same data, as the store's first connection did.
  */
 export class Connections {
+  readonly gate: FormatGate
   readonly #options: EtcdOptions
   readonly #endpoints: readonly Endpoint[]
   readonly #keys: Keys | undefined
@@ -47,7 +56,8 @@ export class Connections {
   #rolledBack: RolledBack | undefined
 
   /** Without `keys`, the cluster's identity is not checked, so connecting reads and writes no key. */
-  constructor(options: EtcdOptions, keys: Keys | undefined) {
+  constructor(options: EtcdOptions, keys: Keys | undefined, isMigration = false) {
+    this.gate = new FormatGate(isMigration)
     this.#options = options
     this.#endpoints = readEndpoints(options)
     this.#keys = keys
@@ -260,6 +270,9 @@ export class Connections {
       await this.#authenticate(connection, timeoutMs, username, password!)
       this.#identity = await readIdentity(send, this.#keys, known)
     }
+    // Without a history, the store is empty and this user may not set it up. A migration reads every format.
+    if (this.#identity.history !== '' && !this.gate.isMigration)
+      await requireFormat(send, this.#keys, this.gate)
   }
 
   async #authenticate(

@@ -10,6 +10,7 @@ import {
   encodeTransaction,
   type RangeResponse,
 } from '../wire/key-value-messages.ts'
+import { encodeFormat, type FormatGate } from './format.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
 /**
@@ -82,13 +83,27 @@ async function readHistory(send: SendRequest, keys: Keys, serializable: boolean)
   return decodeRange(succeeded(await send(RANGE, encodeRange({ key: keys.history, serializable }))).body)
 }
 
+/** Throws unless the gate admits the store's format. A lagging member's copy of it is not enough for a refusal. */
+export async function requireFormat(send: SendRequest, keys: Keys, gate: FormatGate): Promise<void> {
+  const check = async (serializable: boolean): Promise<DureError | undefined> => {
+    const response = await send(RANGE, encodeRange({ key: keys.format, serializable }))
+    return gate.check(decodeRange(succeeded(response).body).pairs[0])
+  }
+  const refusal = (await check(true)) && (await check(false))
+  if (refusal !== undefined) throw refusal
+}
+
+/** Sets up a new store. */
 async function writeHistory(send: SendRequest, keys: Keys): Promise<string> {
   const history = randomBytes(8).toString('hex')
   const ended = await send(
     TRANSACTION,
     encodeTransaction({
       compares: [{ target: 'mod-revision', key: keys.history, equals: 0 }],
-      success: [{ kind: 'put', key: keys.history, value: utf8(history), lease: 0 }],
+      success: [
+        { kind: 'put', key: keys.history, value: utf8(history), lease: 0 },
+        { kind: 'put', key: keys.format, value: encodeFormat(false), lease: 0 },
+      ],
       failure: [{ kind: 'range', key: keys.history }],
     }),
   )

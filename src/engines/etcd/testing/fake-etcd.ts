@@ -7,6 +7,7 @@ import {
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { FieldReader } from '../../../foundation/field-reader.ts'
+import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { grpc } from '../connection/grpc-status.ts'
 import type { EtcdOptions } from '../options.ts'
 import { MessageWriter } from '../wire/message-writer.ts'
@@ -60,9 +61,10 @@ export class FakeEtcd implements AsyncDisposable {
         fake.#watch(stream, String(headers.token))
         return
       }
-      stream.resume()
+      let isFormatRead = false
+      stream.on('data', (request: Buffer) => (isFormatRead ||= request.includes('\0dure/format')))
       stream.on('end', () =>
-        fake.#respond(stream, String(headers[':path']), headers.token as string | undefined),
+        fake.#respond(stream, String(headers[':path']), headers.token as string | undefined, isFormatRead),
       )
     })
     await new Promise<void>((resolve) => fake.#server.listen(0, '127.0.0.1', resolve))
@@ -92,7 +94,7 @@ export class FakeEtcd implements AsyncDisposable {
     await new Promise((resolve) => this.#server.close(resolve))
   }
 
-  #respond(stream: ServerHttp2Stream, path: string, token: string | undefined): void {
+  #respond(stream: ServerHttp2Stream, path: string, token: string | undefined, isFormatRead: boolean): void {
     // An invalid token is refused on any request, including a login.
     if (token !== undefined && !this.#tokens.has(token)) {
       return refuse(stream, grpc.unauthenticated, 'etcdserver: invalid auth token')
@@ -109,11 +111,14 @@ export class FakeEtcd implements AsyncDisposable {
       return succeed(stream, header(alarms, this.revision))
     }
     if (path !== '/etcdserverpb.KV/Range') return refuse(stream, grpc.unimplemented, `${path} is not there`)
-    this.reads++
+    if (!isFormatRead) this.reads++
     if (this.isPartitioned) return refuse(stream, grpc.unavailable, 'etcdserver: no leader')
     // RangeResponse { header = 1, kvs = 2 } with KeyValue { key = 1, mod_revision = 3, value = 5 }
     const response = new MessageWriter(0).message(2, (pair) =>
-      pair.string(5, 'found').number(3, 1).string(1, 'any'),
+      pair
+        .string(5, isFormatRead ? `${STORE_FORMAT}` : 'found')
+        .number(3, 1)
+        .string(1, 'any'),
     )
     succeed(stream, header(response, this.revision))
   }

@@ -5,7 +5,12 @@ import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { HeldLease } from '../../core/held-lease.ts'
 import type { Keys } from '../keys.ts'
-import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-value-messages.ts'
+import type {
+  Compare,
+  RequestOperation,
+  ResponseOperation,
+  TransactionRequest,
+} from '../wire/key-value-messages.ts'
 import { comparesOf, type Numbering, putsOf, readsOf } from './sequences.ts'
 
 /**
@@ -110,6 +115,12 @@ export const fitsGuard = (plan: Plan): boolean => {
   if (compares > OPERATIONS_MAX) return false
   if (plan.operations.length < OPERATIONS_MAX) return true
   return compares + OPERATIONS_MAX / 2 <= OPERATIONS_MAX
+}
+
+/** Whether etcd's limits leave room for one more comparison, and for one more read if a comparison fails. */
+export function hasRoomToCompare({ compares, success, failure }: TransactionRequest): boolean {
+  const nested = success.some(({ kind }) => kind === 'transaction') ? OPERATIONS_MAX / 2 : 0
+  return Math.max(compares.length, failure.length) + nested < OPERATIONS_MAX
 }
 
 /**

@@ -1,4 +1,4 @@
-import { equalBytes } from '../../../foundation/bytes.ts'
+import { equalBytes, prefixEnd } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CommitResult, Transaction } from '../../../ports/key-value/key-value-store.ts'
 import { markCommitTooLarge } from '../../../ports/key-value/limits.ts'
@@ -6,7 +6,7 @@ import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
 import type { TtlLease, TtlLeases } from '../lease/ttl-leases.ts'
-import { RequestRejected, type Rpc } from '../rpc.ts'
+import { type RequestOptions, RequestRejected, type Rpc } from '../rpc.ts'
 import {
   type Compare,
   decodeRange,
@@ -26,7 +26,7 @@ import {
   readRecord,
   writeRecord,
 } from './idempotency-record.ts'
-import { existedOf, fitsGuard, foundOf, type Plan, planOf, withGuard } from './plan.ts'
+import { existedOf, fitsGuard, foundOf, hasRoomToCompare, type Plan, planOf, withGuard } from './plan.ts'
 import { Sequences } from './sequences.ts'
 import { fenceOff, isFree, type Slot, type Slots, take } from './slots.ts'
 
@@ -64,12 +64,14 @@ export class Writes {
   readonly #slots: Slots
   readonly #ttlLeases: TtlLeases
   readonly #sequences: Sequences
+  readonly #afterFormat: Uint8Array
 
   constructor(rpc: Rpc, keys: Keys, slots: Slots, ttlLeases: TtlLeases) {
     this.#rpc = rpc
     this.#keys = keys
     this.#slots = slots
     this.#ttlLeases = ttlLeases
+    this.#afterFormat = prefixEnd(keys.format)!
     this.#sequences = new Sequences(keys)
   }
 
@@ -121,7 +123,7 @@ export class Writes {
 
   async #compare(call: Call, plan: Plan): Promise<CommitResult> {
     const { compares, reads } = plan
-    const answer = await this.#send(call, { compares, success: [], failure: reads }, false)
+    const answer = await this.#send(call, { compares, success: [], failure: reads })
     if (!answer.succeeded) return { committed: false, found: foundOf(answer.responses) }
     return { committed: true, version: versionFromNumber(answer.header.revision), existed: [] }
   }
@@ -162,11 +164,11 @@ export class Writes {
 
     // This attempt's comparisons failed, but an earlier attempt may still be in flight and could pass its comparisons
     // later. Fence that attempt off before reporting the failure.
-    const shut = await this.#send(
-      call,
-      { compares: [isFree(slot)], success: [fenceOff(slot)], failure: [readSlot] },
-      false,
-    )
+    const shut = await this.#send(call, {
+      compares: [isFree(slot)],
+      success: [fenceOff(slot)],
+      failure: [readSlot],
+    })
     const madeSince = shut.succeeded ? 'not' : outcomeFromSlot(slot, shut.responses[0])
     if (madeSince === 'not') {
       call.isOutcomeUnknown = false
@@ -180,15 +182,12 @@ export class Writes {
    */
   async #commitUnguarded(call: Call, plan: Plan): Promise<Outcome> {
     const { compares, operations, reads } = plan
-    const message = encodeTransaction({ compares, success: operations, failure: reads })
-    const body = await this.#rpc
-      .request(call, TRANSACTION, message, { effect: true, once: true })
-      .catch((error: unknown) => {
-        if (!isFull(error)) throw error
-        call.isOutcomeUnknown = true
-        throw call.error(error.code, error.message, { cause: error })
-      })
-    const answer = this.#read(body)
+    const request = { compares, success: operations, failure: reads }
+    const answer = await this.#write(call, request, { effect: true, once: true }).catch((error: unknown) => {
+      if (!isFull(error)) throw error
+      call.isOutcomeUnknown = true
+      throw call.error(error.code, error.message, { cause: error })
+    })
     if (answer.succeeded) return this.#committed(answer, plan)
     return this.#failed(call, plan, answer.responses)
   }
@@ -242,11 +241,11 @@ export class Writes {
         if (failed === 'outrun' || failed.committed) return failed
         const { found } = failed
         const refused = put({ committed: undefined, refusals: [{ fingerprint, found }, ...refusals] })
-        const written = await this.#send(
-          call,
-          { compares: [isUnchanged], success: [refused], failure: [read] },
-          false,
-        )
+        const written = await this.#send(call, {
+          compares: [isUnchanged],
+          success: [refused],
+          failure: [read],
+        })
         call.isOutcomeUnknown = false
         if (written.succeeded) return { committed: false, found }
         there = pairOf(written.responses[0])
@@ -295,7 +294,7 @@ export class Writes {
       revision: revision - 1,
     }))
     try {
-      const answer = await this.#send(call, { compares: [], success, failure: [] }, false)
+      const answer = await this.#send(call, { compares: [], success, failure: [] })
       call.isOutcomeUnknown = false
       const existed = foundOf(answer.responses).map((found, i) => found > 0 && wantsPrevious(operations[i]!))
       return { committed: true, version, existed, ...given }
@@ -383,7 +382,7 @@ export class Writes {
     mayBeApplied: (pair: KeyValue | undefined) => boolean,
   ): Promise<TransactionResponse> {
     try {
-      return await this.#send(call, request, true)
+      return await this.#write(call, request, { effect: true })
     } catch (error) {
       if (!isFull(error)) throw error
       call.isOutcomeUnknown = true
@@ -398,11 +397,44 @@ export class Writes {
     }
   }
 
-  async #send(call: Call, request: TransactionRequest, effect: boolean): Promise<TransactionResponse> {
-    return this.#read(await this.#rpc.request(call, TRANSACTION, encodeTransaction(request), { effect }))
+  /** Sends a transaction that applies only while the store has the format that this client was admitted to. */
+  async #write(
+    call: Call,
+    request: TransactionRequest,
+    options: RequestOptions,
+  ): Promise<TransactionResponse> {
+    const { gate } = this.#rpc.connections
+    const { format: key } = this.#keys
+    const readFormat: RequestOperation = { kind: 'range', key }
+    const admit = (response: ResponseOperation | undefined): void => {
+      const pair = pairOf(response)
+      // A missing key was wiped with the store, which the next connection reports.
+      const refusal = pair && gate.check(pair)
+      if (refusal !== undefined) throw call.error(refusal.code, refusal.message)
+    }
+    if (!hasRoomToCompare(request)) {
+      admit((await this.#send(call, { compares: [], success: [readFormat], failure: [] })).responses[0])
+      return this.#send(call, request, options)
+    }
+    for (;;) {
+      const atMost = gate.revision
+      const isUnchanged: Compare = { target: 'newest', key, rangeEnd: this.#afterFormat, atMost }
+      const { compares, success, failure } = request
+      const guarded = { compares: [isUnchanged, ...compares], success, failure: [readFormat, ...failure] }
+      const answer = await this.#send(call, guarded, options)
+      if (answer.succeeded) return answer
+      const [format, ...responses] = answer.responses
+      if ((pairOf(format)?.modRevision ?? 0) <= atMost) return { ...answer, responses }
+      admit(format)
+    }
   }
 
-  #read(body: Uint8Array): TransactionResponse {
+  async #send(
+    call: Call,
+    request: TransactionRequest,
+    options?: RequestOptions,
+  ): Promise<TransactionResponse> {
+    const body = await this.#rpc.request(call, TRANSACTION, encodeTransaction(request), options)
     const answer = decodeTransaction(body)
     this.#rpc.connections.checkHeader(answer.header)
     return answer
