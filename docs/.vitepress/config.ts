@@ -119,9 +119,6 @@ export default defineConfig({
       options: {
         detailedView: true,
         locales: { [KOREAN_LOCALE]: { translations: koreanSearchLabels } },
-        // The notes of older releases describe behaviour that may have changed since.
-        _render: (source, env, md) =>
-          env.relativePath.startsWith('upgrades/') ? '' : md.render(source, env),
         miniSearch: {
           searchOptions: {
             // Guides rank above the reference, and both above pages that only mention a term.
