@@ -9,7 +9,6 @@ import { numberedKey } from '../../src/ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { absent } from '../../src/ports/key-value/version.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
-import { openRelease } from '../support/releases/release.ts'
 import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 
 let node: SecuredNode
@@ -83,13 +82,10 @@ test.each([
   }
 })
 
-describe.each(['this release', 'df238f8'] as const)('a publisher of %s', (release) => {
-  const suffix = release === 'df238f8' ? 'old' : 'new'
-  const client = async () => (release === 'df238f8' ? { open: (await openRelease(release).load()).open } : {})
-
+describe('a publisher', () => {
   test('publishes with a schema, keepMs, idempotency keys and transactions', async () => {
-    const name = `news-${suffix}`
-    const { dure } = await node.user([`publisher:${name}`], await client())
+    const name = 'news'
+    const { dure } = await node.user([`publisher:${name}`])
     const news = dure.topic(name, { schema: z.number(), keepMs: 3_600_000 })
     const cursors = async () => {
       const found: string[] = []
@@ -114,10 +110,10 @@ describe.each(['this release', 'df238f8'] as const)('a publisher of %s', (releas
   })
 
   test('publishes through the outbox, which publisher:* with locker:dure-outbox relays', async () => {
-    const [name, events] = [`mails-${suffix}`, new ReferenceEventLog()]
-    const { dure } = await node.user([`publisher:${name}`], { events, ...(await client()) })
+    const [name, events] = ['mails', new ReferenceEventLog()]
+    const { dure } = await node.user([`publisher:${name}`], { events })
     await dure.transact((tx) => tx.publish(dure.topic(name), 1))
-    const relay = await node.user(['publisher:*', 'locker:dure-outbox'], { events, ...(await client()) })
+    const relay = await node.user(['publisher:*', 'locker:dure-outbox'], { events })
     relay.dure.topic(name)
     await expect.poll(async () => (await events.extent(name)).end).toEqual([1])
     await expect(collect(relay.dure.store.range(prefixRange(utf8('+topic\0orders\0'))))).rejects.toThrow(

@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, expect, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
-import { type Commit, previousRelease } from '../support/releases/release.ts'
+import { previousRelease } from '../support/releases/release.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** The error of both releases for a directory that another process is using. */
@@ -27,11 +26,11 @@ async function killAll(): Promise<void> {
  * Starts a process of the earlier release that keeps the directory open. Returns `held`, or the reason why it cannot
  * open it.
  */
-async function earlierRelease(commit: Commit, directory: string): Promise<string> {
+async function earlierRelease(directory: string): Promise<string> {
   const release = pathToFileURL(join(import.meta.dirname, '../support/releases/release.ts')).href
   const script = `
     const { openRelease } = await import(${JSON.stringify(release)})
-    const { open } = await openRelease('${commit}').load()
+    const { open } = await openRelease('${previousRelease}').load()
     const opening = open({ directory: ${JSON.stringify(directory)} })
     opening.then(() => console.log('held'), (error) => console.log(error.message))
     setInterval(() => {}, 60_000)`
@@ -43,16 +42,13 @@ async function earlierRelease(commit: Commit, directory: string): Promise<string
   return String(said).trim()
 }
 
-test.for(pairedReleases(['8c670ad', previousRelease]))(
-  'release %s and the current one never have the same directory open at once',
-  async (commit) => {
-    const directory = join(parent, commit)
-    expect(await earlierRelease(commit, directory)).toBe('held')
-    await expect(open({ directory })).rejects.toThrow(inUse)
-    await killAll()
+test('the previous release and the current one never have the same directory open at once', async () => {
+  const directory = join(parent, 'data')
+  expect(await earlierRelease(directory)).toBe('held')
+  await expect(open({ directory })).rejects.toThrow(inUse)
+  await killAll()
 
-    await using _ = await open({ directory })
-    cpSync(directory, join(parent, `${commit}-copy`), { recursive: true })
-    expect(await earlierRelease(commit, directory)).toMatch(inUse)
-  },
-)
+  await using _ = await open({ directory })
+  cpSync(directory, join(parent, 'copy'), { recursive: true })
+  expect(await earlierRelease(directory)).toMatch(inUse)
+})

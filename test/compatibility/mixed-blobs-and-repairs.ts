@@ -4,7 +4,7 @@ import { latch } from '../support/block-suites/queue-suite.ts'
 import { eventually, waitMs } from '../support/waiting.ts'
 import { FILM } from './data/studio.ts'
 
-/** Clients of a release and of today share what `d0fd73ef` added: blobs, caches and held sagas. */
+/** Clients of the previous release and of today share blobs, caches and held sagas. */
 export async function mixedBlobsAndRepairs(released: Dure, today: Dure): Promise<void> {
   await Promise.all(
     [handOverUpload, shareCache, handOverHeldRun].flatMap((check) => [

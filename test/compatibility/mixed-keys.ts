@@ -37,11 +37,8 @@ async function shareLimit(clients: readonly Dure[], concurrency: number): Promis
   }
   let added = 0
   const add = async (count: number) => {
-    for (const end = added + count; added < end; added++) {
+    for (const end = added + count; added < end; added++)
       await Promise.all(KEYS.map((key, at) => queues[(added + at) % 2]!.add(added, { key })))
-      // `3f3a729` orders jobs by the millisecond in which they were added.
-      await setTimeout(2)
-    }
   }
   for (const working of [[queues[0]!], [queues[1]!], queues]) {
     gate = latch()

@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import type { Dure } from '../../src/entries/index.ts'
 import { eventually, waitMs } from '../support/waiting.ts'
 
-/** Clients of a release and of today share what `e9567fdc` added: the options of one job, `undoOn`, `stop` and `patched`. */
+/** Clients of the previous release and of today share the options of one job, `undoOn`, `stop` and `patched`. */
 export async function mixedNamesAndStops(released: Dure, today: Dure): Promise<void> {
   await Promise.all(
     [handOverUniqueJob, handOverRuns].flatMap((check) => [

@@ -2,18 +2,13 @@ import { expect, test, vi } from 'vitest'
 import { inVirtualTime } from '../../src/blocks/core/testing/in-virtual-time.ts'
 import { kindOf } from '../../src/blocks/queue/job-rows.ts'
 import { Dure } from '../../src/entries/index.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, previousRelease } from '../support/releases/release.ts'
 
 const KEYS = 60
 const JOBS = [0, 1, 2]
 
-// `a41d3011` is the last release that does not complete a key's only job in one commit.
-const commits = pairedReleases(['a41d3011', previousRelease])
-const RULE = "workers of %s and today keep a key's limit and order when a job follows its only one"
-
-test.for(commits)(RULE, async (commit) => {
-  const released = await openRelease(commit).load()
+test("workers of the previous release and today keep a key's limit and order when a job follows its only one", async () => {
+  const released = await openRelease(previousRelease).load()
   await inVirtualTime(async ({ start, sleep, runtime }) => {
     const options = { perKey: { concurrency: 1 } }
     const delay = (maxMs: number): Promise<void> => sleep(maxMs * runtime.random.next())

@@ -4,7 +4,7 @@ import { waitMs } from '../support/waiting.ts'
 import { defineHotel, type Hotel } from './data/hotel.ts'
 import { leaveQuestion } from './data/write-hotel.ts'
 
-/** Clients of a release and of today share what `a41d3011` added: message loops, job history and cache tags. */
+/** Clients of the previous release and of today share message loops, job history and cache tags. */
 export async function mixedQuestionsAndTags(released: Dure, today: Dure): Promise<void> {
   const [old, next] = [defineHotel(released, () => {}), defineHotel(today, () => {})]
   await Promise.all(

@@ -1,11 +1,9 @@
 import { expect, test } from 'vitest'
-import { type Dure, open } from '../../src/entries/index.ts'
+import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
-import { openRelease, releasesWithKeys } from '../support/releases/release.ts'
+import { openRelease, previousRelease } from '../support/releases/release.ts'
 import { waitMs } from '../support/waiting.ts'
 
-const commits = pairedReleases(releasesWithKeys)
 const KEYS = ['a', 'b', 'c', 'd']
 const KINDS = {
   ordinary: undefined,
@@ -14,18 +12,13 @@ const KINDS = {
   leaderless: { copies: 2, write: 2, read: 1 },
 } as const
 
-test.for([...commits, 'today'] as const)(
-  'clients of earlier releases and of today read every kind of keyspace from nodes of %s',
+test.for([previousRelease, 'today'] as const)(
+  'clients of the previous release and of today read every kind of keyspace from nodes of %s',
   async (nodes) => {
     await using cluster = await ProcessCluster.start(
       nodes === 'today' ? {} : { program: openRelease(nodes).program },
     )
-    await using cleanup = new AsyncDisposableStack()
-    const released: Dure[] = []
-    for (const commit of commits)
-      released.push(
-        cleanup.use(await (await openRelease(commit).load()).open({ connect: cluster.addresses })),
-      )
+    await using old = await (await openRelease(previousRelease).load()).open({ connect: cluster.addresses })
     await using today = await open({ connect: cluster.addresses })
     const call = { timeoutMs: waitMs }
 
@@ -37,9 +30,8 @@ test.for([...commits, 'today'] as const)(
       const reads = [
         await data.getMany(KEYS, call),
         await data.getMany(KEYS, { session, consistency: 'read-your-writes', ...call }),
+        await Promise.all(KEYS.map((key) => old.keyspace<string>(name).get(key, call))),
       ]
-      for (const old of released)
-        reads.push(await Promise.all(KEYS.map((key) => old.keyspace<string>(name).get(key, call))))
       for (const entries of reads)
         expect(
           entries.map(({ value }) => value),

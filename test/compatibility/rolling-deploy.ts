@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { Dure, DureError, Tx } from '../../src/entries/index.ts'
+import type { Dure, Tx } from '../../src/entries/index.ts'
 import { eventually, waitMs } from '../support/waiting.ts'
 
 const ITEMS = 24
@@ -23,8 +23,7 @@ export async function rollingDeploy(released: Dure, today: Dure): Promise<void> 
   const pay = async (round: string, apps: readonly Application[]) => {
     for (let i = 0; i < ITEMS; i++) {
       const app = apps[(i + 1) % apps.length]!
-      const send = () => app.saga.get(`${round}-${i}`).send('paid', i)
-      await (app === old ? whileOverloaded(send) : send())
+      await app.saga.get(`${round}-${i}`).send('paid', i)
     }
   }
   const expectResults = async (round: string, { saga }: Application) => {
@@ -71,17 +70,6 @@ export async function rollingDeploy(released: Dure, today: Dure): Promise<void> 
   expect(counts).toEqual(Object.fromEntries([...expected].map((name) => [name, 1])))
   for (const { handled } of [old, next])
     expect([...handled].filter((name) => name.startsWith('event together'))).not.toEqual([])
-}
-
-/** `df238f8` refuses a message for as long as a worker of today has claimed the saga; see `mixed-workers.ts`. */
-async function whileOverloaded(send: () => Promise<void>): Promise<void> {
-  for (const untilMs = Date.now() + waitMs; ;) {
-    try {
-      return await send()
-    } catch (error) {
-      if ((error as DureError).code !== 'overloaded' || Date.now() > untilMs) throw error
-    }
-  }
 }
 
 type Application = ReturnType<typeof application>

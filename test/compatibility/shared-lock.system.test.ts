@@ -1,16 +1,14 @@
 import { expect, test } from 'vitest'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
 import { openRelease, previousRelease } from '../support/releases/release.ts'
 
-const commits = pairedReleases(['df238f8', previousRelease])
 const ROUNDS = 10
 
-test.concurrent.for(commits.flatMap((commit) => [commit, 'today'].map((node) => [commit, node] as const)))(
-  'clients of %s and of the current release take turns with one lock, on a node of %s',
-  async ([commit, node]) => {
-    const release = openRelease(commit)
+test.concurrent.for([previousRelease, 'today'])(
+  'clients of the previous and of the current release take turns with one lock, on a node of %s',
+  async (node) => {
+    const release = openRelease(previousRelease)
     const program = node === 'today' ? undefined : release.program
     await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
     await using cleanup = new AsyncDisposableStack()

@@ -1,16 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { fill, link, type Region, valuesOf } from '../support/clusters/linked-regions.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
+import { link, type Region, valuesOf } from '../support/clusters/linked-regions.ts'
 import { isLong } from '../support/size.ts'
 import { eventually } from '../support/waiting.ts'
 import { catchUpBySnapshot, createKeyspaces, startReleased, type UpgradedRegion } from './upgraded-region.ts'
 
 const WRITES_PER_STEP = 20
 const SLOW = { timeoutMs: 30_000 }
-
-const tagVersion = async ({ dure }: Region, key: string) =>
-  (await dure.store.get(Buffer.from(`+tag\0items\0${key}`))).version
 
 /** In `eu`, the first node gets its snapshots from old leaders, and the last one from new leaders. */
 async function upgrade(region: UpgradedRegion, node: number): Promise<void> {
@@ -31,89 +27,56 @@ async function upgrade(region: UpgradedRegion, node: number): Promise<void> {
   await region.startUpgraded(node)
 }
 
-test.for(pairedReleases(['d0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
-  'two linked clusters of %s are upgraded node by node under load, catch up by snapshots, and lose no write or deletion',
-  {
-    timeout: isLong ? 1_800_000 : 600_000,
-  },
-  async (commit) => {
-    await using eu = await startReleased(commit, 'eu', 3)
-    await using us = await startReleased(commit, 'us', isLong ? 3 : 1)
-    const created = await link('create', eu, us)
-    expect(created.includes('until all members of eu run 0.5.0')).toBe(commit === 'd0fd73ef')
+test('two linked clusters of the previous release are upgraded node by node under load, catch up by snapshots, and lose no write or deletion', {
+  timeout: isLong ? 1_800_000 : 600_000,
+}, async () => {
+  await using eu = await startReleased('eu', 3)
+  await using us = await startReleased('us', isLong ? 3 : 1)
+  await link('create', eu, us)
 
-    const keyspaces = await createKeyspaces(eu)
-    const expected = new Map<string, string | undefined>()
-    const writing = new AbortController()
-    const writers = Promise.all(
-      [eu, us].map(async ({ name, items }) => {
-        for (let i = 0; !writing.signal.aborted; i++) {
-          await items.put(`${name} ${i}`, name, SLOW)
-          expected.set(`${name} ${i}`, name)
-          if (i % 3 === 2) {
-            await items.delete(`${name} ${i - 2}`, SLOW)
-            expected.set(`${name} ${i - 2}`, undefined)
-          }
-          await sleep(50)
+  const keyspaces = await createKeyspaces(eu)
+  const expected = new Map<string, string | undefined>()
+  const writing = new AbortController()
+  const writers = Promise.all(
+    [eu, us].map(async ({ name, items }) => {
+      for (let i = 0; !writing.signal.aborted; i++) {
+        await items.put(`${name} ${i}`, name, SLOW)
+        expected.set(`${name} ${i}`, name)
+        if (i % 3 === 2) {
+          await items.delete(`${name} ${i - 2}`, SLOW)
+          expected.set(`${name} ${i - 2}`, undefined)
         }
-      }),
-    )
-    /** Both clusters write one key while the link is paused. Afterwards, both must have the later value. */
-    const conflict = async (key: string, earlier: Region, later: Region) => {
-      const before = expected.size
-      await link('pause', eu, us)
-      for (const region of [earlier, later]) {
-        await region.items.put(key, region.name, SLOW)
-        // Until its last node is upgraded, a cluster of `d0fd73ef` stamps a write only when its link sees it.
-        await eventually(async () => (await tagVersion(region, key)) > 0).toEqual(true)
         await sleep(50)
       }
-      await link('resume', eu, us)
-      expected.set(key, later.name)
-      for (const region of [eu, us]) await eventually(() => valuesOf(region, [key])).toEqual([later.name])
-      await Promise.race([writers, eventually(() => expected.size - before > WRITES_PER_STEP).toEqual(true)])
-    }
-
-    try {
-      for (const region of [eu, us]) {
-        for (const node of region.cluster.nodes) {
-          await keyspaces.writeDuring(() => upgrade(region, node))
-          const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
-          await conflict(`after node ${node} of ${region.name}`, earlier, later)
-        }
-      }
-    } finally {
-      writing.abort()
-      await writers
-    }
-    for (const region of [eu, us]) {
-      await eventually(() => valuesOf(region, [...expected.keys()])).toEqual([...expected.values()])
-    }
-  },
-)
-
-test.runIf(isLong)(
-  'the writes that d0fd73ef had not stamped yet are replicated after the upgrade, and undo no later write',
-  async () => {
-    await using eu = await startReleased('d0fd73ef', 'eu', 1)
-    await using us = await startReleased('d0fd73ef', 'us', 1)
-    await link('create', eu, us)
-    await fill(eu, ['deleted'], 'eu')
-    await eventually(() => valuesOf(us, ['deleted'])).toEqual(['eu'])
+    }),
+  )
+  /** Both clusters write one key while the link is paused. Afterwards, both must have the later value. */
+  const conflict = async (key: string, earlier: Region, later: Region) => {
+    const before = expected.size
     await link('pause', eu, us)
-    await us.cluster.stop(1)
-    await us.startUpgraded(1)
-
-    const keys = Array.from({ length: 2_000 }, (_, i) => `item ${i}`)
-    await fill(eu, keys, 'eu')
-    await eu.items.delete('deleted')
-    await eu.cluster.kill(1)
-    await sleep(50)
-    await fill(us, keys.slice(-100), 'us')
-    await eu.startUpgraded(1)
+    for (const region of [earlier, later]) {
+      await region.items.put(key, region.name, SLOW)
+      await sleep(50)
+    }
     await link('resume', eu, us)
-    const ends = [undefined, ...keys.map((_, i) => (i < keys.length - 100 ? 'eu' : 'us'))]
-    for (const region of [eu, us])
-      await eventually(() => valuesOf(region, ['deleted', ...keys])).toEqual(ends)
-  },
-)
+    expected.set(key, later.name)
+    for (const region of [eu, us]) await eventually(() => valuesOf(region, [key])).toEqual([later.name])
+    await Promise.race([writers, eventually(() => expected.size - before > WRITES_PER_STEP).toEqual(true)])
+  }
+
+  try {
+    for (const region of [eu, us]) {
+      for (const node of region.cluster.nodes) {
+        await keyspaces.writeDuring(() => upgrade(region, node))
+        const [earlier, later] = node % 2 === 0 ? [eu, us] : [us, eu]
+        await conflict(`after node ${node} of ${region.name}`, earlier, later)
+      }
+    }
+  } finally {
+    writing.abort()
+    await writers
+  }
+  for (const region of [eu, us]) {
+    await eventually(() => valuesOf(region, [...expected.keys()])).toEqual([...expected.values()])
+  }
+})

@@ -2,90 +2,79 @@ import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { pairedReleases } from '../support/releases/pairs.ts'
-import { openRelease } from '../support/releases/release.ts'
+import { openRelease, PREVIOUS_PROTOCOL_VERSION, previousRelease } from '../support/releases/release.ts'
 import { eventually } from '../support/waiting.ts'
 
 /** Jobs that are completed before the upgrade takes its next step. */
 const JOBS_PER_STEP = 40
 const BACKLOG_MAX = 100
 
-const PROTOCOL_VERSIONS = { df238f8: 9, d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
+test('three nodes of the previous release are upgraded one by one while workers run jobs, and each job is completed once', async () => {
+  const release = openRelease(previousRelease)
+  const upgraded = new Set<number>()
+  await using cluster = await ProcessCluster.start({
+    programOf: (node) => (upgraded.has(node) ? undefined : release.program),
+  })
+  const versionsInUse = async () =>
+    (await Promise.all(cluster.nodes.map((node) => cluster.status(node)))).map(
+      (status) => status.protocol_version,
+    )
+  await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PREVIOUS_PROTOCOL_VERSION))
 
-test.for(pairedReleases(['df238f8', 'd0fd73ef', 'e9567fdc', 'a41d3011', '72005c79']))(
-  'three nodes of %s are upgraded one by one while workers run jobs, and each job is completed once',
-  async (commit) => {
-    const release = openRelease(commit)
-    const upgraded = new Set<number>()
-    await using cluster = await ProcessCluster.start({
-      programOf: (node) => (upgraded.has(node) ? undefined : release.program),
-    })
-    const versionsInUse = async () =>
-      (await Promise.all(cluster.nodes.map((node) => cluster.status(node)))).map(
-        (status) => status.protocol_version,
-      )
-    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSIONS[commit]))
+  await using first = await open({ connect: cluster.addresses })
+  await using second = await open({ connect: cluster.addresses })
+  const completed = new Set<string>()
+  const work = (dure: Dure) => {
+    const completions = dure.keyspace<number>('completions')
+    return dure.queue<string>('jobs').work(
+      async (job) => {
+        await dure.transact(async (tx) => {
+          tx.put(completions, job.data, ((await tx.get(completions, job.data)).value ?? 0) + 1)
+          tx.confirm(job)
+        })
+        completed.add(job.data)
+      },
+      { concurrency: 8 },
+    )
+  }
+  await using _firstWorker = await work(first)
+  await using _secondWorker = await work(second)
 
-    await using first = await open({ connect: cluster.addresses })
-    await using second = await open({ connect: cluster.addresses })
-    const completed = new Set<string>()
-    const work = (dure: Dure) => {
-      const completions = dure.keyspace<number>('completions')
-      return dure.queue<string>('jobs').work(
-        async (job) => {
-          await dure.transact(async (tx) => {
-            tx.put(completions, job.data, ((await tx.get(completions, job.data)).value ?? 0) + 1)
-            tx.confirm(job)
-          })
-          completed.add(job.data)
-        },
-        { concurrency: 8 },
-      )
-    }
-    await using _firstWorker = await work(first)
-    await using _secondWorker = await work(second)
-
-    const jobs = first.queue<string>('jobs')
-    const added: string[] = []
-    const producer = new AbortController()
-    const producing = (async () => {
-      while (!producer.signal.aborted) {
-        if (added.length - completed.size < BACKLOG_MAX) {
-          const ids = Array.from({ length: 5 }, (_, i) => `job ${added.length + i}`)
-          await Promise.all(ids.map((id) => jobs.add(id, { timeoutMs: 30_000 })))
-          added.push(...ids)
-        }
-        await new Promise((resolve) => setTimeout(resolve, 20))
+  const jobs = first.queue<string>('jobs')
+  const added: string[] = []
+  const producer = new AbortController()
+  const producing = (async () => {
+    while (!producer.signal.aborted) {
+      if (added.length - completed.size < BACKLOG_MAX) {
+        const ids = Array.from({ length: 5 }, (_, i) => `job ${added.length + i}`)
+        await Promise.all(ids.map((id) => jobs.add(id, { timeoutMs: 30_000 })))
+        added.push(...ids)
       }
-    })()
-    const progress = () => {
-      const before = completed.size
-      return Promise.race([
-        producing,
-        eventually(() => completed.size - before >= JOBS_PER_STEP).toEqual(true),
-      ])
+      await new Promise((resolve) => setTimeout(resolve, 20))
     }
+  })()
+  const progress = () => {
+    const before = completed.size
+    return Promise.race([producing, eventually(() => completed.size - before >= JOBS_PER_STEP).toEqual(true)])
+  }
 
-    try {
-      for (const node of cluster.nodes) {
-        await progress()
-        await cluster.stop(node)
-        upgraded.add(node)
-        await cluster.start(node)
-      }
-      await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSION_MAX))
-      // A client asks for the protocol version once a second, and from then on the state machine applies its claims.
-      await new Promise((resolve) => setTimeout(resolve, 1_100))
+  try {
+    for (const node of cluster.nodes) {
       await progress()
-    } finally {
-      producer.abort()
-      await producing
+      await cluster.stop(node)
+      upgraded.add(node)
+      await cluster.start(node)
     }
+    await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PROTOCOL_VERSION_MAX))
+    await progress()
+  } finally {
+    producer.abort()
+    await producing
+  }
 
-    await eventually(() => jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
-    const counts: Record<string, number> = {}
-    for await (const { key, value } of first.keyspace<number>('completions').list()) counts[key] = value
-    expect(counts).toEqual(Object.fromEntries(added.map((id) => [id, 1])))
-    await cluster.agreed()
-  },
-)
+  await eventually(() => jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
+  const counts: Record<string, number> = {}
+  for await (const { key, value } of first.keyspace<number>('completions').list()) counts[key] = value
+  expect(counts).toEqual(Object.fromEntries(added.map((id) => [id, 1])))
+  await cluster.agreed()
+})

@@ -1,19 +1,18 @@
 import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
-import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { RecordedLoad } from '../support/clusters/recorded-load.ts'
-import { openRelease } from '../support/releases/release.ts'
+import { openRelease, outdatedRelease, previousRelease } from '../support/releases/release.ts'
 
 /** Enough that every key is written several times between two steps. */
 const WRITES = 150
 
-// These tests use the oldest release also in CI, because they need one that lacks today's format, protocol version and features.
-test('three nodes of release 8c670ad are updated one by one, and a client of that release notices nothing', async () => {
-  const release = openRelease('8c670ad')
+test('three nodes of the previous release are updated one by one, and a client of that release notices nothing', async () => {
+  const release = openRelease(previousRelease)
   const updated = new Set<number>()
-  const programOf = (node: number) => (updated.has(node) ? undefined : release.program)
+  let { program } = release
+  const programOf = (node: number) => (updated.has(node) ? undefined : program)
   await using cluster = await ProcessCluster.start({ programOf })
   const { open } = await release.load()
   await using dure = await open({ connect: cluster.addresses })
@@ -48,37 +47,16 @@ test('three nodes of release 8c670ad are updated one by one, and a client of tha
   expect([...watched]).toEqual(['before node 1', 'before node 2', 'before node 3', 'last'])
   await cluster.agreed()
 
-  // An accidental downgrade is refused, because the log may now contain commands that the release does not know.
+  // An accidental downgrade is refused, because the log may now contain commands that 0.4.0 does not know.
   const [first] = cluster.nodes
   await cluster.stop(first!)
   updated.delete(first!)
+  program = openRelease(outdatedRelease).program
   await expect(cluster.start(first!)).rejects.toThrow(/written by a newer version of Dure/)
 })
 
-test('a current client works on nodes of release 8c670ad, and gets an error for features that they lack', async () => {
-  const { program } = openRelease('8c670ad')
-  await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
-  await using dure = await open({ connect: cluster.addresses })
-  const notes = dure.keyspace<string>('notes')
-  const from = await dure.cursor()
-  await notes.put('a', 'written')
-  await dure.transact(async (transaction) => {
-    const found = await transaction.get(notes, 'a')
-    await transaction.put(notes, 'b', `${found.value} again`)
-  })
-  const seen: string[] = []
-  for await (const { key } of notes.watch({ from })) if (seen.push(key) === 2) break
-  expect(seen).toEqual(['a', 'b'])
-  expect(await dure.lock('backup', () => 'held')).toBe('held')
-  await expect(dure.lock('backup', () => 'held', { waitMs: 0 })).rejects.toMatchObject({
-    code: 'unsupported',
-    outcome: 'failed',
-    message: expect.stringContaining('update its nodes'),
-  })
-})
-
-test('a node of release 8c670ad cannot vote in a cluster that uses a newer protocol version', async () => {
-  const release = openRelease('8c670ad')
+test('a node of 0.4.0 cannot vote in a cluster that uses a newer protocol version', async () => {
+  const release = openRelease(outdatedRelease)
   const programOf = (node: number) => (node === 2 ? release.program : undefined)
   await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf })
   await waitFor('the cluster to use the newest protocol version', 30_000, async () => {
@@ -105,6 +83,6 @@ test('a node of release 8c670ad cannot vote in a cluster that uses a newer proto
   })
   expect(refused.status).toBe(400)
   expect(await refused.text()).toContain(
-    `runs Dure 0.1.0 and supports protocol version 2, while the cluster uses ${PROTOCOL_VERSION_MAX}`,
+    `runs Dure 0.4.0 and supports protocol version 12, while the cluster uses ${PROTOCOL_VERSION_MAX}`,
   )
 })

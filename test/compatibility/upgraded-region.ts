@@ -6,11 +6,10 @@ import { keyspaceKinds } from '../../src/proof/operations/keyspace-kinds.ts'
 import { Ledger } from '../../src/proof/operations/ledger.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { type Region, startRegion } from '../support/clusters/linked-regions.ts'
-import { openRelease } from '../support/releases/release.ts'
+import { openRelease, PREVIOUS_PROTOCOL_VERSION, previousRelease } from '../support/releases/release.ts'
 import { isLong } from '../support/size.ts'
 import { eventually, waitMs } from '../support/waiting.ts'
 
-const PROTOCOL_VERSIONS = { d0fd73ef: 12, e9567fdc: 13, a41d3011: 13, '72005c79': 13 }
 const LOG_SNAPSHOTS = new URL('../support/releases/log-snapshots.ts', import.meta.url).href
 
 /** A keyspace whose writes need only one replica may lose the latest ones with a node. */
@@ -29,9 +28,9 @@ const PAUSE_MS = isLong ? 1_000 : 200
 
 export type UpgradedRegion = Awaited<ReturnType<typeof startReleased>>
 
-/** Starts a cluster of a release, whose nodes can then be upgraded one by one. */
-export async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name: string, nodeCount: number) {
-  const { program } = openRelease(commit)
+/** Starts a cluster of the previous release, whose nodes can then be upgraded one by one. */
+export async function startReleased(name: string, nodeCount: number) {
+  const { program } = openRelease(previousRelease)
   const upgraded = new Set<number>()
   const region = await startRegion(name, {
     nodeCount,
@@ -49,7 +48,7 @@ export async function startReleased(commit: keyof typeof PROTOCOL_VERSIONS, name
       return { status: response.status, body: await response.text() }
     }).toMatchObject({ status: 200 })
   }
-  await uses(PROTOCOL_VERSIONS[commit])
+  await uses(PREVIOUS_PROTOCOL_VERSION)
   return {
     ...region,
     /** Starts a node with the version that it had, and waits for `/readyz`. */

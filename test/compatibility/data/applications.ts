@@ -12,3 +12,6 @@ export const hasHotel = (commit: string): boolean => hasDepot(commit) && commit 
 
 /** Whether the data of a release contains the application of `theatre.ts`, and kept copies of its stores. */
 export const hasTheatre = (commit: string): boolean => hasHotel(commit) && commit !== 'a41d3011'
+
+/** Whether the data of a release contains the application of `clinic.ts`, an etcd store, and a dump with open offers. */
+export const hasClinic = (commit: string): boolean => hasTheatre(commit) && commit !== '72005c79'

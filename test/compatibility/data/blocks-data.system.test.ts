@@ -4,13 +4,15 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
+import { etcd } from '../../../src/entries/etcd.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { releasesWithBlocks } from '../../support/releases/release.ts'
+import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { isLong } from '../../support/size.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { hasStudio } from './applications.ts'
+import { hasClinic, hasStudio } from './applications.ts'
 import { finishLinks } from './finish-links.ts'
 import { finishWork } from './finish-work.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
@@ -52,6 +54,15 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
     await using dure = await open({ connect: await cluster() })
     await finishWork(commit, dure.store, { isSplit: true, isCluster: true })
   })
+
+  if (hasClinic(commit))
+    test.runIf(requireEtcd())('on etcd', async () => {
+      await using server = new EtcdCluster({ program: etcdPrograms[0]! })
+      renameSync(join(directory, 'etcd'), server.directoryOf(0))
+      await server.start()
+      await using dure = await open({ engine: etcd({ endpoints: server.endpoints }) })
+      await finishWork(commit, dure.store, { isSplit: false })
+    })
 })
 
 function once<Result>(start: () => Promise<Result>): () => Promise<Result> {

@@ -9,7 +9,18 @@ import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { describeChange, describeRows, PASSING } from './describe-rows.ts'
-import type { Sample } from './write-sample.ts'
+
+/** What a program of 0.1.0 wrote, and the values that it saved as strings. */
+interface Sample {
+  /** Taken when half of the data had been written. */
+  readonly cursor: string
+  /** The first changes that a watch from `cursor` delivers. */
+  readonly changes: readonly string[]
+  readonly rows: readonly string[]
+  /** A write that can be retried, with the version that it received. */
+  readonly once: { readonly idempotencyKey: string; readonly version: number }
+  readonly lease: { readonly id: string; readonly token: number }
+}
 
 const testdata = join(import.meta.dirname, 'testdata')
 const samples: Readonly<Record<'cluster' | 'embedded', Sample>> = JSON.parse(

@@ -1,5 +1,6 @@
 import type { KeyValueStore } from '../../../src/entries/index.ts'
-import { hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
+import { hasClinic, hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
+import { finishClinic } from './finish-clinic.ts'
 import { finishDepot } from './finish-depot.ts'
 import { finishHotel } from './finish-hotel.ts'
 import { finishOffice } from './finish-office.ts'
@@ -22,5 +23,6 @@ export async function finishWork(
   const depot = hasDepot(commit) ? await finishDepot(store) : undefined
   const hotel = hasHotel(commit) ? await finishHotel(store) : undefined
   const theatre = hasTheatre(commit) ? await finishTheatre(store) : undefined
-  await Promise.all([theatre?.close(), hotel?.close(), office?.close(), studio?.close(), depot?.close()])
+  const clinic = hasClinic(commit) ? await finishClinic(store) : undefined
+  await Promise.all([clinic, theatre, hotel, office, studio, depot].map((dure) => dure?.close()))
 }

@@ -1,12 +1,13 @@
 /**
  * Writes unfinished work of every block with the code of a release: a directory, a cluster, a backup of it, and a PostgreSQL dump.
- * From `d0fd73ef` on, it also writes two linked clusters, and from `a41d3011` on a set of stores. Each writer is killed.
- * `node bin/run.js test/compatibility/data/write-blocks-data.ts d0fd73ef`
+ * From `d0fd73ef` on, it also writes two linked clusters, from `a41d3011` on a set of stores, and from `7cdaf104` on an etcd
+ * store and a dump with open offers. Each writer is killed.
+ * `node scripts/run.js test/compatibility/data/write-blocks-data.ts d0fd73ef`
  *
- * It needs the commit in the clone's history, Linux, and PostgreSQL with `pg_dump`.
+ * It needs the commit in the clone's history, Linux, etcd, and PostgreSQL with `pg_dump`.
  */
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -15,21 +16,30 @@ import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cl
 import { checkOut } from '../../support/releases/check-out.ts'
 import { packDirectory } from '../../support/releases/packed-directory.ts'
 import { entryPath, nodeProgramPath } from '../../support/releases/release.ts'
+import { EtcdCluster, etcdPrograms } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer } from '../../support/servers/postgres-server.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
+import { hasClinic, hasDepot, hasHotel, hasOffice, hasStudio, hasTheatre } from './applications.ts'
 import { WRITTEN_AT_MS } from './shop.ts'
 import { databaseUrl, openTenants, SERVERS } from './tenants.ts'
+import { writeClinic } from './write-clinic.ts'
 import { writeDepot } from './write-depot.ts'
 import { writeHotel } from './write-hotel.ts'
 import { writeLinks } from './write-links.ts'
+import { checkOffers, writeOffers } from './write-offers.ts'
 import { writeOffice } from './write-office.ts'
 import { writeShop } from './write-shop.ts'
 import { writeStudio } from './write-studio.ts'
 import { writeTenants } from './write-tenants.ts'
 import { writeTheatre } from './write-theatre.ts'
 
-type Target = { directory: string } | { connect: string[] } | { url: string } | { storesUrl: string }
+type Target =
+  | { directory: string }
+  | { connect: string[] }
+  | { url: string }
+  | { storesUrl: string }
+  | { offersUrl: string }
+  | { endpoints: readonly string[] }
 
 const execute = promisify(execFile)
 const load = (release: string, file: string) => import(pathToFileURL(join(release, 'src', file)).href)
@@ -43,6 +53,10 @@ async function writeAll(): Promise<void> {
   using release = checkOut(commit!)
   const directory = temporaryDirectory('data')
   shiftClockOfChildren()
+  if (hasClinic(commit!)) {
+    writeFileSync(join(directory, 'offers.sql'), await dumpOffers(release.directory))
+    await writeEtcd(release.directory, join(directory, 'etcd'))
+  }
   if (hasHotel(commit!)) await dumpStores(release.directory, join(directory, 'stores'))
   await runWriter(release.directory, { directory: join(directory, 'embedded') })
   await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
@@ -67,7 +81,7 @@ async function writeCluster(release: string, directory: string, backup: string):
   await using cluster = await ProcessCluster.start({
     clusterId,
     directory,
-    program: nodeProgramPath(join(release, 'src'), '.ts'),
+    program: nodeProgramPath(join(release, 'src')),
     args: ['--members', connect.map((address, i) => `${i + 1}=${address}`).join(',')],
   })
   await runWriter(release, { connect })
@@ -88,6 +102,24 @@ async function dumpPostgres(release: string): Promise<string> {
   await execute('psql', [server.url, '--command', 'drop schema dure cascade'])
   await runWriter(release, { url: server.url })
   return await dump(server.url, '--schema=dure')
+}
+
+async function dumpOffers(release: string): Promise<string> {
+  await using server = new PostgresServer()
+  await server.start()
+  await execute('psql', [server.url, '--command', 'drop schema dure cascade'])
+  await runWriter(release, { offersUrl: server.url })
+  await checkOffers(server.url)
+  return await dump(server.url, '--schema=dure')
+}
+
+/** Keeps etcd's own data directory, because rows refer to revisions and leases, which no export preserves. */
+async function writeEtcd(release: string, directory: string): Promise<void> {
+  await using cluster = new EtcdCluster({ program: etcdPrograms[0]! })
+  await cluster.start()
+  await runWriter(release, { endpoints: cluster.endpoints })
+  await cluster.killAndWait(0)
+  cpSync(cluster.directoryOf(0), directory, { recursive: true })
 }
 
 async function dumpStores(release: string, directory: string): Promise<void> {
@@ -136,7 +168,15 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
     Object.assign(nodeTime, runtime)
     return writeTenants(await openTenants(openStores, target.storesUrl), kill, hasTheatre(commit!))
   }
-  const { store } = await open('url' in target ? { engine: postgres(target) } : target)
+  if ('offersUrl' in target) {
+    const url = target.offersUrl
+    await writeOffers(async () => new Dure((await open({ engine: postgres({ url }) })).store, runtime), url)
+    return void kill()
+  }
+  const engine =
+    'url' in target ? postgres(target) : 'endpoints' in target && (await loadEntry('etcd.ts')).etcd(target)
+  const { store } = await open(engine ? { engine } : target)
+  if (hasClinic(commit!)) await writeClinic(new Dure(store, runtime))
   if (hasTheatre(commit!)) await writeTheatre(() => new Dure(store, runtime))
   if (hasHotel(commit!)) await writeHotel(new Dure(store, runtime))
   const writeShortWaits = hasDepot(commit!)
@@ -144,7 +184,7 @@ async function writeAndDie(release: string, target: Target): Promise<void> {
     : undefined
   if (hasStudio(commit!)) await writeStudio(new Dure(store, runtime), { isCluster: 'connect' in target })
   if (hasOffice(commit!)) await writeOffice({ Dure, participant, runtime }, store)
-  await writeShop(new Dure(store, runtime), { canSplit: !('url' in target) })
+  await writeShop(new Dure(store, runtime), { canSplit: !engine })
   await writeShortWaits?.()
   kill()
 }

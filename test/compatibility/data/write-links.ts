@@ -25,7 +25,7 @@ export async function writeLinks(release: string, directory: string): Promise<vo
       nodeCount: 1,
       clusterId: name,
       directory: join(directory, name),
-      program: nodeProgramPath(join(release, 'src'), '.ts'),
+      program: nodeProgramPath(join(release, 'src')),
       args: ['--members', `1=${ADDRESSES[name]}`],
     })
   const link = async (action: string, ...options: string[]) => {

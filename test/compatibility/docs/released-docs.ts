@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import { type RunOptions, runProgram } from '../../support/pages/page.ts'
+import { createDatabase } from '../../support/servers/postgres-databases.ts'
 
 /** The code of a release's README and docs, with what it did on that release. */
 export interface ReleasedDocs {
@@ -34,6 +35,17 @@ export const readReleasedDocs = (commit: string): ReleasedDocs =>
 export const writeReleasedDocs = (commit: string, docs: ReleasedDocs): void =>
   writeFileSync(fileOf(commit), brotliCompressSync(JSON.stringify(docs)))
 
-/** Runs a program and returns its output. Rejects if it fails, or if it is not self-contained. */
-export const runSelfContained = (code: string, options?: RunOptions): Promise<string> =>
-  runProgram('program.ts', code, { ...options, preload: new URL('./self-contained.ts', import.meta.url) })
+export const needsDatabase = (code: string): boolean => code.includes('process.env.DATABASE_URL')
+
+/**
+ * Runs a program and returns its output. Rejects if it fails, or if it is not self-contained. A program that reads `DATABASE_URL`
+ * gets a new database on the PostgreSQL server at `serverUrl`.
+ */
+export async function runSelfContained(
+  code: string,
+  { serverUrl, ...options }: RunOptions & { readonly serverUrl?: string } = {},
+): Promise<string> {
+  const DATABASE_URL = serverUrl && needsDatabase(code) ? await createDatabase(serverUrl) : ''
+  const preload = new URL('./self-contained.ts', import.meta.url)
+  return await runProgram('program.ts', code, { ...options, preload, env: { DATABASE_URL } })
+}

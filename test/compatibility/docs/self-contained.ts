@@ -1,13 +1,14 @@
 /**
- * Loaded before a program from the docs. It ends the program before it connects to a server other than its own, listens
- * on a fixed port, or starts a process. The docs name hosts and ports that a test must not use.
+ * Loaded before a program from the docs. It ends the program before it connects to a server other than its own or the
+ * test's database, listens on a fixed port, or starts a process. The docs name hosts and ports that a test must not use.
  */
 import childProcess from 'node:child_process'
 import { writeSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, type ListenOptions, Server, Socket } from 'node:net'
 
-const ownPorts = new Set<number>()
+const { DATABASE_URL } = process.env
+const ownPorts = new Set(DATABASE_URL ? [Number(new URL(DATABASE_URL).port)] : [])
 
 /** It exits instead of throwing, because the program or a driver could catch the error and retry. */
 function refuse(action: string): never {

@@ -1,19 +1,20 @@
 /**
  * Records the code of a release's README and docs, and what it does on that release:
- * `node bin/run.js test/compatibility/docs/write-docs.ts d0fd73ef`
+ * `node scripts/run.js test/compatibility/docs/write-docs.ts 7cdaf104`
  *
- * It needs the commit in the clone's history. It prints each program that it leaves out, with the reason. Run it on an
- * idle machine, because a program that times out is left out too.
+ * It needs the commit in the clone's history, and PostgreSQL. It prints each program that it leaves out, with the reason. Check
+ * those that do not end, because a busy machine causes that too.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { listPages, programOf, toldOutput, withClose } from '../../support/pages/page.ts'
 import { checkOut } from '../../support/releases/check-out.ts'
-import { type PageProgram, runSelfContained, writeReleasedDocs } from './released-docs.ts'
+import { PostgresServer } from '../../support/servers/postgres-server.ts'
+import { needsDatabase, type PageProgram, runSelfContained, writeReleasedDocs } from './released-docs.ts'
 import { moduleOf, parses, scriptsOf, typeErrorsOf } from './type-errors.ts'
 
 const [commit] = process.argv.slice(2)
-if (commit === undefined) throw new Error('name the commit: write-docs.ts d0fd73ef')
+if (commit === undefined) throw new Error('name the commit: write-docs.ts 7cdaf104')
 
 /** A program that starts a worker or a server may never end. */
 const TIMEOUT_MS = 180_000
@@ -23,6 +24,14 @@ const INCOMPLETE = /^TS(2300|2304|2307|2451|2552|18004):/
 /** Such a program would write outside its temporary directory. */
 const ABSOLUTE_DIRECTORY = /directory: ['"`][/~]/
 
+/** A chapter's first program leaves a worker running, which a reader ends after it has printed its output. */
+const closingWhenIdle = (code: string): string =>
+  needsDatabase(code)
+    ? code.replace(/\nawait dure\.close\(\)$/, '\nawait dure.close({ whenIdle: true })')
+    : code
+
+await using server = new PostgresServer()
+await server.start()
 using release = checkOut(commit)
 const checkout = release.directory
 const pages = ['README.md', ...listPages('docs', checkout)]
@@ -33,8 +42,11 @@ const pages = ['README.md', ...listPages('docs', checkout)]
   .map(({ path, text }) => ({
     path,
     module: moduleOf(text),
-    whole: { title: path, code: programOf(text) },
-    blocks: scriptsOf(text).map(({ line, code }) => ({ title: `${path}:${line}`, code: withClose(code) })),
+    whole: { title: path, code: closingWhenIdle(programOf(text)) },
+    blocks: scriptsOf(text).map(({ line, code }) => ({
+      title: `${path}:${line}`,
+      code: closingWhenIdle(withClose(code)),
+    })),
   }))
 
 const candidates = pages
@@ -71,7 +83,11 @@ process.stdout.write(`${blockCount} blocks on ${modules.length} pages, and ${pro
 async function record(candidate: PageProgram): Promise<boolean> {
   if (!complete.has(candidate)) return false
   try {
-    const output = await runSelfContained(candidate.code, { checkout, timeoutMs: TIMEOUT_MS })
+    const output = await runSelfContained(candidate.code, {
+      checkout,
+      serverUrl: server.url,
+      timeoutMs: TIMEOUT_MS,
+    })
     programs.push(output === toldOutput(candidate.code) ? { ...candidate, output } : candidate)
     return true
   } catch (error) {

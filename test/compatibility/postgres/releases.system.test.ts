@@ -2,14 +2,15 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { open } from '../../../src/entries/index.ts'
+import { type Dure, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
+import { keepOriginSql } from '../../support/releases/old-schemas.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
-import { pairedReleases } from '../../support/releases/pairs.ts'
-import { openRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { openRelease, previousRelease, releasesWithBlocks } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { hasHotel, hasTheatre } from '../data/applications.ts'
+import { hasClinic, hasHotel, hasTheatre } from '../data/applications.ts'
+import { finishOffers } from '../data/finish-offers.ts'
 import { finishTenants, reopenKeptCopy } from '../data/finish-tenants.ts'
 import { finishWork } from '../data/finish-work.ts'
 import { mixedWorkers } from '../mixed-workers.ts'
@@ -33,7 +34,15 @@ begin
   update dure.answer set due = due + shift;
   update dure.moment set at = at + shift;
   update dure.client set at = at + shift;
+  if to_regclass('dure.offer') is not null then
+    update dure.offer set due = due + shift;
+    -- An offer that has moved below its watermark would not be found.
+    delete from dure.swept;
+  end if;
 end $$`
+
+/** A store discards its offers when it meets another run of a server. */
+const UNDO_RESTART = 'update dure.timeline set started_at = pg_postmaster_start_time()'
 
 describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   const server = new PostgresServer()
@@ -49,18 +58,34 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   })
   afterAll(() => server[Symbol.asyncDispose]())
 
-  test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
+  async function restore(dump: string, ...more: readonly string[]): Promise<Dure> {
     const client = new pg.Client(server.url)
     await client.connect()
     try {
       await client.query('drop schema if exists dure cascade')
-      await client.query(readFileSync(join(directory, commit, 'postgres.sql'), 'utf8'))
-      await client.query(MOVE_TIMES)
+      for (const sql of [readFileSync(join(directory, dump), 'utf8'), MOVE_TIMES, ...more])
+        await client.query(sql)
     } finally {
       await client.end()
     }
-    await using dure = await open({ engine: postgres({ url: server.url }) })
+    return await open({ engine: postgres({ url: server.url }) })
+  }
+
+  test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
+    await using dure = await restore(`${commit}/postgres.sql`)
     await finishWork(commit, dure.store, { isSplit: false })
+  })
+
+  describe.for(releasesWithBlocks.filter(hasClinic))('the open offers of %s', (commit) => {
+    test('are revoked on their own server, and cost no attempt', async () => {
+      await using dure = await restore(`${commit}/offers.sql`, keepOriginSql('dure'), UNDO_RESTART)
+      await finishOffers(dure, { attempt: 1 })
+    })
+
+    test('are discarded by a restore, and their jobs are recovered like those of a crashed worker', async () => {
+      await using dure = await restore(`${commit}/offers.sql`)
+      await finishOffers(dure, { attempt: 2 })
+    })
   })
 
   test.for(releasesWithBlocks.filter(hasHotel))(
@@ -72,18 +97,15 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
     reopenKeptCopy(join(directory, commit, 'stores'), server.url),
   )
 
-  test.for(pairedReleases(releasesWithBlocks))(
-    'clients of %s and of today share a queue, a consumer group and a saga',
-    async (commit) => {
-      const release = openRelease(commit)
-      const options = { url: server.url, schema: `rolling_${commit}` }
-      const engine = (await release.loadPostgres()).postgres(options)
-      await using released = await (await release.load()).open({ engine })
-      // The release creates the schema.
-      await released.cursor()
-      await using today = await open({ engine: postgres(options) })
-      await mixedWorkers(commit, released, today)
-      await rollingDeploy(released, today)
-    },
-  )
+  test('clients of the previous release and of today share a queue, a consumer group and a saga', async () => {
+    const release = openRelease(previousRelease)
+    const options = { url: server.url, schema: 'rolling' }
+    const engine = (await release.loadPostgres()).postgres(options)
+    await using released = await (await release.load()).open({ engine })
+    // The release creates the schema.
+    await released.cursor()
+    await using today = await open({ engine: postgres(options) })
+    await mixedWorkers(released, today)
+    await rollingDeploy(released, today)
+  })
 })

@@ -5,9 +5,8 @@ import { revisionSql } from '../../../src/engines/postgres/schema/migration.ts'
 import { REVISION } from '../../../src/engines/postgres/schema/schema-sql.ts'
 import { type Dure, type Job, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { openRelease } from '../../support/releases/release.ts'
+import { openRelease, previousRelease } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
-import { isLong } from '../../support/size.ts'
 import { eventually } from '../../support/waiting.ts'
 
 const KINDS = ['plain', 'bulk', 'keyed', 'staged', 'confirmed', 'saga'] as const
@@ -114,19 +113,12 @@ function application(dure: Dure, version: Version, pool: pg.Pool, ledger: Ledger
 const numberOf = (id: string): number => Number(id.split('/')[1])
 const keyOf = (id: string): string => `key-${numberOf(id) % KEYS}`
 
-const REVISIONS = [
-  ['d0fd73ef', 7],
-  ['e9567fdc', 8],
-  ['a41d3011', 9],
-  ['72005c79', 10],
-] as const
-/** CI begins at the latest release whose schema needs a migration, which may be older than the previous release. */
-const first = isLong ? 0 : REVISIONS.findLastIndex(([, revision]) => revision < REVISION)
+const RELEASED_REVISION = 11
 
-test.runIf(requirePostgres()).for(REVISIONS.slice(first))(
-  'a store of %s is migrated under load, old and new clients share it, and all work runs once',
+test.runIf(requirePostgres())(
+  'a store of the previous release is upgraded under load, old and new clients share it, and all work runs once',
   { timeout: 240_000 },
-  async ([commit, releasedRevision]) => {
+  async () => {
     await using cleanup = new AsyncDisposableStack()
     const server = cleanup.use(new PostgresServer())
     await server.start()
@@ -136,7 +128,7 @@ test.runIf(requirePostgres()).for(REVISIONS.slice(first))(
     // Starting the server has created today's schema.
     await pool.query('drop schema dure cascade; create table effects (kind text, id text)')
     const ledger = new Ledger()
-    const release = openRelease(commit)
+    const release = openRelease(previousRelease)
     const engine = (await release.loadPostgres()).postgres({ url: server.url })
     const old = application(cleanup.use(await (await release.load()).open({ engine })), 'old', pool, ledger)
 
@@ -144,7 +136,7 @@ test.runIf(requirePostgres()).for(REVISIONS.slice(first))(
     await using producers = new AsyncDisposableStack()
     producers.use(old.produce())
     await ledger.expectRuns(['old'], 'old')
-    expect(await column(`select ${revisionSql('dure')}`)).toEqual([releasedRevision])
+    expect(await column(`select ${revisionSql('dure')}`)).toEqual([RELEASED_REVISION])
 
     const dure = cleanup.use(await open({ engine: postgres({ url: server.url }) }))
     await dure.cursor({ timeoutMs: 60_000 })

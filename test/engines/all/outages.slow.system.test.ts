@@ -4,7 +4,6 @@ import { recordingLogger } from '../../../src/blocks/core/testing/recording-logg
 import { etcd } from '../../../src/entries/etcd.ts'
 import { type Claim, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { pairedReleases } from '../../support/releases/pairs.ts'
 import { openRelease, previousRelease } from '../../support/releases/release.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
@@ -13,8 +12,7 @@ import { isLong } from '../../support/size.ts'
 import { expectOutageRules, livenessTimeoutMs, resultsOf, workOn } from './outage-suite.ts'
 
 const RULES =
-  'ifDisconnected: continue survives a restart, also beside a worker of %s, and an aborted handler that returns runs again'
-const commits = pairedReleases(['a41d3011', previousRelease])
+  'ifDisconnected: continue survives a restart, also beside a worker of the previous release, and an aborted handler that returns runs again'
 const timeout = 180_000
 const options = { livenessTimeoutMs, logger: recordingLogger() }
 
@@ -23,9 +21,9 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
   beforeAll(() => (server = new PostgresServer()).start(), timeout)
   afterAll(() => server[Symbol.asyncDispose]())
 
-  test.for(commits)(RULES, async (commit) => {
-    const release = openRelease(commit)
-    const target = { url: server.url, schema: `beside_${commit}` }
+  test(RULES, async () => {
+    const release = openRelease(previousRelease)
+    const target = { url: server.url, schema: 'beside' }
     const [old, oldEngine] = await Promise.all([release.load(), release.loadPostgres()])
     const connect = () => open({ engine: postgres(target), ...options })
     await using dure = await connect()
@@ -112,8 +110,8 @@ describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeou
 })
 
 describe("handlers that lose their lease on a secured cluster, with a worker's roles", { timeout }, () => {
-  test.for(commits)(RULES, async (commit, { onTestFinished }) => {
-    const old = await openRelease(commit).load()
+  test(RULES, async ({ onTestFinished }) => {
+    const old = await openRelease(previousRelease).load()
     const node = await startSecuredNode()
     onTestFinished(node.stop)
     const roles = ['kept', 'quiet'].flatMap((name) => [`worker:${name}`, `writer:+saga/${name}`])

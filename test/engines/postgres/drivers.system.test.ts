@@ -7,7 +7,7 @@ import { recordingLogger } from '../../../src/blocks/core/testing/recording-logg
 import { postgres as database } from '../../../src/entries/databases.ts'
 import { open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { openRelease } from '../../support/releases/release.ts'
+import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 
 const require = createRequire(import.meta.url)
@@ -222,15 +222,14 @@ describe.runIf(requirePostgres())("PostgreSQL with the application's drivers and
   test('in a LATIN1 database any idempotency key works, and the records of df238f8 still match', async () => {
     const url = await createDatabase('latin', `encoding 'LATIN1' locale 'C' template template0`)
     const [key, value] = [new Uint8Array([1]), new Uint8Array([2])]
-    const release = await openRelease('df238f8').loadPostgres()
-    for (const [where, idempotencyKey] of [
-      [url, 'café'],
-      [server.url, '주문'],
+    for (const [where, dump, idempotencyKey] of [
+      [url, 'df238f8-latin1-key', 'café'],
+      [server.url, 'df238f8-utf8-key', '주문'],
     ] as const) {
-      await using old = await release.postgres({ url: where, schema: 'keys' }).open()
-      const first = await old.put(key, value, { idempotencyKey })
+      await createOldSchema(where, dump, 'keys')
+      await poolOf(where).query(`update keys.answer set due = now() + interval '1 hour'`)
       await using store = await postgres({ url: where, schema: 'keys' }).open()
-      expect(await store.put(key, value, { idempotencyKey })).toEqual(first)
+      expect(await store.put(key, value, { idempotencyKey })).toEqual({ version: 1 })
       const putAll = () =>
         Promise.all(
           ['one', '결제', '환불'].map((idempotencyKey) => store.put(key, value, { idempotencyKey })),

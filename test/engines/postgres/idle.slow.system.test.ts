@@ -9,7 +9,7 @@ import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import type { KeyRange, KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
-import { openRelease } from '../../support/releases/release.ts'
+import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { ask } from '../../support/servers/ask.ts'
 import { requirePooler, startPooler } from '../../support/servers/pooler.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
@@ -373,21 +373,17 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     expect(await count('(select distinct commit from dure.change) as commits')).toBe(3)
   })
 
-  test('a schema of df238f8 is upgraded under a publication of all tables, and its watches continue', async () => {
-    const engine = (await openRelease('df238f8').loadPostgres()).postgres({ url: server.url, schema })
-    const released = cleanup.use((await engine.open()) as KeyValueStore)
-    const seenByReleased = await follow(released, prefixRange(utf8('a')))
-    await released.put(utf8('a1'), VALUE)
+  test('a schema of df238f8 is upgraded under a publication of all tables, and then delivers changes', async () => {
+    await createOldSchema(server.url, 'df238f8', schema)
     await sql('create publication everything for all tables')
     cleanup.defer(async () => void (await sql('drop publication everything')))
     const today = await open()
-    const seenToday = await follow(today, prefixRange(utf8('a')))
+    const seen = await follow(today, prefixRange(utf8('a')))
     await sql(`delete from dure.moment; insert into dure.moment values (0, now() - interval '1 hour');
       update dure.swept set cleaned_at = now() - interval '1 hour'`)
     await today.put(utf8('a2'), VALUE)
-    await released.put(utf8('a3'), VALUE)
-    await untilPasses(() => expect(seenByReleased).toEqual(['a1', 'a2', 'a3']))
-    await untilPasses(() => expect(seenToday).toEqual(['a2', 'a3']))
+    await today.put(utf8('a3'), VALUE)
+    await untilPasses(() => expect(seen).toEqual(['a2', 'a3']))
   })
 
   test.runIf(requirePooler())(

@@ -4,11 +4,9 @@ import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { REVISION } from '../../../src/engines/postgres/schema/schema-sql.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { utf8 } from '../../../src/foundation/bytes.ts'
-import { IndexKeys } from '../../../src/ports/key-value/change-marks.ts'
-import { type Commit, openRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { createOldSchema } from '../../support/releases/old-schemas.ts'
+import { openRelease, previousRelease } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
-import { isLong } from '../../support/size.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
 
@@ -24,9 +22,9 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     return client
   }
 
-  /** A process of an earlier release, which creates the schema in its revision. */
-  async function openOld(schema: string, commit: Commit = 'df238f8'): Promise<Dure> {
-    const release = openRelease(commit)
+  /** A process of the previous release, which creates the schema in its revision. */
+  async function openOld(schema: string): Promise<Dure> {
+    const release = openRelease(previousRelease)
     const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
     const dure = await (await release.load()).open({ engine })
     await dure.cursor(PATIENT)
@@ -50,7 +48,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
       const [owner, role] = [await connect(), `user_of_${schema}`]
       await owner.query(`create role ${role} login`)
       if (schema === 'old') {
-        await (await openOld(schema)).close()
+        await createOldSchema(server.url, 'df238f8', schema)
         await owner.query(`grant usage on schema old to ${role}`)
       }
       await using dure = await open({
@@ -77,7 +75,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
   )
 
   test('a role with grants on single tables of 3f3a729 keeps working after the upgrade', async () => {
-    await (await openOld('granted', '3f3a729')).close()
+    await createOldSchema(server.url, '3f3a729', 'granted')
     await (await connect()).query(`create role granted login; grant usage on schema granted to granted;
       grant select, insert, update, delete on all tables in schema granted to granted;
       grant usage, update on all sequences in schema granted to granted`)
@@ -93,11 +91,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     await admin.query('create role keeper login; create role writer login')
     await admin.query('create database hardened owner keeper')
     const urlOf = (role: string) => server.url.replace('app@', `${role}@`).replace(/postgres$/, 'hardened')
-    const release = openRelease('72005c79')
-    const openOldAs = async (role: string) =>
-      (await release.load()).open({ engine: (await release.loadPostgres()).postgres({ url: urlOf(role) }) })
-    await using old = await openOldAs('keeper')
-    await old.cursor(PATIENT)
+    await createOldSchema(urlOf('keeper'), '72005c79')
     const tx = new pg.Client(urlOf('app'))
     await tx.connect()
     onTestFinished(() => tx.end())
@@ -112,7 +106,8 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     })
 
     await migrate('--engine', urlOf('app'))
-    for (const [role, client] of Object.entries({ keeper: old, writer: dure })) {
+    await using owner = await open({ engine: postgres({ url: urlOf('keeper') }) })
+    for (const [role, client] of Object.entries({ keeper: owner, writer: dure })) {
       await client.lock(role, async (holding) => {
         await tx.query(`set role ${role}; begin isolation level serializable`)
         await tx.query(`select dure.add_job($1, unique_key => 'a')`, [role])
@@ -123,17 +118,8 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     }
   })
 
-  test('a write by df238f8 to a keyspace with indexes is marked', async () => {
-    await using old = await openOld('tracked')
-    await using store = await postgres({ url: server.url, schema: 'tracked' }).open()
-    const keys = new IndexKeys('people')
-    await store.put(keys.definitions, utf8('{}'), PATIENT)
-    const { version } = await old.keyspace('people').put('ada', 1, PATIENT)
-    expect(await store.get(keys.mark(utf8('ada')), PATIENT)).toMatchObject({ exists: true, version })
-  })
-
   test('dure migrate creates and upgrades the schema of an engine address', async () => {
-    await (await openOld('upgraded')).close()
+    await createOldSchema(server.url, 'df238f8', 'upgraded')
     const run = async (schema: string) =>
       JSON.parse(
         (await migrate('--engine', server.url, '--schema', schema, '--role', 'app', '--json')).stdout,
@@ -145,94 +131,91 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
   })
 
-  test.for(releasesWithBlocks.slice(isLong ? 0 : -2))(
-    'the schema of %s is upgraded under load, without a failed call or a deadlock',
-    async (commit) => {
-      const schema = `loaded_${commit}`
-      await using old = await openOld(schema, commit)
-      await using otherOld = await openOld(schema, commit)
-      const handled: string[] = []
-      const confirming = await connect()
-      await using _worker = await old.queue<string>('jobs').work(
-        async (job) => {
-          await confirming.query('begin')
-          await old.transact((step) => step.confirm(job), { ...PATIENT, tx: confirming })
-          await confirming.query('commit')
-          handled.push(job.data)
-        },
-        { concurrency: 1 },
-      )
-      const added: string[] = []
-      let isStopped = false
-      async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
-        const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
-        for (let i = 0; !isStopped; i++) {
-          await tx?.query('begin')
-          await dure.transact(
-            async (step) => {
-              expect((await step.get(keys, name)).value ?? 0).toBe(i)
-              step.put(keys, name, i + 1)
-              step.add(jobs, `${name} ${i}`)
-            },
-            { ...PATIENT, ...(tx && { tx }) },
-          )
-          await tx?.query('commit')
-          added.push(`${name} ${i}`)
-          if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
-        }
+  test('the schema of the previous release is upgraded under load, without a failed call or a deadlock', async () => {
+    const schema = 'loaded'
+    await using old = await openOld(schema)
+    await using otherOld = await openOld(schema)
+    const handled: string[] = []
+    const confirming = await connect()
+    await using _worker = await old.queue<string>('jobs').work(
+      async (job) => {
+        await confirming.query('begin')
+        await old.transact((step) => step.confirm(job), { ...PATIENT, tx: confirming })
+        await confirming.query('commit')
+        handled.push(job.data)
+      },
+      { concurrency: 1 },
+    )
+    const added: string[] = []
+    let isStopped = false
+    async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
+      const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
+      for (let i = 0; !isStopped; i++) {
+        await tx?.query('begin')
+        await dure.transact(
+          async (step) => {
+            expect((await step.get(keys, name)).value ?? 0).toBe(i)
+            step.put(keys, name, i + 1)
+            step.add(jobs, `${name} ${i}`)
+          },
+          { ...PATIENT, ...(tx && { tx }) },
+        )
+        await tx?.query('commit')
+        added.push(`${name} ${i}`)
+        if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
       }
-      async function loadWithAdds(dure: Dure, name: string, tx: pg.Client): Promise<void> {
-        for (let i = 0; !isStopped; i++) {
-          await tx.query('begin')
-          await dure.transact((step) => step.add(dure.queue('jobs'), `${name} ${i}`), { ...PATIENT, tx })
-          await tx.query('select pg_sleep(0.01); commit')
-          added.push(`${name} ${i}`)
-        }
+    }
+    async function loadWithAdds(dure: Dure, name: string, tx: pg.Client): Promise<void> {
+      for (let i = 0; !isStopped; i++) {
+        await tx.query('begin')
+        await dure.transact((step) => step.add(dure.queue('jobs'), `${name} ${i}`), { ...PATIENT, tx })
+        await tx.query('select pg_sleep(0.01); commit')
+        added.push(`${name} ${i}`)
       }
-      const progress = (count: number) => {
-        const target = added.length + count
-        return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
-      }
-      const [first, second] = [await connect(), await connect()]
-      const loads = Promise.all([
-        load(old, 'a'),
-        load(otherOld, 'b'),
-        load(old, 'c', first),
-        load(otherOld, 'd', second),
-        loadWithAdds(old, 'g', await connect()),
+    }
+    const progress = (count: number) => {
+      const target = added.length + count
+      return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
+    }
+    const [first, second] = [await connect(), await connect()]
+    const loads = Promise.all([
+      load(old, 'a'),
+      load(otherOld, 'b'),
+      load(old, 'c', first),
+      load(otherOld, 'd', second),
+      loadWithAdds(old, 'g', await connect()),
+    ])
+    const upgrade = async () => {
+      await progress(40)
+      await using one = await open({ engine: postgres({ url: server.url, schema }) })
+      await using two = await open({ engine: postgres({ url: server.url, schema }) })
+      await Promise.all([
+        load(one, 'e'),
+        load(two, 'f'),
+        loadWithAdds(one, 'h', await connect()),
+        (async () => {
+          await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
+          await progress(80)
+          isStopped = true
+        })(),
       ])
-      const upgrade = async () => {
-        await progress(40)
-        await using one = await open({ engine: postgres({ url: server.url, schema }) })
-        await using two = await open({ engine: postgres({ url: server.url, schema }) })
-        await Promise.all([
-          load(one, 'e'),
-          load(two, 'f'),
-          loadWithAdds(one, 'h', await connect()),
-          (async () => {
-            await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
-            await progress(80)
-            isStopped = true
-          })(),
-        ])
-      }
-      await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
-      await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
-      const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
-      expect(rows).toEqual([{ deadlocks: 0 }])
-    },
-  )
+    }
+    await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
+    await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
+    const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
+    expect(rows).toEqual([{ deadlocks: 0 }])
+  })
 
   test.each([
     ['the commit lock', 'held_commit'],
     ['a table lock', 'held_table'],
   ])('an upgrade behind a transaction with %s names its session, and then completes', async (_, schema) => {
-    await using old = await openOld(schema)
-    const keys = old.keyspace<number>('keys')
+    await createOldSchema(server.url, 'df238f8', schema)
     const tx = await connect('checkout')
     const { pid } = (await tx.query('select pg_backend_pid() as pid')).rows[0]
     await tx.query('begin')
-    if (schema === 'held_commit') await old.transact((step) => step.put(keys, 'a', 1), { tx })
+    if (schema === 'held_commit')
+      await tx.query(`select pg_advisory_xact_lock(hashtextextended('dure ${schema}', 0))`)
     else await tx.query(`select from ${schema}.state; delete from ${schema}.lease where false`)
 
     await using dure = await open({ engine: postgres({ url: server.url, schema }) })
@@ -242,10 +225,9 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
       .toMatch(
         `the migration is waiting for the transaction of session ${pid} (checkout, idle in transaction`,
       )
-    // The waiting migration does not stop the old process.
-    await keys.get('a')
-    if (schema === 'held_table') await keys.put('a', 1)
+    // The waiting migration blocks no reader.
+    await (await connect()).query(`select from ${schema}.entry, ${schema}.state`)
     await tx.query('commit')
-    expect((await dure.keyspace('keys').get('a', PATIENT)).value).toBe(1)
+    expect((await dure.keyspace('keys').get('a', PATIENT)).exists).toBe(false)
   })
 })

@@ -1,9 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { type Dure, open, type Step, type Steps } from '../../../src/entries/index.ts'
+import { type Dure, open, type Step } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { openRelease } from '../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 
 const POLL = { timeout: 30_000 }
@@ -71,33 +70,5 @@ describe.runIf(requirePostgres())('sagas on PostgreSQL', { timeout: 60_000 }, ()
     await run.cancel('refunded', { tx })
     await tx.query('commit')
     await expect.poll(() => run.state(), POLL).toMatchObject({ state: 'undone', error: 'refunded' })
-  })
-
-  test('a worker of 3f3a729 leaves a stuck run for a newer one', async () => {
-    const schema = newSchema()
-    const dure = await openStore(schema)
-    const calls: string[] = []
-    const body = (steps: Steps) =>
-      steps.step('a', () => calls.push('run') > 1 || Promise.reject(new Error('bug')), {
-        attempts: 1,
-        undo: () => calls.push('undo'),
-      })
-    const saga = dure.saga('held', body, { onError: () => 'stuck' })
-    const first = await saga.work()
-    const run = await saga.start(null, { id: 'a' })
-    await expect.poll(() => run.state(), POLL).toMatchObject({ state: 'stuck' })
-    await first.close()
-    const release = openRelease('3f3a729')
-    const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
-    await using old = await (await release.load()).open({ engine })
-    await old.saga('held', body).work()
-    await run.retry()
-    await expect
-      .poll(() => run.state(), POLL)
-      .toMatchObject({ state: 'stuck', error: expect.stringContaining('all workers have Dure 0.4') })
-    await old.close()
-    await saga.work()
-    await run.retry()
-    expect([await run.result(), calls]).toEqual([true, ['run', 'run']])
   })
 })

@@ -7,7 +7,7 @@ import { migrationSql } from '../../../src/engines/postgres/migrate.ts'
 import { type Dure, open, type Queue } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { concatBytes, text, utf8 } from '../../../src/foundation/bytes.ts'
-import { openRelease } from '../../support/releases/release.ts'
+import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { ask } from '../../support/servers/ask.ts'
 import { newPGlite } from '../../support/servers/pglite.ts'
 import { connect, createDatabase, openOn } from '../../support/servers/postgres-databases.ts'
@@ -384,16 +384,13 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
   })
 
   test('an upgrade shows the jobs of d0fd73ef, and leaves a relation with the name of a view alone', async () => {
-    const [url, release] = [await createDatabase(server.url), openRelease('d0fd73ef')]
-    await using old = await (await release.load()).open({
-      engine: (await release.loadPostgres()).postgres({ url }),
-    })
-    await old.queue('mails').add('before')
+    const url = await createDatabase(server.url)
+    await createOldSchema(url, 'd0fd73ef-job')
     await ask(url, 'create view dure.saga_runs as select 1 as mine')
-    await (await openOn(url)).cursor()
-    await old.queue('mails').add('after')
+    const dure = await openOn(url)
+    await dure.queue('mails').add('after')
     expect(await jobsOf('mails', url)).toMatchObject([{ data: 'before' }, { data: 'after' }])
-    await using _worker = await old.queue<string, string>('mails').work(({ data }) => data)
+    await using _worker = await dure.queue<string, string>('mails').work(({ data }) => data)
     await expect
       .poll(() => jobsOf('mails', url), PATIENT)
       .toMatchObject([{ result: 'before' }, { result: 'after' }])

@@ -55,6 +55,8 @@ export interface RunOptions {
   readonly checkout?: string
   /** A module that is loaded before the program. */
   readonly preload?: URL
+  /** Further environment variables. */
+  readonly env?: Readonly<Record<string, string>>
   readonly timeoutMs?: number
 }
 
@@ -62,14 +64,14 @@ export interface RunOptions {
 export async function runProgram(
   name: string,
   code: string,
-  { checkout = root, preload, timeoutMs = 240_000 }: RunOptions = {},
+  { checkout = root, preload, env, timeoutMs = 240_000 }: RunOptions = {},
 ): Promise<string> {
   const importSources = pathToFileURL(join(checkout, 'test/support/releases/import-sources.ts'))
   const imports = [importSources, ...(preload ? [preload] : [])].flatMap(({ href }) => ['--import', href])
   return inProject({ [name]: code }, async (directory) => {
     const { stdout } = await execute(process.execPath, [...imports, name], {
       cwd: directory,
-      env: { ...process.env, NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/compiled') },
+      env: { ...process.env, ...env, NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/compiled') },
       timeout: timeoutMs,
       // A program may handle SIGTERM, and then exit as if it had succeeded.
       killSignal: 'SIGKILL',

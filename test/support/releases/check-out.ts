@@ -11,8 +11,10 @@ export function checkOut(commit: string): { readonly directory: string } & Dispo
   const directory = temporaryDirectory('release')
   execFileSync('tar', ['-x', '-C', directory], { input: archive })
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
-  // From `3f3a729` on, a node imports browser pages that are generated.
-  const buildPages = join(directory, 'bin/build-pages.js')
-  if (existsSync(buildPages)) execFileSync(process.execPath, [buildPages])
+  // A node imports browser pages that are generated. Up to 0.8.0, the script was in bin/.
+  for (const script of ['bin/build-pages.js', 'scripts/build/build-pages.js'].map((path) =>
+    join(directory, path),
+  ))
+    if (existsSync(script)) execFileSync(process.execPath, [script])
   return { directory, [Symbol.dispose]: () => rmSync(directory, { recursive: true, force: true }) }
 }

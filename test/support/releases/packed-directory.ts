@@ -34,16 +34,29 @@ export function packDirectory(directory: string): Uint8Array {
 
 /** Writes the files of `packDirectory` below a directory. */
 export function unpackDirectory(packed: Uint8Array, into: string): void {
+  for (const { path, sizeBytes, stored } of filesOf(packed)) {
+    const file = join(into, path)
+    mkdirSync(dirname(file), { recursive: true })
+    writeFileSync(file, stored)
+    // The trailing zeros become a sparse region, which costs no time or space.
+    if (sizeBytes > stored.length) truncateSync(file, sizeBytes)
+  }
+}
+
+/** Returns one of the files of `packDirectory`. */
+export function readPackedFile(packed: Uint8Array, path: string): Buffer {
+  const file = filesOf(packed).find((each) => each.path === path)
+  if (file === undefined) throw new Error(`the packed directory has no file ${path}`)
+  return Buffer.concat([file.stored], file.sizeBytes)
+}
+
+function* filesOf(packed: Uint8Array): Generator<{ path: string; sizeBytes: number; stored: Buffer }> {
   const bytes = brotliDecompressSync(packed)
   const lineEnd = bytes.indexOf(LINE_END)
   const index: Index = JSON.parse(bytes.subarray(0, lineEnd).toString())
   let at = lineEnd + 1
   for (const { path, sizeBytes, storedBytes } of index) {
-    const file = join(into, path)
-    mkdirSync(dirname(file), { recursive: true })
-    writeFileSync(file, bytes.subarray(at, at + storedBytes))
-    // The trailing zeros become a sparse region, which costs no time or space.
-    if (sizeBytes > storedBytes) truncateSync(file, sizeBytes)
+    yield { path, sizeBytes, stored: bytes.subarray(at, at + storedBytes) }
     at += storedBytes
   }
 }

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from './packed-directory.ts'
 
-/** The released commits, oldest first. */
-export const releases = [
+/** The commits of the releases from 0.1.0 on. `test/compatibility/data` has the data of each. */
+const releases = [
   '8c670ad',
   'df238f8',
   '3f3a729',
@@ -13,26 +13,24 @@ export const releases = [
   'e9567fdc',
   'a41d3011',
   '72005c79',
+  '7cdaf104',
 ] as const
 /** The latest release, from which users upgrade to today's code. */
-export const previousRelease = releases.at(-1)!
+export const previousRelease = '7cdaf104' satisfies (typeof releases)[number]
+/** The protocol version that a cluster of the previous release uses. */
+export const PREVIOUS_PROTOCOL_VERSION = 13
 /** The releases that have queues, topics, sagas and the PostgreSQL engine. */
 export const releasesWithBlocks = releases.slice(1)
-/** The releases that also have job keys, stored schedules, reservations and indexes. */
-export const releasesWithKeys = releases.slice(2)
-/** The releases whose documentation is checked against today's code. */
-export const releasesWithDocs = releases.slice(-1)
-export type Commit = (typeof releases)[number]
+/** 0.4.0, the last release whose nodes speak an older protocol than those of the previous release. */
+export const outdatedRelease = 'd0fd73ef'
 
 /** The program and the library of an earlier release. */
 export interface Release {
   /** Runs a node, as `src/cli/node/main.ts` does: `ProcessCluster.start({ program })`. */
   readonly program: string
-  /** The release's modules, by their paths under `src/`. */
-  readonly directory: string
   /** The exports of `dure` in that release. They are typed with today's types, but newer names are missing. */
   load(): Promise<typeof import('../../../src/entries/index.ts')>
-  /** The exports of `dure/engines/postgres`, in `df238f8` and later. */
+  /** The exports of `dure/engines/postgres`. */
   loadPostgres(): Promise<typeof import('../../../src/entries/postgres.ts')>
 }
 
@@ -43,22 +41,21 @@ const cache = join(import.meta.dirname, '../../../node_modules/.cache')
  * needed; `pack-release.ts` made it.
  *
  * ```ts
- * const release = openRelease('8c670ad')
+ * const release = openRelease(previousRelease)
  * await using cluster = await ProcessCluster.start({ program: release.program })
  * const { open } = await release.load()
  * await using dure = await open({ connect: cluster.addresses })
  * ```
  */
-export function openRelease(commit: Commit): Release {
+export function openRelease(commit: typeof previousRelease | typeof outdatedRelease): Release {
   const packed = readFileSync(join(import.meta.dirname, `${commit}.br`))
   const digest = createHash('sha256').update(packed).digest('hex').slice(0, 12)
-  // The release is placed below node_modules, so that it can resolve its dependencies.
+  // The release is placed below node_modules, so that it can resolve the packages that it does not bundle.
   const directory = join(cache, `dure-${commit}-${digest}`)
   if (!existsSync(directory)) unpack(packed, directory)
-  const load = (file: string) => import(pathToFileURL(entryPath(directory, file)).href)
+  const load = (file: string) => import(pathToFileURL(join(directory, 'entries', file)).href)
   return {
-    directory,
-    program: nodeProgramPath(directory, '.js'),
+    program: join(directory, 'cli/node/main.js'),
     load: () => load('index.js'),
     loadPostgres: () => load('postgres.js'),
   }
@@ -69,8 +66,8 @@ export const entryPath = (src: string, file: string): string =>
   existsSync(join(src, 'entries')) ? join(src, 'entries', file) : join(src, file)
 
 /** The path of the program that runs a node. Before `d0fd73ef`, it was in `server/`. */
-export const nodeProgramPath = (src: string, extension: '.js' | '.ts'): string =>
-  join(src, existsSync(join(src, 'cli/node')) ? 'cli/node' : 'server', `main${extension}`)
+export const nodeProgramPath = (src: string): string =>
+  join(src, existsSync(join(src, 'cli/node')) ? 'cli/node' : 'server', 'main.ts')
 
 /** Several tests may unpack concurrently, so the directory gets its final name only when it is complete. */
 function unpack(packed: Buffer, directory: string): void {

@@ -80,6 +80,11 @@ export class EtcdCluster implements AsyncDisposable {
     return execFileSync(this.#program, ['--version'], { encoding: 'utf8' })
   }
 
+  /** The member's data directory, which may be filled before `start`. */
+  directoryOf(member: number): string {
+    return join(this.#directory, `member${member}`)
+  }
+
   pid(member: number): number {
     return this.#members[member]!.process.pid
   }
@@ -141,6 +146,11 @@ export class EtcdCluster implements AsyncDisposable {
     this.#members[member]!.process.kill()
   }
 
+  async killAndWait(member: number): Promise<void> {
+    this.kill(member)
+    await this.#members[member]!.process.exited
+  }
+
   /** Restarts a killed member. `wiped` uses an empty directory, and `token` gives it a different cluster id. */
   async restart(
     member: number,
@@ -148,7 +158,7 @@ export class EtcdCluster implements AsyncDisposable {
   ): Promise<void> {
     const entry = this.#members[member]!
     await entry.process.exited
-    if (options.wiped === true) rmSync(this.#directoryOf(member), { recursive: true, force: true })
+    if (options.wiped === true) rmSync(this.directoryOf(member), { recursive: true, force: true })
     entry.process = this.#spawn(
       member,
       options.token === undefined ? entry.args : this.#argsOf(member, options.token),
@@ -158,16 +168,15 @@ export class EtcdCluster implements AsyncDisposable {
   /** Copies the data of a one-member cluster. The returned function rolls the cluster back to that copy. */
   async backUp(): Promise<() => Promise<void>> {
     const copyWhileDown = async (from: string, to: string) => {
-      this.kill(0)
-      await this.#members[0]!.process.exited
+      await this.killAndWait(0)
       rmSync(to, { recursive: true, force: true })
       cpSync(from, to, { recursive: true })
       await this.restart(0)
       await this.ready()
     }
     const backup = join(this.#directory, 'backup')
-    await copyWhileDown(this.#directoryOf(0), backup)
-    return () => copyWhileDown(backup, this.#directoryOf(0))
+    await copyWhileDown(this.directoryOf(0), backup)
+    return () => copyWhileDown(backup, this.directoryOf(0))
   }
 
   stop(member: number): void {
@@ -210,7 +219,7 @@ export class EtcdCluster implements AsyncDisposable {
       '--name',
       `member${member}`,
       '--data-dir',
-      this.#directoryOf(member),
+      this.directoryOf(member),
       '--listen-client-urls',
       clientUrl,
       '--advertise-client-urls',
@@ -242,10 +251,6 @@ export class EtcdCluster implements AsyncDisposable {
           ]),
       ...this.#extra,
     ]
-  }
-
-  #directoryOf(member: number): string {
-    return join(this.#directory, `member${member}`)
   }
 
   #spawn(member: number, args: readonly string[]): ServerProcess {

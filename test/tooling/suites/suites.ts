@@ -145,9 +145,9 @@ const larger: readonly Suite[] = [
   },
   {
     name: 'releases',
-    description: 'Rolling deploys and upgrades from every earlier release',
+    description: "The data of every release, and the previous release's docs and upgrades",
     paths: ['test/compatibility/'],
-    servers: ['postgres'],
+    servers: ['etcd', 'postgres'],
   },
   {
     name: 'growth',

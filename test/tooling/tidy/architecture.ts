@@ -313,7 +313,6 @@ export const programs: readonly string[] = [
   'test/mutants/narration/search-process.ts',
   'test/mutants/run.ts',
   'test/compatibility/data/write-blocks-data.ts',
-  'test/compatibility/data/write-data.ts',
   'test/compatibility/docs/write-docs.ts',
   'test/support/releases/pack-release.ts',
   'test/fuzz/longer.ts',

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { migrationScript } from '../../../../src/engines/postgres/schema/migration.ts'
-import { openRelease } from '../../../support/releases/release.ts'
+import { createOldSchema } from '../../../support/releases/old-schemas.ts'
 import { ask } from '../../../support/servers/ask.ts'
 import { connect, createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
@@ -148,10 +148,7 @@ describe.runIf(requirePostgres())('scripts that reset a PostgreSQL database', { 
 
   test('an upgrade adds primary keys, but does not wait for a transaction that has read the tables', async () => {
     const url = await createDatabase(server.url)
-    const release = openRelease('d0fd73ef')
-    const engine = (await release.loadPostgres()).postgres({ url })
-    await using old = await (await release.load()).open({ engine })
-    await old.cursor(PATIENT)
+    await createOldSchema(url, 'd0fd73ef')
     const withoutKey = async () =>
       (
         await ask(
@@ -162,12 +159,13 @@ describe.runIf(requirePostgres())('scripts that reset a PostgreSQL database', { 
       ).map(({ relname }) => relname)
     const tx = await connect(url)
     await tx.query('begin; select from dure.state')
-    await (await openOn(url)).cursor(PATIENT)
+    const dure = await openOn(url)
+    await dure.cursor(PATIENT)
     expect(await withoutKey()).toEqual(['moment', 'origin', 'state'])
-    await old.queue('mails').add(1, { tx })
+    await dure.queue('mails').add(1, { tx })
     await tx.query('commit')
     await ask(url, migrationScript('dure', undefined))
     expect(await withoutKey()).toEqual(['origin'])
-    expect(await old.queue('mails').count()).toMatchObject({ waiting: 1 })
+    expect(await dure.queue('mails').count()).toMatchObject({ waiting: 1 })
   })
 })

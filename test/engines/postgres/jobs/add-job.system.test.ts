@@ -1,11 +1,9 @@
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { identityOf, locationInId } from '../../../../src/blocks/queue/job-id.ts'
 import type { JobOptions } from '../../../../src/blocks/queue/job-options.ts'
-import { DATA_BYTES_MAX, decodeJob } from '../../../../src/blocks/queue/job-rows.ts'
+import { DATA_BYTES_MAX, decodeJob, rowKey } from '../../../../src/blocks/queue/job-rows.ts'
 import { hashOf } from '../../../../src/blocks/queue/keys/group-rows.ts'
 import { newJob } from '../../../../src/blocks/queue/new-jobs.ts'
 import { migrationSql } from '../../../../src/engines/postgres/migrate.ts'
@@ -16,7 +14,8 @@ import { text, utf8 } from '../../../../src/foundation/bytes.ts'
 import type { StoredRow } from '../../../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../../src/ports/key-value/prefix-range.ts'
 import { nodeTime } from '../../../../src/runtime/node/node-time.ts'
-import { openRelease } from '../../../support/releases/release.ts'
+import { createOldSchema } from '../../../support/releases/old-schemas.ts'
+import { openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 
 const PATIENT = { timeout: 30_000 }
@@ -152,6 +151,22 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     expect(await jobs.get(await add()).state()).toMatchObject({ state: 'waiting' })
   })
 
+  test.for([undefined, 'acme'])(
+    'frees a unique key that a worker of 0.4.0 has left behind (key: %s)',
+    async (key) => {
+      const [client, jobs] = [await connect(), dure.queue<number>(`stale-${key}`)]
+      const add = () => addJob(client, { queue: jobs.name, key, priority: -3, unique_key: 'a' })
+      const first = await add()
+      await jobs.count()
+      const row = rowKey(jobs.name, 'unique', 'a')
+      const { value } = await dure.store.get(row)
+      await using _worker = await jobs.work(() => {})
+      await jobs.get(first).result({ waitMs: 30_000 })
+      await dure.store.put(row, value!)
+      await jobs.get(await add()).result({ waitMs: 30_000 })
+    },
+  )
+
   describe.each(['read committed', 'serializable'])('at %s', (level) => {
     test.for([undefined, 'tenant'])('takes over the unique key of an expired job (key: %s)', async (key) => {
       const queue = `expired-${key}-${level.replace(' ', '-')}`
@@ -268,48 +283,33 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     await expect.poll(() => [handled, drains.mock.calls.length], PATIENT).toEqual([[1, 2], 1])
   })
 
-  test('an upgraded schema has the function, and a worker of df238f8 runs its jobs', async () => {
-    const [release, options] = [openRelease('df238f8'), { url: server.url, schema: 'old' }]
-    await using old = await (await release.load()).open({
-      engine: (await release.loadPostgres()).postgres(options),
-    })
-    const handled: number[] = []
-    await using _worker = await old.queue<number>('jobs').work(({ data }) => void handled.push(data))
-    await old.cursor({ timeoutMs: 30_000 })
-    const upgrading = await open({ engine: postgres(options) })
-    await upgrading.cursor({ timeoutMs: 30_000 })
-    await upgrading.close()
+  test('an upgraded schema of df238f8 has the function', async () => {
+    await createOldSchema(server.url, 'df238f8', 'old')
+    await using upgraded = await open({ engine: postgres({ url: server.url, schema: 'old' }) })
+    await upgraded.cursor({ timeoutMs: 30_000 })
     await addJob(await connect(), { queue: 'jobs' }, 'old')
-    await expect.poll(() => handled, PATIENT).toEqual([1])
+    expect(await upgraded.queue('jobs').count()).toMatchObject({ waiting: 1 })
   })
 
   describe.each(['d0fd73ef', 'e9567fdc'] as const)('an upgrade from %s', (commit) => {
-    const release = openRelease(commit)
     // The schemas and roles of these tests have fixed names.
     afterAll(async () => {
       const admin = new pg.Client(server.url)
       await admin.connect()
-      await admin.query(`drop schema if exists kept, busy, stale_undefined, stale_acme cascade;
+      await admin.query(`drop schema if exists kept, busy cascade;
         drop role if exists keeper, stranger, anyone`)
       await admin.end()
     })
     const script = (schema: string) => migrationSql({ schema, role: undefined })
-    async function openOld(schema: string, url = server.url): Promise<Dure> {
-      const old = await (await release.load()).open({
-        engine: (await release.loadPostgres()).postgres({ url, schema }),
-      })
-      onTestFinished(() => old.close())
-      await old.cursor({ timeoutMs: 30_000 })
-      return old
-    }
 
     test('keeps the owner, the grants, prepared calls and dependent views of the function', async () => {
       const admin = await connect()
       await admin.query(`create role keeper login; create role "Caller" login; create role stranger login;
-        create schema kept authorization keeper; grant usage on schema kept to public`)
+        grant create on database postgres to keeper`)
       const connectAs = (role: string) => connect(server.url.replace('app@', `${role}@`))
-      const old = await openOld('kept', server.url.replace('app@', 'keeper@'))
-      await admin.query(`grant execute on function kept.add_job to "Caller" with grant option;
+      await createOldSchema(server.url.replace('app@', 'keeper@'), commit, 'kept')
+      await admin.query(`revoke create on database postgres from keeper; grant usage on schema kept to public;
+        grant execute on function kept.add_job to "Caller" with grant option;
         create view adding as select kept.add_job('jobs', '3'); grant select on adding to public`)
       const [caller, stranger] = [await connectAs('Caller'), await connectAs('stranger')]
       await caller.query(`prepare positional (jsonb) as select kept.add_job('jobs', $1, null, null, 0, null, null, true);
@@ -320,7 +320,9 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
         `execute positional ('2'); table adding; select kept.add_job('jobs', '4', name => 'new')`,
       )
       const handled: number[] = []
-      await old.queue<number>('jobs').work(({ data }) => void handled.push(data))
+      await (await openOn(server.url, { schema: 'kept' }))
+        .queue<number>('jobs')
+        .work(({ data }) => void handled.push(data))
       await expect.poll(() => handled, PATIENT).toEqual([1, 2, 3, 4])
       const { rows } = await admin.query(`select proowner::regrole::text as owner,
         has_function_privilege('Caller', oid, 'execute with grant option') as may_grant from pg_proc where oid = 'kept.add_job'::regproc`)
@@ -332,36 +334,8 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       await admin.query('drop role "Caller"')
     })
 
-    test.for([undefined, 'acme'])(
-      'frees a unique key that an earlier worker has left behind, with the key %s',
-      async (key) => {
-        const schema = `stale_${key}`
-        const [old, client] = [await openOld(schema), await connect()]
-        await client.query(script(schema))
-        const jobs = old.queue<number>('jobs')
-        const add = (data: number) =>
-          addJob(client, { queue: 'jobs', data: `${data}`, key, priority: -3, unique_key: 'a' }, schema)
-        const first = await add(1)
-        await jobs.count()
-        await add(2)
-        const handled: number[] = []
-        await jobs.work(
-          async ({ data, attempt }) => {
-            handled.push(data)
-            if (data === 4) return
-            await add(3)
-            if (attempt === 1) throw new Error('retry')
-          },
-          { backoffMs: 0, concurrency: 2 },
-        )
-        await jobs.get(first).result({ waitMs: 30_000 })
-        await jobs.get(await add(4)).result({ waitMs: 30_000 })
-        expect(handled).toEqual([1, 1, 4])
-      },
-    )
-
-    test('keeps a grant to public, fails no call in flight, and cannot be undone by the earlier script', async () => {
-      const old = await openOld('busy')
+    test('keeps a grant to public, and fails no call in flight', async () => {
+      await createOldSchema(server.url, commit, 'busy')
       const [admin, client] = [await connect(), await connect()]
       await admin.query(`create role anyone; grant usage on schema busy to public; grant execute on function busy.add_job to public;
         select pg_advisory_lock(1)`)
@@ -372,14 +346,10 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       await admin.query(script('busy'))
       await admin.query('select pg_advisory_unlock(1)')
       await calls
-      const earlier = await import(
-        pathToFileURL(join(release.directory, 'engines/postgres/schema/schema-sql.js')).href
-      )
-      await expect(admin.query(earlier.schemaSql('"busy"', "'busy'"))).rejects.toThrow(
-        commit === 'd0fd73ef' ? 'is not unique' : 'cannot drop columns',
-      )
       await client.query(`select busy.add_job('jobs', '5')`)
-      expect(await old.queue('jobs').count()).toMatchObject({ waiting: 5 })
+      expect(await (await openOn(server.url, { schema: 'busy' })).queue('jobs').count()).toMatchObject({
+        waiting: 5,
+      })
     })
   })
 })

@@ -2,7 +2,8 @@ import { setImmediate } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Dure } from '../../../../src/entries/index.ts'
 import { type KeyStarts, keyStartsOf } from '../../../../src/ports/key-value/key-starts.ts'
-import { openRelease } from '../../../support/releases/release.ts'
+import { createOldSchema, dumpOf } from '../../../support/releases/old-schemas.ts'
+import { openRelease, previousRelease } from '../../../support/releases/release.ts'
 import { createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import {
   PostgresServer,
@@ -67,14 +68,14 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
   afterAll(() => server[Symbol.asyncDispose]())
 
   async function openReleased(url: string): Promise<Dure> {
-    const release = openRelease('72005c79')
+    const release = openRelease(previousRelease)
     const engine = (await release.loadPostgres()).postgres({ url })
     const dure = (await (await release.load()).open({ engine })) as Dure
     onTestFinished(() => dure.close())
     return dure
   }
 
-  test('they hold beside a worker and a producer of 0.7.0', async () => {
+  test('they hold beside a worker and a producer of the previous release', async () => {
     const url = await createDatabase(server.url)
     const [old, current] = [await openReleased(url), await openOn(url)]
     const starts = countStarts(current)
@@ -109,11 +110,7 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
 
   test('they hold when a dump of 0.7.0 is restored under a running worker', async () => {
     const url = await createDatabase(server.url)
-    const old = await openReleased(url)
-    await (await queueOf(old).work(() => {})).close()
-    await queueOf(old).addMany(numbers(0, 5 * KEYS))
-    await old.close()
-    const dump = runPostgresProgram('pg_dump', [url])
+    await createOldSchema(url, '72005c79-keyed-jobs')
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warning.mockRestore())
 
@@ -125,7 +122,7 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
     ledger.ran.length = 0
     starts.claims = 0
     // If this deadlocks with the worker, the worker's statement is the one that fails.
-    const script = `set deadlock_timeout = '1min'; drop schema dure cascade; ${dump}`
+    const script = `set deadlock_timeout = '1min'; drop schema dure cascade; ${dumpOf('72005c79-keyed-jobs')}`
     runPostgresProgram('psql', ['-Xq1', '-v', 'ON_ERROR_STOP=1', '-f', '-', url], script)
     await ledger.expectInOrder(5 * KEYS)
     expect(starts.claims).toBeGreaterThan(0)

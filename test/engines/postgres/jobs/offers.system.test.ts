@@ -416,26 +416,6 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     await expectRuns('a')
   })
 
-  test('a worker of 0.7.0 runs the job of a revoked offer, and its producer causes offers', async () => {
-    const { url, offers, work, handle, activate, intercept, runs } = await newScene()
-    await work()
-    await activate()
-    await intercept('lose')
-    // The copies in which mutants run lack this module.
-    const { openRelease } = await import('../../../support/releases/release.ts')
-    const release = openRelease('72005c79')
-    await using old = await (await release.load()).open({
-      engine: (await release.loadPostgres()).postgres({ url }),
-    })
-    await old.queue<string>('q').add('a')
-    await vi.waitUntil(() => offers.count === 1, POLL)
-    await ask(url, "update dure.watcher set due = '-infinity'")
-    await old.queue<string>('q').work(handle)
-    // The claim for this job revokes the offer.
-    await (await old.queue<string>('q').add('b', { delayMs: 1 })).result()
-    await expect.poll(() => runs.toSorted(), POLL).toEqual(['a', 'b'])
-  })
-
   test.runIf(requirePooler()).for(['transaction', 'session'] as const)(
     'behind PgBouncer in %s mode, jobs run once even if offers are lost',
     async (mode) => {

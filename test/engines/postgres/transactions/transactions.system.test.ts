@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { postgres as database } from '../../../../src/entries/databases.ts'
 import { type Claim, type Dure, open, type Topic } from '../../../../src/entries/index.ts'
 import { postgres } from '../../../../src/entries/postgres.ts'
-import { openRelease } from '../../../support/releases/release.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 
 const POLL = { timeout: 30_000 }
@@ -305,23 +304,15 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       expect(await dure.queue('mails').count()).toMatchObject({ waiting: 1 })
     })
 
-    test.for(['today', 'df238f8'])(
-      'reach an idle worker of %s when the adding process is gone',
-      async (name) => {
-        const schema = newSchema()
-        await (await openStore(schema)).close()
-        const release = openRelease('df238f8')
-        const options = { url: server.url, schema }
-        await using idle =
-          name === 'today'
-            ? await open({ engine: postgres(options) })
-            : await (await release.load()).open({ engine: (await release.loadPostgres()).postgres(options) })
-        const handled: unknown[] = []
-        await using _worker = await idle.queue('mails').work(({ data }) => void handled.push(data))
-        await commitOrphan(schema, (dure, tx) => dure.queue('mails').add('hello', { tx }))
-        await expect.poll(() => handled, POLL).toEqual(['hello'])
-      },
-    )
+    test('reach an idle worker when the adding process is gone', async () => {
+      const schema = newSchema()
+      await (await openStore(schema)).close()
+      await using idle = await open({ engine: postgres({ url: server.url, schema }) })
+      const handled: unknown[] = []
+      await using _worker = await idle.queue('mails').work(({ data }) => void handled.push(data))
+      await commitOrphan(schema, (dure, tx) => dure.queue('mails').add('hello', { tx }))
+      await expect.poll(() => handled, POLL).toEqual(['hello'])
+    })
 
     test('are applied by the adding process, without the help of expiry', async () => {
       const schema = newSchema()
