@@ -5,7 +5,7 @@ import { readPage } from '../core/rows/read-pages.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { CacheOptions } from './cache-options.ts'
-import { rowKey, rowsOf } from './cache-rows.ts'
+import { rowsOf } from './cache-rows.ts'
 
 const DAY_MS = 86_400_000
 const HOUR_MS = 3_600_000
@@ -129,14 +129,6 @@ test('the requests of a call do not depend on the number of values with its tag'
     expect(await requestsOf(store, () => cache.get('tagged'))).toEqual([2, 0, 0])
     expect(await requestsOf(store, () => cache.invalidate({ tags }))).toEqual([0, 0, 1])
     expect(await cache.get('499')).toBeUndefined()
-  }))
-
-test('earlier releases, which read only the time of a value, find one with tags expired', () =>
-  inVirtualTime(async (processes) => {
-    const { cache, store } = spawn(processes)
-    await cache.set('a', 1, { tags })
-    const { value } = await store.get(rowKey('prices', 'value', 'a'))
-    expect(Buffer.from(value!).readDoubleBE(0)).toBe(Number.NEGATIVE_INFINITY)
   }))
 
 test('invalid options are refused', () =>

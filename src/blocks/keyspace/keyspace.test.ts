@@ -298,3 +298,17 @@ describe('a schema', () => {
     expect((await errorOf(() => keysOf(names.watch({ from: cursor })))).cursor).toBeDefined()
   })
 })
+
+test('an undefined option is treated as omitted, so a wrapper can pass on its own options', async () => {
+  const entries = new Keyspace<string>(newStore(), 'cache', { consistency: undefined, codec: undefined })
+  const call = { timeoutMs: undefined, signal: undefined }
+  const expiry = { ttlMs: undefined, lease: undefined }
+  await entries.put('a', 'one', { ...call, ...expiry, idempotencyKey: undefined })
+  const operations = [{ kind: 'put', key: 'b', value: 'two', ...expiry }] as const
+  await entries.commit({ operations, idempotencyKey: undefined }, call)
+  const watch = entries.watch({ from: undefined, prefix: undefined, signal: undefined })
+  await watch.ready
+  await entries.delete('a', { ...call, idempotencyKey: undefined })
+  expect(await keysOf(watch, 1)).toEqual(['a'])
+  expect(await keysOf(entries.list({ prefix: undefined, limit: undefined }))).toEqual(['b'])
+})

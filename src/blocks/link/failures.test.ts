@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { tagPrefix } from '../../ports/key-value/link-tags.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
@@ -10,7 +9,7 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
 import { replicateChanges, sendChanges, tagUnstampedRows } from './replicate-changes.ts'
-import { type LinkedStore, TaggedRows } from './tagged-row.ts'
+import { TaggedRows } from './tagged-row.ts'
 
 test('keys that cannot be replicated are reported, block no others, and are replicated once repaired', () =>
   inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
@@ -99,22 +98,3 @@ test.for([false, true])(
       expect([await keysOf(eu), await keysOf(us)]).toEqual(['renewed', 'renewed'])
     }),
 )
-
-test('a cluster of an earlier release gets no TTL, because it would send the expiry back as a deletion', () =>
-  inVirtualTime(async ({ start, runtime, sleep }) => {
-    const { store } = start().dure
-    const earlier: LinkedStore = {
-      getMany: (keys) => store.getMany!(keys),
-      commit: (transaction) => store.commit(transaction),
-      range() {
-        throw new DureError('unsupported', 'this cluster cannot report TTLs yet')
-      },
-    }
-    const rowsOf = (name: string, store: LinkedStore) =>
-      new TaggedRows({ name, keyspace: name, store, isPreferred: false }, () => runtime.clock.wallMs())
-    const [eu, us, key] = [rowsOf('eu', store), rowsOf('us', earlier), utf8('session')]
-    await new Keyspace(store, 'eu').put('session', 1, { ttlMs: 1_000 })
-    await us.replace(key, await us.read(key), await eu.read(key))
-    await sleep(5_000)
-    expect((await us.read(key)).value.exists).toBe(true)
-  }))

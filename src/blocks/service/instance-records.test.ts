@@ -5,7 +5,6 @@ import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.t
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { downServices, listServices } from './inspect.ts'
 import { RECORDS, readRecords } from './instance-records.ts'
-import { encodeInstance, instanceKey } from './service-rows.ts'
 
 const HOUR_MS = 3_600_000
 const LEASE_ENDED_MS = 15_000
@@ -77,16 +76,6 @@ test('a record is renewed while its process lives, and expires within a day afte
     await processes.sleep(2.5 * HOUR_MS)
     expect(timesToLive).toEqual([24 * HOUR_MS, 24 * HOUR_MS])
     expect(await readRecords(store, 'bank')).toHaveLength(1)
-  }))
-
-test('an instance of an earlier release has no record, and is not down after it has left', () =>
-  inVirtualTime(async (processes) => {
-    const { store, run, down } = bank(processes)
-    const key = instanceKey('bank', 'old')
-    await store.put(key, encodeInstance({ id: 'old', url: 'http://old', by: '', since: 0 }))
-    await (await run('a')).dure.close()
-    await store.delete(key)
-    expect(await down()).toBeUndefined()
   }))
 
 test('a service works without a warning on nodes whose roles do not cover its record', () =>

@@ -50,14 +50,3 @@ test('it gives up a minute after the last progress', async () => {
     message: expect.stringContaining('after 60 s without progress, because node 3 is catching up'),
   })
 })
-
-test('a node of an older release makes progress while its applied index grows', async () => {
-  expect(await waitFor((second) => ({ applied_index: 500 * second }))).toMatchObject({
-    seconds: 98,
-    error: undefined,
-  })
-  expect(await waitFor(() => ({ applied_index: 500 }))).toMatchObject({
-    seconds: 60,
-    error: { code: 'unavailable' },
-  })
-})

@@ -3,13 +3,11 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { sessionId } from '../../foundation/ids.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { CommandResult } from '../wire/command/command.ts'
 import { Client } from './client.ts'
 import { ClientStore } from './client-store.ts'
 import { errorResponse } from './error-response.ts'
-import { GroupStore } from './group-store.ts'
 import { ScriptedTransport } from './testing/scripted-transport.ts'
 
 let world: Simulation
@@ -45,19 +43,6 @@ test('a store that closes ends its session after its last write', async () => {
   expect(transport.commands).toMatchObject([{ kind: 'end-session', session: 5 }])
   answer({ kind: 'session-ended', existed: true })
   await closing
-})
-
-test('a key of a partition is read, though the node that was asked is behind and names an old version', async () => {
-  const runtime = await new Promise<Runtime>((resolve) => world.spawn('reader').startNow(resolve))
-  const client = new Client(runtime, transport)
-  const first = new GroupStore(runtime, client, {} as Guarantees)
-  const help = { first, isOld: async () => false, free: async () => {} }
-  const stored = new GroupStore(runtime, client, {} as Guarantees, undefined, help).get(utf8('k'))
-  transport.respond({ status: 'json', json: '{"protocol_version":1}' })
-  while (transport.waiting.length === 0) await Promise.resolve()
-  expect(transport.waiting).toMatchObject([{ request: { kind: 'get-many' } }])
-  transport.respond({ status: 'rows', rows: [], next: undefined, snapshot: 0 })
-  expect((await stored).exists).toBe(false)
 })
 
 test('a store that never wrote has nothing to end', async () => {

@@ -4,7 +4,6 @@ import { countRange } from '../../ports/key-value/count-rows.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { DrivenCluster } from '../../proof/simulation/scenarios/testing/driven-cluster.ts'
 import { encodeCountedRanges } from '../wire/envelope/count-codec.ts'
-import { COUNT_VERSION } from '../wire/protocol-version.ts'
 import { Client, type Page } from './client.ts'
 
 /** Records the pages that all clients receive. `count` replaces the field `count` of their requests. */
@@ -41,18 +40,6 @@ test('a node counts a backlog in bounded pages, and sends one row for each', () 
     expect(await queue.count()).toMatchObject({ waiting: 9_000, delayed: 0 })
     // Three pages of jobs, and one of dead letters.
     expect(recorded.pages.map(({ rows }) => rows.length)).toEqual([1, 1, 1, 1])
-  })
-})
-
-test('the client counts the rows locally while a member is too old', () => {
-  const cluster = new DrivenCluster(1, { nodeCount: 1, firstProtocolVersion: COUNT_VERSION - 1 })
-  return cluster.play(async () => {
-    const queue = cluster.open().queue('photos')
-    await queue.addMany(numbers(30))
-    await queue.add(0, { key: 'acme', delayMs: 60_000 })
-    using recorded = recordPages()
-    expect(await queue.count()).toMatchObject({ waiting: 30, delayed: 1 })
-    expect(recorded.pages.flatMap(({ rows }) => rows).every(({ key }) => key.length > 0)).toBe(true)
   })
 })
 

@@ -289,6 +289,12 @@ test('the picture shows who sent what to whom', () => {
   `)
 })
 
+test('the picture keeps only the last pictureEvents events', () => {
+  const world = new Simulation({ seed: 1, pictureEvents: 2 })
+  for (const note of ['first', 'second', 'third']) world.note(note)
+  expect(world.picture().match(/first|second|third/g)).toEqual(['second', 'third'])
+})
+
 test('an error in a process ends the run with seed, time and picture', () => {
   const world = new Simulation({ seed: 77, replay: 'again 77' })
   world.spawn('node').start((runtime) =>

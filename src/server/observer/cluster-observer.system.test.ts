@@ -89,12 +89,6 @@ test('a paused node is silent, though other members still have their connections
   expect((await look({ heard: { state: 'follower', term: 7, leader_id: 2 } })).life).toBe('silent')
 })
 
-test('a node of an older version has no timeline, and its state is that of its status', async () => {
-  delete answers['/v1/timeline']
-  const { life, states } = await look()
-  expect([life, states.at(-1)]).toMatchObject(['running', { state: 'follower', term: 3, leader_id: 2 }])
-})
-
 test('timestamps of a node whose clock is an hour ahead are converted to the local clock', async () => {
   answers['/v1/timeline'] = timelineOf(1, Date.now() + 3_600_000)
   const nowMs = () => Math.round(performance.timeOrigin + performance.now())

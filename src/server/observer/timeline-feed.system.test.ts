@@ -19,7 +19,6 @@ let http: string
 let stopping: AbortController
 let user: { isKnown: boolean; mayView: boolean }
 let requests: number
-let canStream: boolean
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
@@ -27,13 +26,10 @@ beforeEach(async () => {
   stopping = new AbortController()
   user = { isKnown: true, mayView: true }
   requests = 0
-  canStream = true
   const node = {
     status: () => ({ node_id: 1, members: [] }) as unknown as NodeStatus,
     timeline: timeline.read.bind(timeline),
-    get timelineChanged() {
-      return canStream ? () => timeline.nextChange() : undefined
-    },
+    timelineChanged: () => timeline.nextChange(),
   }
   const dependencies = {
     node,
@@ -107,17 +103,6 @@ test('after the last dashboard page has closed, background polls do not keep the
   }
   expect(rounds).toEqual([0, 0, 1])
   await expect.poll(() => isStreaming).toBe(false)
-})
-
-test('a node of an older version is asked in each round, and for a stream only once', async () => {
-  canStream = false
-  const { terms } = await watch()
-  enter(2)
-  await expect.poll(terms).toEqual([1, 2])
-  const accepted: unknown[] = []
-  server.on('request', ({ headers }) => accepted.push(headers.accept))
-  await expect.poll(() => terms().then(() => accepted.length)).toBeGreaterThanOrEqual(3)
-  expect(accepted).not.toContain('text/event-stream')
 })
 
 test.for([

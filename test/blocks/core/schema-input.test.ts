@@ -1,5 +1,6 @@
 import { expect, expectTypeOf, test } from 'vitest'
 import * as z from 'zod'
+import type { Cache, Keyspace, Queue, QueueOptions, Saga, Topic } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
 
 const schema = z.object({
@@ -129,4 +130,25 @@ test.for([
   await Promise.all(writes)
   const states = [await queue.get('1').state(), await saga.get('1').state()]
   expect(states.map((state) => state!.key)).toEqual([expected, expected])
+})
+
+test('a block whose schema only adds defaults may be annotated with its output alone', async () => {
+  await using dure = await testDure()
+  const schema = z.object({ to: z.string(), locale: z.string().default('en') })
+  type Mail = z.output<typeof schema>
+  const mail: Mail = { to: 'ann', locale: 'ko' }
+  const options: QueueOptions<Mail> = { schema }
+  const queues: Queue<Mail>[] = [dure.queue('mails', { schema }), dure.queue('mails', options)]
+  const sent: Keyspace<Mail> = dure.keyspace('sent', { schema })
+  const events: Topic<Mail> = dure.topic('events', { schema })
+  const drafts: Cache<Mail> = dure.cache('drafts', { schema, ttlMs: 1_000 })
+  const send: Saga<Mail, string> = dure.saga('send', (_, { locale }) => locale, { schema })
+  await dure.transact((tx) => {
+    for (const queue of queues) tx.add<Mail, void>(queue, mail)
+    tx.put<Mail>(sent, 'ann', mail)
+    tx.publish<Mail>(events, mail)
+    tx.start<Mail, string>(send, mail, { id: 'ann' })
+  })
+  expect(await dure.enqueued(queues[0]!)).toEqual([mail, mail])
+  expect(await drafts.getOrCompute('ann', () => mail)).toEqual(mail)
 })

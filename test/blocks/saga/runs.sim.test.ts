@@ -1,10 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
-import { enqueueSaga } from '../../../src/blocks/saga/storage/saga-queues.ts'
-import { rowKey } from '../../../src/blocks/saga/storage/saga-rows.ts'
 import type { Dure } from '../../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../../src/entries/testing.ts'
-import { utf8 } from '../../../src/foundation/bytes.ts'
 import {
   completeIndex,
   documentPipeline,
@@ -162,28 +159,4 @@ test('a purge finds the dead letters of expired runs, and spares a later run wit
   expect(await child.purge({ key: 'child PRIVATE' })).toMatchObject({ jobs: 1 })
   await dure.advance(2 * DAY)
   expect(await rowsWith(dure, 'PRIVATE')).toEqual([])
-})
-
-test('the index is not used until an earlier release has stopped starting runs', async () => {
-  await using dure = await open()
-  const [current, backlog] = [dure.saga('mixed', () => {}), dure.saga('mixed', () => {}, { version: 2 })]
-  const startAsEarlierRelease = (id: string) => {
-    const run = { version: 2, phase: 'running', startedAt: Date.now(), dueAt: Date.now() } as const
-    const put = { kind: 'put', key: rowKey('mixed', 'run', id), value: utf8(JSON.stringify(run)) } as const
-    return dure.store.commit({ operations: [put, ...enqueueSaga('mixed', id, run, Date.now())] })
-  }
-  await current.work()
-  for (const round of [1, 2]) {
-    await startAsEarlierRelease(`earlier ${round}`)
-    await dure.advance(1)
-    for (let n = 0; n < 100; n++) await backlog.start(null, { id: `${round} ${n}` })
-    for (let check = 0; check < 4; check++) await dure.advance(30_000)
-    expect(await idsOf(current, { state: 'running' })).toHaveLength(101 * round)
-  }
-  for (let check = 0; check < 4; check++) {
-    // In virtual time, a worker polls only after a write.
-    await current.start(null, { id: `${check}` })
-    await dure.advance(DAY)
-  }
-  expect(await countRowsRead(dure, () => idsOf(current, { state: 'stuck' }))).toBe(0)
 })

@@ -7,7 +7,7 @@ import { type FastifyRequest, fastify } from 'fastify'
 import { Hono } from 'hono'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { utf8 } from '../../../foundation/bytes.ts'
 import { idempotent as forExpress } from '../../../integrations/express.ts'
 import { idempotent as forFastify } from '../../../integrations/fastify.ts'
 import { idempotent as forHono } from '../../../integrations/hono.ts'
@@ -161,15 +161,5 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
       'charge 2',
     ])
     expect(keys).toEqual(['order-1', 'order-1'])
-  })
-
-  test('df238f8 finds the record of the first caller of a key, during a rolling deploy', async () => {
-    const { send, store } = await shop()
-    await send('alice')
-    const [header, body] = text((await store.get(KEY)).value!).split('\n')
-    expect([JSON.parse(header!), body]).toMatchObject([
-      { print: old.print, caller: old.caller, status: 200 },
-      'charge 1',
-    ])
   })
 })

@@ -26,7 +26,3 @@ test.for([
   const trace = { finding: '', finding_parts }
   expect([findingText(trace, en.traces), findingText(trace, ko.traces)]).toEqual([english, korean])
 })
-
-test('the finding of an older node is shown as it was sent', () => {
-  expect(findingText({ finding: 'stock failed: E42' }, ko.traces)).toBe('stock failed: E42')
-})

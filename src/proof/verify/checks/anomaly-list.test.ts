@@ -16,3 +16,11 @@ test('anomalies are counted in words, also where the noun is not the last one', 
   )
   expect(told('read-out-of-bounds', 'read-out-of-bounds')).toBe('2 reads out of bounds')
 })
+
+test('anomaliesMax limits the explanations of each kind, and not their count', () => {
+  const anomalies = new AnomalyList(['lost-element', 'duplicate-id'], { anomaliesMax: 1 })
+  for (const name of ['lost-element', 'lost-element', 'duplicate-id'] as const)
+    anomalies.add(name, () => ({ explanation: '', events: [] }))
+  expect(anomalies.told().map(({ name }) => name)).toEqual(['lost-element', 'duplicate-id'])
+  expect(anomalies.counts).toEqual({ 'lost-element': 2, 'duplicate-id': 1 })
+})

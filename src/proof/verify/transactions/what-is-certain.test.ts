@@ -335,3 +335,10 @@ describe('single objects', () => {
     expect(checkAll(history, 'PRAM')).toEqual(['unknown'])
   })
 })
+
+test('examplesMax limits the explanations of each kind of anomaly', () => {
+  const history = serialHistory(...['x', 'y', 'z'].map((key) => steps(['r', key, [1]])))
+  const explained = (examplesMax?: number) =>
+    checkTransactions(history, { workload: 'list-append', examplesMax }).anomalies.length
+  expect([explained(), explained(1)]).toEqual([3, 1])
+})

@@ -1,7 +1,5 @@
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../../../test/support/temporary-directory.ts'
@@ -118,29 +116,6 @@ test('verify and restore name the keyspaces that a backup of an older release la
     const { code, stderr } = await runInProcess([...args, at('old.dure')])
     expect(code, stderr).toBe(0)
     expect(stderr).toMatch(/missing {3}likes: no keys are included.*\nmissing {3}orders: /)
-  }
-})
-
-test('the backup of an older node fails when it omits keyspaces, unless that is accepted', async () => {
-  const server = createServer(({ url }, response) => {
-    response.writeHead(url!.includes('allow_incomplete') ? 400 : 200).end(inOldFormat())
-  })
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  try {
-    const args = ['backup', at('node.dure'), '--http', `127.0.0.1:${(server.address() as AddressInfo).port}`]
-    expect(await runInProcess(args)).toMatchObject({
-      code: 3,
-      stderr: expect.stringContaining('likes, orders'),
-    })
-    expect(readdirSync(root)).not.toContain('node.dure')
-    const { stdout } = await runInProcess([...args, '--allow-incomplete', '--json'])
-    expect(JSON.parse(stdout)).toMatchObject({
-      complete: false,
-      missing: [{ keyspace: 'likes' }, { keyspace: 'orders' }],
-    })
-  } finally {
-    server.closeAllConnections()
-    server.close()
   }
 })
 
