@@ -1,10 +1,6 @@
+import { storeFormatIn } from '../../cluster/client/store-format-in.ts'
 import { byNode, describePlaces, isOnlyCatchingUp } from '../../cluster/wire/catching-up.ts'
-import {
-  keyspacesOf,
-  type LaggingReplica,
-  type NodeStatus,
-  storeFormatIn,
-} from '../../cluster/wire/node-status.ts'
+import { keyspacesOf, type LaggingReplica, type NodeStatus } from '../../cluster/wire/node-status.ts'
 import { namedList } from '../../foundation/text/counted.ts'
 import { formatError, isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import type { Cell } from '../../terminal/table.ts'

@@ -5,9 +5,10 @@ import { type MigrationTarget, STORE_FORMAT, type StoredFormat } from '../../por
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { Request, Response } from '../wire/envelope/envelope.ts'
-import { type NodeStatus, storeFormatIn } from '../wire/node-status.ts'
+import type { NodeStatus } from '../wire/node-status.ts'
 import { STORE_FORMAT_VERSION } from '../wire/protocol-version.ts'
 import { Call, unexpected } from './call.ts'
+import { storeFormatIn } from './store-format-in.ts'
 import type { Transport } from './transport.ts'
 
 const TIMEOUT_MS = 10_000

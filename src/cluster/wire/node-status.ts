@@ -1,5 +1,3 @@
-import { type StoredFormat, UNNUMBERED_FORMAT } from '../../ports/key-value/store-format.ts'
-
 /**
  * What `GET /status` and `dure status` show of one node: the system group's view. The field names are part of the API.
  */
@@ -60,13 +58,6 @@ export type NodeHealth = Pick<NodeStatus, 'system_group' | 'keyspaces' | 'catchi
 
 /** A node's view of a partition. Clients poll it for the leader, and do not need the health each time. */
 export type GroupStatus = Omit<NodeStatus, keyof NodeHealth>
-
-export const storeFormatIn = (
-  status: Pick<NodeStatus, 'store_format' | 'store_migrating'>,
-): StoredFormat => ({
-  format: status.store_format ?? UNNUMBERED_FORMAT,
-  isMigrating: status.store_migrating ?? false,
-})
 
 /** One node's replica of a keyspace, while it is catching up. */
 export interface LaggingReplica {

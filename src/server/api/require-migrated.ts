@@ -1,4 +1,4 @@
-import { storeFormatIn } from '../../cluster/wire/node-status.ts'
+import { storeFormatIn } from '../../cluster/client/store-format-in.ts'
 import { PROTOCOL_VERSION_MIN } from '../../cluster/wire/protocol-version.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { formatError } from '../../ports/key-value/store-format.ts'

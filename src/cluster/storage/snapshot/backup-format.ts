@@ -1,6 +1,5 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { GroupId, LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
-import type { StoredFormat } from '../../../ports/key-value/store-format.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 
 /**
@@ -57,7 +56,7 @@ export interface BackupHeader {
   /** The creation time, by the node's wall clock. */
   readonly createdAtMs: number
   /** The format of the rows, which a restored store keeps. Absent means `UNNUMBERED_FORMAT`. */
-  readonly store?: StoredFormat
+  readonly store?: { readonly format: number; readonly isMigrating: boolean }
   /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]
   /** The quorum and primary-replica keyspaces. Present if there are any, or if data may be missing. */

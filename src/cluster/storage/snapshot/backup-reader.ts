@@ -1,7 +1,6 @@
 import { compareBytes, concatBytes, equalBytes, text } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { formatError, STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { decodeChunk } from '../table/chunk-codec.ts'
 import type { Row } from '../table/table.ts'
 import {
@@ -160,13 +159,9 @@ export class BackupReader {
 
   #understand(kind: number, payload: Uint8Array): Row[] {
     switch (kind) {
-      case HEADER_RECORD: {
+      case HEADER_RECORD:
         this.#header = this.#parse(payload, isHeader)
-        const { store } = this.#header
-        if (store !== undefined && store.format > STORE_FORMAT)
-          throw formatError(`the backup ${this.#source}`, store)
         return []
-      }
       case CHUNK_RECORD:
         return this.#chunk(payload)
       default: {

@@ -153,15 +153,6 @@ describe('a backup that is not as it was written is refused', () => {
     })
   })
 
-  test('of a store with a newer format, with both numbers', () => {
-    const writer = new BackupWriter(createHash('sha256'))
-    const bytes = writer.header({ ...header, store: { format: 10, isMigrating: false } })
-    expect(refusal(concatBytes([bytes, writer.trailer()]))).toMatchObject({
-      code: 'data-directory',
-      message: 'the backup snapshot.dure has format 10, but this release of Dure uses format 9: upgrade Dure',
-    })
-  })
-
   test('when it is something else', () => {
     expect(refusal(utf8('PK\u0003\u0004 something else'))).toMatchObject({
       code: 'invalid',

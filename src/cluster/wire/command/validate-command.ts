@@ -12,7 +12,6 @@ import {
   DistinctKeys,
   refuseArgument,
 } from '../../../ports/key-value/limits.ts'
-import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { validateClaim } from '../../../ports/key-value/validation.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { readClaim } from './claim-codec.ts'
@@ -48,14 +47,13 @@ export function validateCommand(command: Command): void {
     case 'end-lease':
     case 'end-session':
     case 'advance-time':
+    case 'set-format':
       return
     case 'raise-protocol':
     case 'compare-copies':
     case 'set-wall-clock':
     case 'found-cluster':
       return refuseLeadersOwn()
-    case 'set-format':
-      return checkFormat(command.format)
     case 'grant-lease':
       return checkTtl(command.ttlMs)
     case 'keep-leases':
@@ -125,7 +123,7 @@ export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   else if (kind === KEEP_LEASES) checkKeep(reader)
   else if (kind === END_LEASE || kind === END_SESSION) reader.varint()
   else if (kind === SET_FORMAT) {
-    checkFormat(reader.varint())
+    reader.varint()
     reader.flag()
   }
   reader.expectEnd()
@@ -141,14 +139,6 @@ function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: nu
     'unsupported',
     `the cluster uses protocol version ${protocolVersion}, and the command '${kind}' needs ${versionOf(kind)}: update the members that run an older version of Dure, and start any that are down`,
     kind === 'end-session' ? {} : { retryable: true, retryAfterMs: 100 },
-  )
-}
-
-function checkFormat(format: number): void {
-  if (format === STORE_FORMAT) return
-  refuseArgument(
-    `asked to migrate to format ${format}, but the nodes use format ${STORE_FORMAT}`,
-    'run dure migrate with the release that the nodes run',
   )
 }
 

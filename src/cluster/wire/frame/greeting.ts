@@ -1,10 +1,11 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { Greeting, Hello, Refusal } from '../../../runtime/node/network/framing.ts'
 
 /** The bytes that start every greeting. They never change, so that a peer of any version can recognize Dure. */
 const MAGIC = utf8('DURE')
+/** The store format of a client whose hello names none. */
+const UNNAMED_FORMAT = 8
 const KIND_HELLO = 1
 const KIND_REFUSAL = 2
 const REFUSAL_REASONS = [
@@ -113,7 +114,7 @@ function decodeHello(payload: Uint8Array, view: DataView): Hello | DureError {
     nodeId: view.getUint16(9, true),
     expectedNodeId: view.getUint16(11, true),
     clusterId: text(payload.subarray(14, tokenAt)),
-    format: payload.length < formatAt + 2 ? UNNUMBERED_FORMAT : view.getUint16(formatAt, true),
+    format: payload.length < formatAt + 2 ? UNNAMED_FORMAT : view.getUint16(formatAt, true),
     ...(token.length > 0 && { token: text(token) }),
   }
   if (hello.versionMin > hello.versionMax)

@@ -1,7 +1,6 @@
 import * as fc from 'fast-check'
 import { type LeaseId, leaseId, type SessionId, sessionId } from '../../../foundation/ids.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
-import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type {
   Command,
@@ -160,7 +159,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant('set-format' as const),
       logTimeMs: anyLogTime,
-      format: fc.constant(STORE_FORMAT),
+      format: fc.nat(65_535),
       isMigrating: fc.boolean(),
     }),
   },

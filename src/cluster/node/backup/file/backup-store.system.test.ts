@@ -94,6 +94,19 @@ test('a client of a cluster gets an error that explains how to take a backup', a
   })
 })
 
+test('a backup records the format of its store, and one of a newer format is not restored', async () => {
+  const reader = new BackupReader('live.dure', createHash('sha256'))
+  reader.push(readFileSync(at('live.dure')))
+  const { header } = reader.end()
+  expect(header.store).toEqual({ format: 9, isMigrating: false })
+  const writer = new BackupWriter(createHash('sha256'))
+  const newer = writer.header({ ...header, store: { format: 10, isMigrating: false } })
+  writeFileSync(at('newer.dure'), concatBytes([newer, writer.trailer()]))
+  const { code, stderr } = await runInProcess(['restore', at('newer.dure'), '--into', at('newer')])
+  expect(code).not.toBe(0)
+  expect(stderr).toContain('has format 10, but this release of Dure uses format 9')
+})
+
 /** Converts the backup `live.dure` to the format of an older release, which includes only the system group. */
 function inOldFormat(): Uint8Array {
   const reader = new BackupReader('live.dure', createHash('sha256'))

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { DureError } from '../../../../foundation/errors.ts'
+import { formatError, STORE_FORMAT } from '../../../../ports/key-value/store-format.ts'
 import type { BackupHeader, BackupTrailer } from '../../../storage/snapshot/backup-format.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import type { Row } from '../../../storage/table/table.ts'
@@ -22,7 +23,8 @@ export const PASSPHRASE = 'DURE_BACKUP_PASSPHRASE'
 
 /**
  * The rows of a backup file, chunk by chunk. Each chunk is verified before it is yielded, and the whole file after the
- * last one. Errors: those of `BackupReader`; `invalid` if the file does not exist.
+ * last one. Errors: those of `BackupReader`; `invalid` if the file does not exist; `data-directory` if its store has a
+ * newer format.
  */
 export async function* readBackup(
   path: string,
@@ -44,7 +46,12 @@ export async function* readBackup(
     }
     if (sizeBytes === 0 && isEncrypted(bytes)) unseal = new BackupDecryptor(path, required(path, passphrase))
     sizeBytes += bytes.length
-    for (const part of unseal?.push(bytes) ?? [bytes]) yield* reader.push(part)
+    for (const part of unseal?.push(bytes) ?? [bytes]) {
+      const chunks = reader.push(part)
+      const store = reader.header?.store
+      if (store !== undefined && store.format > STORE_FORMAT) throw formatError(`the backup ${path}`, store)
+      yield* chunks
+    }
   }
 }
 

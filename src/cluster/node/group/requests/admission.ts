@@ -1,7 +1,8 @@
 import { DureError } from '../../../../foundation/errors.ts'
+import { STORE_FORMAT } from '../../../../ports/key-value/store-format.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { Command, CommandOperation } from '../../../wire/command/command.ts'
+import { decodeCommand, isSetFormat } from '../../../wire/command/codec.ts'
+import type { Command, CommandOperation, SetFormatCommand } from '../../../wire/command/command.ts'
 import { checkCommand } from '../../../wire/command/validate-command.ts'
 import { addsData } from '../../options/disk-guard.ts'
 import type { OpenRequest } from '../../routing/open-requests.ts'
@@ -61,6 +62,7 @@ export class Admission {
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }
     checkCommand(bytes, stateMachine.protocolVersion)
+    if (isSetFormat(bytes)) checkFormat(decodeCommand(bytes) as SetFormatCommand)
     this.#checkDiskSpace(bytes)
     const { ownedRange } = stateMachine
     if (!ownedRange.isDivided) return undefined
@@ -93,4 +95,13 @@ export class Admission {
     this.#proposals.enqueue(bytes, request)
     this.#dependencies.wake()
   }
+}
+
+/** A format that the nodes do not know would stop each of them as it applies the command. */
+function checkFormat({ format }: SetFormatCommand): void {
+  if (format === STORE_FORMAT) return
+  throw new DureError(
+    'invalid',
+    `asked to migrate to format ${format}, but the nodes use format ${STORE_FORMAT}: run dure migrate with the release that the nodes run`,
+  )
 }
