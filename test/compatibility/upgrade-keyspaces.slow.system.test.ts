@@ -12,7 +12,7 @@ test('nodes of the previous release with every kind of keyspace are upgraded one
   const upgraded = new Set<number>()
   const programOf = (node: number) => (upgraded.has(node) ? undefined : release.program)
   await using cluster = await ProcessCluster.start({ nodeCount: 3, programOf })
-  const load = loadOn(cluster)
+  const load = loadOn(cluster, { anyFormat: true })
   await load.prepare()
   await using oldClient = await (await release.load()).open({ connect: cluster.addresses })
   const keyspaces = ['strong', 'ring', 'newest', 'primary-two'].map((name) =>

@@ -35,7 +35,8 @@ test('a leaderless keyspace takes imports and ring changes while nodes of the pr
   const importThrough = (node: number): Promise<void> =>
     run('import - --key {id} --keyspace features', {
       stdin: Readable.from(features.load([nextTenth++], false)),
-      connect: () => cluster.connect(node),
+      // The test is about the batches between the nodes, so today's importer stands in for that of the release.
+      connect: () => cluster.connect(node, { anyFormat: true }),
     })
 
   async function upgrade(node: number): Promise<void> {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { migrateCluster } from '../support/clusters/migrate-cluster.ts'
 import { openRelease, PREVIOUS_PROTOCOL_VERSION, previousRelease } from '../support/releases/release.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -9,7 +10,7 @@ import { eventually } from '../support/waiting.ts'
 const JOBS_PER_STEP = 40
 const BACKLOG_MAX = 100
 
-test('three nodes of the previous release are upgraded one by one while workers run jobs, and each job is completed once', async () => {
+test('three nodes of the previous release are upgraded one by one while its workers run jobs, and each job is completed once', async () => {
   const release = openRelease(previousRelease)
   const upgraded = new Set<number>()
   await using cluster = await ProcessCluster.start({
@@ -21,8 +22,9 @@ test('three nodes of the previous release are upgraded one by one while workers 
     )
   await eventually(versionsInUse).toEqual(cluster.nodes.map(() => PREVIOUS_PROTOCOL_VERSION))
 
-  await using first = await open({ connect: cluster.addresses })
-  await using second = await open({ connect: cluster.addresses })
+  const previous = await release.load()
+  await using first = await previous.open({ connect: cluster.addresses })
+  await using second = await previous.open({ connect: cluster.addresses })
   const completed = new Set<string>()
   const work = (dure: Dure) => {
     const completions = dure.keyspace<number>('completions')
@@ -37,8 +39,8 @@ test('three nodes of the previous release are upgraded one by one while workers 
       { concurrency: 8 },
     )
   }
-  await using _firstWorker = await work(first)
-  await using _secondWorker = await work(second)
+  await work(first)
+  await work(second)
 
   const jobs = first.queue<string>('jobs')
   const added: string[] = []
@@ -72,9 +74,19 @@ test('three nodes of the previous release are upgraded one by one while workers 
     await producing
   }
 
-  await eventually(() => jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0, failed: 0 })
+  // The new release completes the jobs that the stopped workers leave.
+  await Promise.all([first.close(), second.close()])
+  await migrateCluster(cluster.addresses)
+  await using current = await open({ connect: cluster.addresses })
+  await using _worker = await work(current)
+  await eventually(() => current.queue('jobs').count()).toMatchObject({
+    waiting: 0,
+    delayed: 0,
+    running: 0,
+    failed: 0,
+  })
   const counts: Record<string, number> = {}
-  for await (const { key, value } of first.keyspace<number>('completions').list()) counts[key] = value
+  for await (const { key, value } of current.keyspace<number>('completions').list()) counts[key] = value
   expect(counts).toEqual(Object.fromEntries(added.map((id) => [id, 1])))
   await cluster.agreed()
 })

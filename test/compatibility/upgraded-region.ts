@@ -28,14 +28,18 @@ const PAUSE_MS = isLong ? 1_000 : 200
 
 export type UpgradedRegion = Awaited<ReturnType<typeof startReleased>>
 
-/** Starts a cluster of the previous release, whose nodes can then be upgraded one by one. */
+/** Starts a cluster and a client of the previous release. The nodes can then be upgraded one by one. */
 export async function startReleased(name: string, nodeCount: number) {
-  const { program } = openRelease(previousRelease)
+  const { program, load } = openRelease(previousRelease)
   const upgraded = new Set<number>()
-  const region = await startRegion(name, {
-    nodeCount,
-    programOf: (node) => (upgraded.has(node) ? undefined : program),
-  })
+  const region = await startRegion(
+    name,
+    {
+      nodeCount,
+      programOf: (node) => (upgraded.has(node) ? undefined : program),
+    },
+    (await load()).open,
+  )
   const { cluster } = region
   const uses = (version: number) =>
     eventually(() =>
@@ -106,7 +110,7 @@ export async function catchUpBySnapshot(
     () => expect(countSnapshots() - before, cluster.logs()).toBeGreaterThanOrEqual(FLOODED.length),
     { timeout: 2 * waitMs, interval: 250 },
   )
-  await using local = new Dure(await cluster.connect(node), nodeTime)
+  await using local = new Dure(await cluster.connect(node, { anyFormat: true }), nodeTime)
   for (const name of FLOODED) {
     const read = () => local.keyspace(name).get('flood', { consistency: 'eventual' })
     await eventually(async () => (await read()).value === node).toEqual(true)

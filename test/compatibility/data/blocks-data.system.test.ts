@@ -7,6 +7,7 @@ import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
 import { etcd } from '../../../src/entries/etcd.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
+import { migrateCluster } from '../../support/clusters/migrate-cluster.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { releasesWithBlocks } from '../../support/releases/release.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
@@ -27,8 +28,8 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
   beforeAll(async () => {
     directory = temporaryDirectory('promises')
     unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
-    // The killed writer's leases last ten more seconds in an open store. CI opens all stores now, so that these waits overlap.
-    // In the long run, each test's workers start while the leases are still held. A failure is reported by the store's test.
+    // The killed writer's leases last ten more seconds in a cluster, and its migration waits for them. CI starts that wait now.
+    // A failure is reported by the store's test.
     if (isLong) return
     await Promise.allSettled([embedded()])
     await Promise.allSettled([restored(), cluster()])
@@ -83,11 +84,13 @@ async function openBackup(written: string): Promise<Dure> {
   return open({ directory: into })
 }
 
-/** Returns the addresses of the nodes. */
+/** Starts and migrates the cluster, and returns the addresses of its nodes. */
 async function startCluster(written: string, cleanup: AsyncDisposableStack): Promise<string[]> {
   const cluster = cleanup.adopt(await TestCluster.create(), (created) => created.dispose())
   rmSync(cluster.directory, { recursive: true })
   renameSync(join(written, 'cluster'), cluster.directory)
   await cluster.up()
-  return addressesOf(layoutOf(3, cluster.basePort)).map(({ peer }) => peer)
+  const addresses = addressesOf(layoutOf(3, cluster.basePort)).map(({ peer }) => peer)
+  await migrateCluster(addresses)
+  return addresses
 }

@@ -6,6 +6,7 @@ import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { addressesOf, layoutOf } from '../../../src/cluster/local/layout.ts'
 import { cursorFromText, type Dure, open } from '../../../src/entries/index.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
+import { migrateCluster } from '../../support/clusters/migrate-cluster.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { describeChange, describeRows, PASSING } from './describe-rows.ts'
@@ -51,6 +52,7 @@ describe.concurrent('what 8c670ad wrote', () => {
       renameSync(join(directory, 'cluster'), cluster.directory)
       await cluster.up()
       const nodes = addressesOf(layoutOf(3, cluster.basePort))
+      await migrateCluster(nodes.map(({ peer }) => peer))
       await using dure = await open({ connect: nodes.map(({ peer }) => peer) })
       await expectAllOf(sample, dure)
       await expectChangesAfterCursor(sample, dure)
@@ -123,7 +125,10 @@ async function expectChangesAfterCursor({ cursor, changes }: Sample, dure: Dure)
   const seen: string[] = []
   const after = () => seen.slice(changes.length).map((change) => change.replace(/ [@{].*/, ''))
   for await (const change of dure.store.watch({ from: new Uint8Array() }, { from: cursorFromText(cursor) })) {
-    seen.push(describeChange(change))
+    const described = describeChange(change)
+    // The migration records its progress in a row of its own.
+    if (described.includes('+migration/')) continue
+    seen.push(described)
     if (after().length === 2) break
   }
   expect(seen.slice(0, changes.length)).toEqual(changes)

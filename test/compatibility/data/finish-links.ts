@@ -6,6 +6,7 @@ import { connectRemote } from '../../../src/cluster/client/remote/connect-remote
 import { readClusterFile } from '../../../src/cluster/local/cluster-file.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
+import { migrateCluster } from '../../support/clusters/migrate-cluster.ts'
 import { eventually } from '../../support/waiting.ts'
 import { all } from './finish-shop.ts'
 
@@ -30,6 +31,7 @@ export async function finishLinks(written: string, source: 'directory' | 'backup
   }
   await using euCluster = await start('eu')
   await using usCluster = await start('us')
+  await Promise.all([euCluster, usCluster].map(({ addresses }) => migrateCluster(addresses)))
   await using eu = await open({ connect: euCluster.addresses })
   await using us = await open({ connect: usCluster.addresses })
 

@@ -11,9 +11,13 @@ const BATCH_KEYS = 100
 export type Region = Awaited<ReturnType<typeof startRegion>>
 
 /** Starts a cluster, of one node by default, and a client of the keyspace that `link` replicates. */
-export async function startRegion(name: string, options: Parameters<typeof ProcessCluster.start>[0] = {}) {
+export async function startRegion(
+  name: string,
+  options: Parameters<typeof ProcessCluster.start>[0] = {},
+  openClient = open,
+) {
   const cluster = await ProcessCluster.start({ nodeCount: 1, clusterId: name, ...options })
-  const dure = await open({ connect: cluster.addresses })
+  const dure = await openClient({ connect: cluster.addresses })
   return {
     name,
     cluster,

@@ -8,8 +8,10 @@ export const DEAD_AFTER = ['--dead-after', '2s']
 const HEALING_MS_MAX = 120_000
 const POLL_MS = 250
 
-export const loadOn = (cluster: ProcessCluster): KeyspaceLoad =>
-  new KeyspaceLoad({ connect: async () => ({ store: await cluster.connect(), runtime: nodeTime }) })
+export const loadOn = (cluster: ProcessCluster, { anyFormat = false } = {}): KeyspaceLoad =>
+  new KeyspaceLoad({
+    connect: async () => ({ store: await cluster.connect(undefined, { anyFormat }), runtime: nodeTime }),
+  })
 
 /**
  * Kills the leader under load, waits for the rebuild, and does so again. Without a real rebuild, the keys that were on

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { ClientStore } from '../../../cluster/client/client-store.ts'
-import { connectRemote } from '../../../cluster/client/remote/connect-remote.ts'
+import { connectRemote, type RemoteOptions } from '../../../cluster/client/remote/connect-remote.ts'
 import type { ProcessState } from '../../../cluster/supervisor/control-protocol.ts'
 import { NodeProcess } from '../../../cluster/supervisor/node-process.ts'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
@@ -357,12 +357,12 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /** A client of the whole cluster, or of one node alone. */
-  connect(node?: number): Promise<ClientStore> {
+  connect(node?: number, { anyFormat }: Pick<RemoteOptions, 'anyFormat'> = {}): Promise<ClientStore> {
     const { clusterId } = this
     const { certificates } = this.#options
     const tls = certificates === undefined ? undefined : clientCertificatesIn(certificates)
-    if (node === undefined) return connectRemote({ addresses: this.addresses, clusterId, tls })
-    return connectRemote({ addresses: [this.#member(node).address], clusterId, tls, pinned: true })
+    if (node === undefined) return connectRemote({ addresses: this.addresses, clusterId, tls, anyFormat })
+    return connectRemote({ addresses: [this.#member(node).address], clusterId, tls, anyFormat, pinned: true })
   }
 
   /** Waits until all nodes report the same applied log index. They can do so only during a pause in writes. */
