@@ -366,3 +366,20 @@ test('a rebuild keeps to the rate of each node', () => {
   }
   overFilled(strict, scenario, { rebuildBytesPerSecond })
 })
+
+test('no epoch is recorded while a member that is gone holds the protocol version back, until it is removed', () => {
+  const scenario = (cluster: ScenarioCluster): void => {
+    for (const key of keys) put(cluster, n3, key, 'old')
+    write(cluster, cluster.leader(), stableMembersKey, utf8(cluster.ids.join()))
+    cluster.crash(n1)
+    for (const node of cluster.others(n1)) cluster.restart(node)
+    cluster.run(10_000)
+    expect(recordOn(cluster, n3)).toBeUndefined()
+    expect(cluster.group(n3).stateMachine.keyspaces.recordedHealth.down).toEqual([])
+    cluster.changeMember('remove', n1)
+    cluster.retire(n1)
+    rebuiltWithout(cluster)
+    expectAll(cluster, n3, 'old')
+  }
+  overFeatures(seeds, strict, scenario, { nodes: 5, firstProtocolVersion: SELF_HEALING_VERSION - 1 })
+})
