@@ -1,0 +1,91 @@
+import { expect, test } from 'vitest'
+import { enqueueSaga } from '../../../src/blocks/saga/storage/saga-queues.ts'
+import { type RunRecord, rowKey } from '../../../src/blocks/saga/storage/saga-rows.ts'
+import type { Dure, Step } from '../../../src/entries/index.ts'
+import { utf8 } from '../../../src/foundation/bytes.ts'
+import { MINUTE, start } from '../../support/virtual-dure.ts'
+
+// The rows in this file have only the fields of 0.2.0, unless a case adds more.
+
+const STARTED_AT = 1_000
+const ended = (order: number) => ({ order, beganAt: 1_001, endedAt: 1_002 + order, end: {}, undo: 'asked' })
+
+async function storeRun({ store }: Dure, name: string, fields: object, steps: object = {}): Promise<void> {
+  const [saga, id] = name.split(/\/(.*)/) as [string, string]
+  const run = { version: 1, phase: 'running', startedAt: STARTED_AT, dueAt: STARTED_AT, ...fields }
+  const put = (key: Uint8Array, row: unknown) =>
+    ({ kind: 'put', key, value: utf8(JSON.stringify(row)) }) as const
+  await store.commit({
+    operations: [
+      put(rowKey(saga, 'run', id), run),
+      ...Object.entries({ '': {}, ...steps }).map(([step, row]) => put(rowKey(saga, 'log', id, step), row)),
+      ...enqueueSaga(saga, id, run as RunRecord, STARTED_AT),
+    ],
+  })
+}
+
+const undoing = { phase: 'undoing', error: 'it failed' }
+const unused = { keyUses: [] }
+
+test.for<[string, object, object, string[]]>([
+  [
+    'a run without an id of its own',
+    {},
+    {},
+    ['order/7/ship', 'order/7/ship~undo~1000', 'order/7/pay~undo~1000', 'order/7/book~undo~1000'],
+  ],
+  ['a compensation that may be in flight', undoing, {}, ['order/7/pay', 'order/7/book~undo~1000']],
+  [
+    'a compensation that scopes its keys',
+    { ...undoing, runId: 'abc', scopesUndo: true },
+    {},
+    ['order/7/pay~undo~abc', 'order/7/book~undo~abc'],
+  ],
+  [
+    'steps that are known not to have used their keys',
+    { ...undoing, runId: 'abc', scopesUndo: true },
+    unused,
+    ['order/7/pay', 'order/7/book'],
+  ],
+  [
+    'a run that reuses an id',
+    { ...undoing, isIdReused: true },
+    unused,
+    ['order/7/pay~1000', 'order/7/book~1000'],
+  ],
+  [
+    'a later generation',
+    { ...undoing, generation: 2 },
+    {},
+    ['order#2/7/pay', 'order#2/7/book~undo~1000'],
+  ],
+])('the idempotency keys do not change for %s', async ([, run, step, expected]) => {
+  const { dure } = await start()
+  await storeRun(dure, 'order/7', run, { book: { ...ended(0), ...step }, pay: { ...ended(1), ...step } })
+  const keys: string[] = []
+  const add = async ({ key }: Pick<Step, 'key'>) =>
+    void keys.push((await dure.queue('effects').add(null, { idempotencyKey: key })).id)
+  const saga = dure.saga('order', async (steps) => {
+    for (const name of ['book', 'pay', 'ship']) await steps.step(name, add, { undo: add })
+    await steps.receive('never')
+  })
+  await saga.work()
+  await dure.advance(MINUTE)
+  await saga.get('7').cancel()
+  await dure.advance(MINUTE)
+  expect(await saga.get('7').state()).toMatchObject({ state: 'undone' })
+  expect(keys).toEqual(expected)
+})
+
+test('a child of a run without an id of its own gets the usual id, or one that names the start time', async () => {
+  const { dure } = await start()
+  await storeRun(dure, 'order/7', {})
+  const child = dure.saga('parcel', (steps) => steps.step('send', ({ key }) => key))
+  await child.start(undefined, { id: '7/taken' })
+  const saga = dure.saga('order', async (steps) => [
+    await steps.call('free', child, undefined),
+    await steps.call('taken', child, undefined),
+  ])
+  await Promise.all([saga.work(), child.work()])
+  expect(await saga.get('7').result()).toEqual(['parcel/7/free/send', 'parcel/7/taken~order~1000/send'])
+})
