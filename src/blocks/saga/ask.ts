@@ -7,11 +7,12 @@ import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
 import { newIdentity, nextMoment } from '../queue/job-id.ts'
 import { QuestionRefused } from './admin.ts'
 import { refuseNotRunning } from './messages.ts'
+import { readRun } from './storage/decode-rows.ts'
 import { replyNameOf } from './storage/derived-ids.ts'
 import type { Message } from './storage/inbox.ts'
 import { deliveryOf } from './storage/incoming.ts'
 import { endAndRepliesRange, replyKey, type StoredReply } from './storage/replies.ts'
-import { identityOf, isStopped, type RunRecord, readRecord, readRun, rowKey } from './storage/saga-rows.ts'
+import { isStopped, type RunRecord, readRecord, rowKey } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/send-message.ts'
 
 export interface AskOptions extends AwaitOptions {
@@ -45,7 +46,7 @@ export async function ask(
   /** The identity of the run that has the question. */
   let asked = identity
   const onSent = (run: RunRecord, version: Version | undefined): void => {
-    asked = identityOf(run)
+    asked = run.runId
     sent = version
   }
   // Without this cursor, the wait takes another one, and retries or reports the error.
@@ -69,7 +70,7 @@ export async function ask(
     async poll(read) {
       const [answer, stored] = await getMany(store, rows, read)
       const run = stored!.exists ? readRun(stored!, name) : undefined
-      if (run === undefined || identityOf(run) !== asked)
+      if (run === undefined || run.runId !== asked)
         throw new DureError('not-acquired', `${name} was removed before it replied to ${message.name}`)
       const found = answer!.exists ? readRecord<StoredReply>(answer!, `a reply of ${name}`) : undefined
       const refusal = found === undefined && key !== undefined ? REPLY_EXPIRED : found?.refusal

@@ -25,6 +25,7 @@ import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { isSagaPaused, keyScopeOfSaga, type PausedBy, readPauses } from './controls.ts'
 import { type StepState, stepStateOf } from './step-state.ts'
+import { isStep, readRun, readStep } from './storage/decode-rows.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { countFailures, type FailureQuery, findFailures, forgetsWithin } from './storage/find-failures.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
@@ -32,17 +33,12 @@ import { isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './stora
 import { parseQueueName } from './storage/saga-queues.ts'
 import {
   awaitsRepair,
-  identityOf,
-  isCancelled,
   isStopped,
   logRange,
   NEVER,
   PATCH_PREFIX,
   type Phase,
-  REPAIR_MARKER,
   readEnd,
-  readRun,
-  readStep,
   rowKey,
   type StepRecord,
   stepOf,
@@ -200,7 +196,7 @@ async function* candidates(
   { state, key, after, newestFirst, limit = Number.POSITIVE_INFINITY, signal, timeoutMs }: ListSagasOptions,
   consistency?: ReadOptions['consistency'],
 ): AsyncGenerator<SagaSummary> {
-  // Stopped runs share the list of compensated ones, where earlier releases expect their entries.
+  // Stopped runs have the phase `undone`, so they share the list of compensated ones.
   const lists = state === undefined ? STATE_LISTS : [state === 'stopped' ? 'undone' : state]
   const query = { saga, lists, key, after, limit, call: { signal, timeoutMs, consistency } }
   for await (const found of (newestFirst ? newestRuns : runsById)(context, query))
@@ -365,15 +361,15 @@ export async function readSaga(
   )
   if (!stored!.exists) return undefined
   const record = readRun(stored!, `the saga ${saga}/${id}`)
-  if (identity !== undefined && identity !== identityOf(record)) return undefined
+  if (identity !== undefined && identity !== record.runId) return undefined
   const progress = report!.value && { progress: await readDeadLetterData(report!.value, parseJson) }
   const nowMs = runtime.clock.wallMs()
   const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
     const name = stepOf(row.key)
-    if (name === '' || name === REPAIR_MARKER || record.hasStaleSteps) continue
+    if (!isStep(name) || record.hasStaleSteps) continue
     try {
-      steps.push([name, readStep(row, `the step ${name}`)])
+      steps.push([name, readStep(row, name)])
     } catch (error) {
       steps.push([name, unreadableRecord(errorText(error))])
     }
@@ -459,7 +455,7 @@ export function summaryOf(
   { runtime }: BlockContext,
   { saga, id, run: record }: Omit<FoundRun, 'version'>,
 ): SagaSummary {
-  const parent = record.owner ?? record.parent
+  const parent = record.owner
   const { version, phase, startedAt, endedAt, waitsFor = [], stuck, group, generation } = record
   const dueAt = wakeAtOf(record)
   const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
@@ -485,7 +481,7 @@ export function summaryOf(
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(trace !== undefined && { trace }),
-    ...(isCancelled(record) && !isStopped(record) && { isCancelled: true }),
+    ...(record.isCancelled && !isStopped(record) && { isCancelled: true }),
     ...(parent && { parent: { saga: parent.saga, id: parent.id, step: parent.step } }),
   }
 }

@@ -10,24 +10,16 @@ import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
 import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
 import { keyScopeOfSaga } from './controls.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
+import { isStep, readStep } from './storage/decode-rows.ts'
 import { deleteRows } from './storage/delete-rows.ts'
 import { childId } from './storage/derived-ids.ts'
 import { callbackPrefix, jobIdPrefix, tokenPrefix } from './storage/fan-out.ts'
 import { type FoundRun, readRuns } from './storage/find-runs.ts'
 import { deliverIncoming } from './storage/incoming.ts'
 import { markRemoving, removeRun } from './storage/remove-run.ts'
+import { unpackOverflows } from './storage/repair-index.ts'
 import { jobOfSaga } from './storage/saga-queues.ts'
-import {
-  identityOf,
-  isStopped,
-  logRange,
-  NEVER,
-  REPAIR_MARKER,
-  readStep,
-  rowKey,
-  type StepRecord,
-  stepOf,
-} from './storage/saga-rows.ts'
+import { isRunOf, isStopped, logRange, NEVER, rowKey, type StepRecord, stepOf } from './storage/saga-rows.ts'
 import { stopKey } from './storage/stop-request.ts'
 import {
   deleteTombstone,
@@ -36,7 +28,6 @@ import {
   scanChildren,
   scanWithTombstones,
 } from './storage/tombstone.ts'
-import { deleteStaleEntries } from './worker/verify-index.ts'
 
 export interface PurgedRuns {
   /** The number of deleted runs, including children. */
@@ -62,7 +53,7 @@ interface Purge {
   readonly queues: Set<string>
 }
 
-/** Scans all runs, so that no deletion depends on the index being complete. */
+/** Scans all runs, because tombstones are not in the index. */
 export async function purgeSaga(
   context: BlockContext,
   saga: string,
@@ -82,7 +73,8 @@ export async function purgeSaga(
     const reason = typeof tree === 'string' ? tree : await deleteTree(purge, tree)
     if (reason !== undefined) kept.push({ id: found.id, state: summaryOf(context, found).state, reason })
   }
-  await deleteStaleEntries(context.store, saga, key)
+  // An overflow row may name the deleted runs.
+  await unpackOverflows(context.store, saga, call)
   for (const queue of queues) await forgetKey(context, queue, key, call)
   // Ending a pause would resume the runs that the caller is about to stop.
   if (kept.length === 0) await purgeKey(keyScopeOfSaga(context, saga), key, call)
@@ -114,18 +106,18 @@ async function neededBy(purge: Purge, child: FoundRun): Promise<string | undefin
 
 async function readParent(purge: Purge, { id, run }: FoundRun): Promise<FoundRun | undefined> {
   const { store } = purge.context
-  const owner = run.owner ?? run.parent
+  const { owner } = run
   if (owner !== undefined) {
     const parent = await readOne(purge, owner.saga, owner.id)
-    const isSame = parent && (owner.identity ?? identityOf(parent.run)) === identityOf(parent.run)
+    const isSame = parent && isRunOf(owner, parent.run)
     return isSame && parent.run.generation === owner.generation ? parent : undefined
   }
-  if (run.runId !== undefined) return undefined
+  if (!run.isOwnerUnknown) return undefined
   for (const { index, 0: separator } of id.matchAll(/(#\d+)?\//g)) {
     const [parentId, step] = [id.slice(0, index), id.slice(index + separator.length)]
     for await (const saga of step === '' ? [] : sagaNames(store, purge.call)) {
       const row = await store.get(rowKey(saga, 'log', parentId, step), purge.call)
-      if (row.exists && mayHaveChild(readStep(row, `the step ${step} of ${saga}/${parentId}`)))
+      if (row.exists && mayHaveChild(readStep(row, step, `${saga}/${parentId}`)))
         return readOne(purge, saga, parentId)
     }
   }
@@ -141,8 +133,7 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   const journal = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
   // The id of a tombstone may belong to another run by now.
   for await (const row of found.isTombstone ? [] : context.store.range(journal, call))
-    if (stepOf(row.key) !== REPAIR_MARKER)
-      steps.set(stepOf(row.key), readStep(row, `a step of ${saga}/${id}`))
+    if (isStep(stepOf(row.key))) steps.set(stepOf(row.key), readStep(row, stepOf(row.key), `${saga}/${id}`))
   // The prefix also finds the jobs of steps that are no longer in the journal.
   const token = tokenPrefix(run)
   const fanOuts: RunTree['fanOuts'][number][] = [...steps.values()].flatMap(({ jobs }) =>
@@ -157,8 +148,7 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   const children: RunTree[] = []
   for (const child of await readChildren(purge, found, steps)) {
     const current = await readAgain(purge, child)
-    if (current === undefined || identityOf(current.run) !== identityOf(child.run))
-      return changedReason(child)
+    if (current === undefined || current.run.runId !== child.run.runId) return changedReason(child)
     const tree = await readTree(purge, current)
     if (typeof tree === 'string') return tree
     children.push(tree)
@@ -186,12 +176,10 @@ async function readChildren(
     for await (const name of sagaNames(store, call)) names.add(name)
   const parent = { saga, id, run }
   const children = new Map<string, FoundRun>()
-  const add = (child: FoundRun) => children.set(`${child.saga}/${child.id}/${identityOf(child.run)}`, child)
+  const add = (child: FoundRun) => children.set(`${child.saga}/${child.id}/${child.run.runId}`, child)
   for (const name of names) {
-    for await (const child of readRuns(store, name, ids, call)) {
-      const hasForgottenParent = (child.run.owner ?? child.run.parent ?? child.run.runId) === undefined
-      if (hasForgottenParent || isChildOf(parent, child.run)) add(child)
-    }
+    for await (const child of readRuns(store, name, ids, call))
+      if (child.run.isOwnerUnknown || isChildOf(parent, child.run)) add(child)
   }
   for await (const child of scanChildren(store, parent, names, call)) add(child)
   return [...children.values()]

@@ -23,12 +23,13 @@ import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { lendingSlot } from './lend-slot.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
+import { readRun } from './storage/decode-rows.ts'
 import { deliveryOf, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
 import type { Repeat } from './storage/remaining-effects.ts'
 import { checkRepeat, restartSaga, warnOfAssumptions } from './storage/restart-saga.ts'
 import { retrySaga } from './storage/retry-saga.ts'
-import { identityOf, readEnd, readRun, rowKey } from './storage/saga-rows.ts'
+import { readEnd, rowKey } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/send-message.ts'
 import { putStopRequest } from './storage/stop-request.ts'
 import { stopSaga } from './storage/stop-run.ts'
@@ -118,7 +119,7 @@ export class SagaRun<Result = unknown> {
       localValue: this.#released?.()?.then(read),
       poll: async (call) => {
         const [run, stored] = await getMany(store, [rowKey(this.#saga, 'run', this.id), key], call)
-        const found = run!.exists ? identityOf(readRun(run!, `the saga ${name}`)) : undefined
+        const found = run!.exists ? readRun(run!, `the saga ${name}`).runId : undefined
         identity ??= found
         if (found !== identity)
           throw new DureError(

@@ -18,7 +18,7 @@ import type { NewJob } from '../queue/new-jobs.ts'
 import type { Creation } from '../transaction/creations.ts'
 import type { OptionalWrites, Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
-import { asIndexed, putRun, sentinelKey } from './storage/run-index.ts'
+import { putOverflow, putRun } from './storage/run-index.ts'
 import { enqueueSaga, jobOfSaga } from './storage/saga-queues.ts'
 import { checkSagaId, type Parent, type RunRecord, rowKey } from './storage/saga-rows.ts'
 
@@ -136,14 +136,10 @@ export function startOf(name: string, id: string, run: RunRecord, encoded: Uint8
   ]
   const optional: OptionalWrites = {
     operations: entries,
-    instead: { kind: 'delete', key: sentinelKey(name) },
-    // Without `indexedPhase`, the run counts as one that an earlier release started.
-    rewrite: () => [
-      put!,
-      { kind: 'put', key, value: utf8(JSON.stringify({ ...run, indexedPhase: undefined })) },
-    ],
+    owner: `saga ${name}`,
+    pack: (all) => putOverflow(name, run.runId, all),
   }
-  return { id, run: asIndexed(run), input: encoded, optional, unused: { key, version: absent }, operations }
+  return { id, run, input: encoded, optional, unused: { key, version: absent }, operations }
 }
 
 /** Validates a saga's input, and encodes it for storage. */

@@ -95,7 +95,7 @@ async function stepsOfRun(
   call: CallOptions,
 ): Promise<StepInDoubt[] | undefined> {
   const { run } = (await readRuns(context.store, saga, [id], call).next()).value ?? {}
-  if (run?.phase !== 'undone' || isStopped(run) || (run.owner ?? run.parent) !== undefined) return undefined
+  if (run?.phase !== 'undone' || isStopped(run) || run.owner !== undefined) return undefined
   const records = await readSteps(context.store, { saga, id }, call)
   if (isBulk && [...records.values()].some(hasStoppedChild)) return undefined
   // The operator's answer becomes `repeat`, and a restart with that option keeps confirmed jobs.

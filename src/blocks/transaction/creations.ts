@@ -2,7 +2,6 @@ import { equalBytes } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
-import { withoutRepeats } from '../core/rows/commit-size.ts'
 import type { Changes, OptionalWrites, ReadKey, WriteSet } from './participant.ts'
 
 /**
@@ -76,7 +75,8 @@ export class Creations implements WriteSet {
       )
       if (freed !== -1) commit.operations.splice(freed, 1)
       for (const operation of freed === -1 ? operations : all) write(commit, operation)
-      if (optional !== undefined) commit.optional = [...(commit.optional ?? []), optional]
+      if (optional !== undefined && operations.length > 0)
+        commit.optional = [...(commit.optional ?? []), optional]
     }
   }
 
@@ -89,15 +89,15 @@ export class Creations implements WriteSet {
   }
 }
 
-/** Returns the operations of a commit, without the optional ones if they do not fit. */
+/** Returns the operations of a commit, with the optional ones packed if they do not fit. */
 export function fittingOperations({ operations, optional }: Changes): Operation[] {
   if (optional === undefined || operations.length <= limits.commitOperationsMax) return operations
   const dropped = new Set(optional.flatMap((writes) => writes.operations))
   const required = operations.filter((each) => !dropped.has(each))
-  const replaced = [...required, ...withoutRepeats(optional.map(({ instead }) => instead))]
-  if (replaced.length <= limits.commitOperationsMax) return replaced
-  const rewritten = new Map(optional.map(({ rewrite }) => rewrite()))
-  return required.map((each) => rewritten.get(each) ?? each)
+  const packed = Map.groupBy(optional, ({ owner }) => owner)
+    .values()
+    .map((items) => items[0]!.pack(items.flatMap((writes) => writes.operations)))
+  return [...required, ...packed]
 }
 
 /**

@@ -60,12 +60,12 @@ export interface Changes {
   optional?: OptionalWrites[]
 }
 
-/** Writes that are replaced if a transaction has too many. Several items may share one replacement. */
+/** Writes that are packed into one if a transaction has too many. */
 export interface OptionalWrites {
   readonly operations: readonly Operation[]
-  readonly instead: Operation
-  /** If there is no room for `instead` either: the change to a required write that makes up for it. */
-  readonly rewrite: () => readonly [from: Operation, to: Operation]
+  /** The writes of all items with this owner are packed together. */
+  readonly owner: string
+  readonly pack: (operations: readonly Operation[]) => Operation
 }
 
 /**

@@ -2,8 +2,10 @@ import { expect, test } from 'vitest'
 import { enqueueSaga } from '../../../src/blocks/saga/storage/saga-queues.ts'
 import { type RunRecord, rowKey } from '../../../src/blocks/saga/storage/saga-rows.ts'
 import type { Dure, Step } from '../../../src/entries/index.ts'
-import { utf8 } from '../../../src/foundation/bytes.ts'
-import { MINUTE, start } from '../../support/virtual-dure.ts'
+import { text, utf8 } from '../../../src/foundation/bytes.ts'
+import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
+import { documentPipeline, rowsWith } from '../../support/block-suites/saga-runs-suite.ts'
+import { DAY, MINUTE, start } from '../../support/virtual-dure.ts'
 
 // The rows in this file have only the fields of 0.2.0, unless a case adds more.
 
@@ -53,12 +55,7 @@ test.for<[string, object, object, string[]]>([
     unused,
     ['order/7/pay~1000', 'order/7/book~1000'],
   ],
-  [
-    'a later generation',
-    { ...undoing, generation: 2 },
-    {},
-    ['order#2/7/pay', 'order#2/7/book~undo~1000'],
-  ],
+  ['a later generation', { ...undoing, generation: 2 }, {}, ['order#2/7/pay', 'order#2/7/book~undo~1000']],
 ])('the idempotency keys do not change for %s', async ([, run, step, expected]) => {
   const { dure } = await start()
   await storeRun(dure, 'order/7', run, { book: { ...ended(0), ...step }, pay: { ...ended(1), ...step } })
@@ -88,4 +85,82 @@ test('a child of a run without an id of its own gets the usual id, or one that n
   ])
   await Promise.all([saga.work(), child.work()])
   expect(await saga.get('7').result()).toEqual(['parcel/7/free/send', 'parcel/7/taken~order~1000/send'])
+})
+
+test.for([
+  ['it failed', undefined],
+  ['it was cancelled', true],
+] as const)(
+  'a compensation that began because "%s" keeps that cause, until a restart',
+  async ([error, isCancelled]) => {
+    const { dure } = await start()
+    await storeRun(dure, 'order/7', { phase: 'undoing', error }, { pay: ended(0) })
+    const saga = dure.saga('order', (steps) => steps.step('pay', () => {}, { undo: () => {} }))
+    await saga.work()
+    await dure.advance(MINUTE)
+    const state = await saga.get('7').state()
+    expect([state?.state, state?.isCancelled]).toEqual(['undone', isCancelled])
+    await saga.get('7').restart()
+    await dure.advance(MINUTE)
+    expect(await saga.get('7').state()).toMatchObject({ state: 'done' })
+    expect(await saga.get('7').state()).not.toHaveProperty('isCancelled')
+  },
+)
+
+test('the marker of a repaired journal is not a step, and is removed with its run', async () => {
+  const { dure } = await start()
+  const marker = '(held or repaired run: retry it when all workers have Dure 0.4)'
+  await storeRun(dure, 'order/7', {}, { [marker]: {}, pay: ended(0) })
+  const saga = dure.saga('order', (steps) => steps.step('pay', () => {}, { undo: () => {} }))
+  await saga.work()
+  await saga.get('7').result()
+  expect((await saga.get('7').state())?.steps.map(({ name }) => name)).toEqual(['pay'])
+  await dure.advance(8 * DAY)
+  expect(await rowsWith(dure, marker)).toEqual([])
+})
+
+test('a retry keeps a message whose name was not recorded, and warns that it assumes the name', async () => {
+  const { dure, logged } = await start()
+  const approve = {
+    order: 0,
+    beganAt: 1_001,
+    untilMs: 9_000,
+    occurredAt: 1_002,
+    endedAt: 1_002,
+    end: { result: 1 },
+  }
+  await storeRun(dure, 'order/7', {}, { approve })
+  let attempts = 0
+  const saga = dure.saga(
+    'order',
+    async (steps) => {
+      const approval = await steps.receive('approve')
+      await steps.step('pay', () => attempts++ > 0 || Promise.reject(new Error('bug')), { attempts: 1 })
+      return approval
+    },
+    { onError: () => 'stuck' },
+  )
+  await saga.work()
+  await dure.advance(MINUTE)
+  await saga.get('7').retry({ from: 'approve', keepMessages: true })
+  expect(await saga.get('7').result()).toBe(1)
+  expect(logged('message-dropped')).toMatchObject([{ steps: ['approve'] }])
+})
+
+test('a purge finds the jobs of an old run, and a child that has forgotten its parent', async () => {
+  const { dure } = await start()
+  const key = 'SECRET'
+  await using app = await documentPipeline(dure)
+  const run = await app.parent.start({ text: key, end: 'wait' }, { id: 'a', key })
+  await dure.advance(MINUTE)
+  for await (const row of dure.store.range(prefixRange(utf8('+saga\0')))) {
+    if (!['run', 'log'].includes(text(row.key).split('\0')[2]!)) continue
+    const { runId, owner, childSagas, child, ...old } = JSON.parse(text(row.value))
+    await dure.store.put(row.key, utf8(JSON.stringify(old)))
+  }
+  expect(await app.child.purge({ key: `child ${key}` })).toMatchObject({ runs: 0, kept: [{ id: 'a/child' }] })
+  await app.parent.get(run.id).send('go')
+  await app.parent.get(run.id).result()
+  expect(await app.parent.purge({ key })).toEqual({ runs: 2, jobs: 2, kept: [] })
+  expect(await rowsWith(dure, key)).toEqual([])
 })

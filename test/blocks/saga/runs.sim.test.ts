@@ -3,7 +3,6 @@ import { recordingLogger } from '../../../src/blocks/core/testing/recording-logg
 import type { Dure } from '../../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../../src/entries/testing.ts'
 import {
-  completeIndex,
   documentPipeline,
   idsOf,
   rowsWith,
@@ -36,7 +35,7 @@ async function countRowsRead({ store }: Dure, read: () => Promise<unknown>): Pro
   return rows + getMany.mock.calls.flatMap(([keys]) => keys).length
 }
 
-test('a page reads as many rows from 600 runs as from 120, once a worker has verified the index', async () => {
+test('a page reads as many rows from 600 runs as from 120, once a worker has unpacked their entries', async () => {
   await using dure = await open()
   const saga = dure.saga('many', () => {})
   await using _worker = await saga.work()
@@ -50,7 +49,7 @@ test('a page reads as many rows from 600 runs as from 120, once a worker has ver
           tx.start(saga, null, { id: `${1000 + n}`, key: n < 3 ? 'rare' : 'common' })
       })
     expect(await idsOf(saga, { newestFirst: true })).toHaveLength(size)
-    for (let check = 0; check < 3; check++) await dure.advance(30_000)
+    await dure.advance(30_000)
     expect(await idsOf(saga, { newestFirst: true })).toHaveLength(size)
     const cost = await countRowsRead(dure, async () => {
       expect(await idsOf(saga, { newestFirst: true, limit: 1 })).toEqual([`${999 + size}`])
@@ -70,7 +69,6 @@ test('a page reads as many rows from 600 runs as from 120, once a worker has ver
 test('running and undoing runs are listed without reading the suspended ones, and the reverse', async () => {
   await using dure = await open()
   const saga = dure.saga('open', (steps, durationMs: number) => steps.sleep('pause', durationMs))
-  await completeIndex(dure, saga.name)
   const worker = await saga.work()
   for (const id of ['a', 'b']) await saga.start(5_000, { id, key: id })
   await (await saga.start(0, { id: 'c' })).result()
@@ -114,14 +112,51 @@ test('a purge that is interrupted at any commit can be repeated', async () => {
   }
 })
 
-test('runs are listed if their transaction has no room for any write to the index', async () => {
+test('runs are listed and purged if their transaction has no room for their index entries', async () => {
+  await using dure = await open()
+  const [saga, other] = [dure.saga('full', () => {}), dure.saga('other', () => {})]
+  const ids = Array.from({ length: 160 }, (_, n) => `SECRET ${100 + n}`)
+  for (const [at, batch] of [0, 40, 80, 120].map((from) => ids.slice(from, from + 40)).entries())
+    await dure.transact((tx) => {
+      for (const id of batch) tx.start(saga, null, { id, key: at === 0 ? 'rare' : 'common' })
+      tx.start(other, null, { id: `${at}` })
+    })
+  await saga.get(ids[0]!).stop()
+  const expectLists = async () => {
+    expect(await idsOf(saga, { newestFirst: true })).toEqual(ids.toReversed())
+    expect(await idsOf(saga, { state: 'running' })).toEqual(ids.slice(1))
+    expect(await idsOf(saga, { key: 'rare', state: 'running', newestFirst: true, limit: 2 })).toEqual([
+      ids[39],
+      ids[38],
+    ])
+    expect(await idsOf(other, { state: 'running' })).toEqual([...'0123'])
+  }
+  await expectLists()
+  // A worker of another version claims none of the runs.
+  const worker = await dure.saga('full', () => {}, { version: 2 }).work()
+  await dure.advance(30_000)
+  await worker.close()
+  expect(await rowsWith(dure, 'full\0overflow')).toEqual([])
+  expect(await rowsWith(dure, `:${ids[0]}`)).toHaveLength(2)
+  await expectLists()
+
+  const late = ids.slice(0, 40).map((id) => `PRIVATE ${id}`)
+  await dure.transact((tx) => {
+    for (const id of late) tx.start(saga, null, { id, key: 'late' })
+  })
+  for (const id of late) await saga.get(id).stop()
+  expect(await saga.purge({ key: 'late' })).toMatchObject({ runs: 40 })
+  expect((await rowsWith(dure, 'PRIVATE')).filter((key) => key.startsWith('+saga'))).toEqual([])
+})
+
+test('a transaction that has no room for even one write to the index is refused', async () => {
   await using dure = await open()
   const saga = dure.saga('full', () => {})
-  await completeIndex(dure, saga.name)
-  await dure.transact((tx) => {
+  const starts = dure.transact((tx) => {
     for (let n = 0; n < 32; n++) tx.start(saga, null, { id: `${n}`, key: `${n}` })
   })
-  expect(await idsOf(saga, { newestFirst: true })).toHaveLength(32)
+  await expect(starts).rejects.toThrow('the transaction writes 129 keys')
+  expect(await idsOf(saga, {})).toEqual([])
 })
 
 test.for(['purge', 'retention'])(

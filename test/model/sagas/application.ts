@@ -1,8 +1,6 @@
 import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
-import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
-import { absent } from '../../../src/ports/key-value/version.ts'
 import { verify } from '../../support/guarantee.ts'
 import { DAY_MS, HOUR_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -131,9 +129,6 @@ class SagasApplication implements Application<Operation> {
   }
 
   async #startRun(start: Run['start']): Promise<void> {
-    // Workers would not enable the index for so few runs.
-    if (this.#history.runs.length === 0)
-      for (const name of NAMES) await verifyIndex(this.#world.observer.store, name, absent)
     const saga = this.#sagaOf(this.#world.producers[start.producer]!, start.saga)
     const options = { id: 'x', ...start.options }
     const run: Run = {

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Dure } from '../../../src/app/dure.ts'
 import { SAGA_STATES } from '../../../src/blocks/saga/inspect.ts'
-import { isComplete, sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
 import { Guarantee, Violation } from '../../support/guarantee.ts'
 import { never } from '../harness/handler.ts'
 
@@ -10,8 +9,6 @@ const PURGES_OWN_RUNS = new Guarantee('sagas', 'a purge deletes or reports each 
 
 /** Compares the index with a scan. Nothing may write meanwhile. */
 export async function checkLists(dure: Dure, name: string): Promise<void> {
-  if (!isComplete((await dure.store.get(sentinelKey(name))).value))
-    throw new Violation(LISTS_MATCHING_RUNS, `the index of ${name} is no longer in use`)
   const saga = dure.saga(name, never)
   const all = (await Array.fromAsync(saga.list()))
     .sort((left, right) => left.startedAtMs - right.startedAtMs)

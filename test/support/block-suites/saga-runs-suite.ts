@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest'
 import { recentFailures } from '../../../src/blocks/saga/inspect.ts'
-import { sentinelKey } from '../../../src/blocks/saga/storage/run-index.ts'
-import { verifyIndex } from '../../../src/blocks/saga/worker/verify-index.ts'
 import type { Dure, ListSagasOptions, Saga } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { internal } from '../../../src/foundation/internal.ts'
@@ -15,10 +13,6 @@ export async function rowsWith({ store }: Dure, marker: string): Promise<string[
     .filter(({ key, value }) => Buffer.concat([key, value]).includes(marker))
     .map(({ key }) => Buffer.from(key).toString())
 }
-
-/** Does what a worker does after its waiting period. */
-export const completeIndex = async ({ store }: Dure, saga: string): Promise<unknown> =>
-  verifyIndex(store, saga, (await store.get(sentinelKey(saga))).version)
 
 export const idsOf = async (saga: Pick<Saga, 'list'>, options: ListSagasOptions): Promise<string[]> =>
   (await Array.fromAsync(saga.list(options))).map(({ id }) => id)
@@ -57,33 +51,29 @@ export async function documentPipeline(dure: Dure) {
 
 /** Finding and deleting runs and jobs, on every engine. */
 export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
-  test.each(['scan', 'index'])(
-    'runs are listed by key and state, newest first, from the %s',
-    async (source) => {
-      const [dure] = clients()
-      const saga = dure.saga(`listed-${source}`, async (steps) => {
-        if (await steps.receive('fails')) throw new Error('bug')
-      })
-      if (source === 'index') await completeIndex(dure, saga.name)
-      await using _worker = await saga.work()
-      for (const id of 'abcde') await saga.start(null, { id, key: id === 'c' ? 'other' : 'acme' })
-      for (const id of 'bcda') {
-        await (id === 'd' ? saga.get(id).cancel('no') : saga.get(id).send('fails', id !== 'c'))
-        await Promise.allSettled([saga.get(id).result({ waitMs })])
-      }
-      const newestFirst = true
-      expect(await idsOf(saga, { newestFirst })).toEqual([...'edcba'])
-      expect(await idsOf(saga, { newestFirst, key: 'acme', state: 'undone' })).toEqual([...'dba'])
-      expect(await idsOf(saga, { key: 'acme', after: 'a' })).toEqual([...'bde'])
-      const page = await Array.fromAsync(saga.list({ newestFirst, limit: 2 }))
-      expect(page.map(({ isCancelled }) => isCancelled)).toEqual([undefined, true])
-      expect(await idsOf(saga, { newestFirst, after: page[1]!.cursor })).toEqual([...'cba'])
-      await expect(idsOf(saga, { newestFirst, after: 'd' })).rejects.toThrow('pass the cursor')
-      const failed = await recentFailures(saga[internal].context, saga.name, { sinceMs: 0, limit: 9 })
-      expect(failed.map(({ id }) => id).sort()).toEqual([...'ab'])
-      expect(failed[0]!.endedAtMs).toBeGreaterThanOrEqual(failed[1]!.endedAtMs!)
-    },
-  )
+  test('runs are listed by key and state, newest first', async () => {
+    const [dure] = clients()
+    const saga = dure.saga('listed', async (steps) => {
+      if (await steps.receive('fails')) throw new Error('bug')
+    })
+    await using _worker = await saga.work()
+    for (const id of 'abcde') await saga.start(null, { id, key: id === 'c' ? 'other' : 'acme' })
+    for (const id of 'bcda') {
+      await (id === 'd' ? saga.get(id).cancel('no') : saga.get(id).send('fails', id !== 'c'))
+      await Promise.allSettled([saga.get(id).result({ waitMs })])
+    }
+    const newestFirst = true
+    expect(await idsOf(saga, { newestFirst })).toEqual([...'edcba'])
+    expect(await idsOf(saga, { newestFirst, key: 'acme', state: 'undone' })).toEqual([...'dba'])
+    expect(await idsOf(saga, { key: 'acme', after: 'a' })).toEqual([...'bde'])
+    const page = await Array.fromAsync(saga.list({ newestFirst, limit: 2 }))
+    expect(page.map(({ isCancelled }) => isCancelled)).toEqual([undefined, true])
+    expect(await idsOf(saga, { newestFirst, after: page[1]!.cursor })).toEqual([...'cba'])
+    await expect(idsOf(saga, { newestFirst, after: 'd' })).rejects.toThrow('pass the cursor')
+    const failed = await recentFailures(saga[internal].context, saga.name, { sinceMs: 0, limit: 9 })
+    expect(failed.map(({ id }) => id).sort()).toEqual([...'ab'])
+    expect(failed[0]!.endedAtMs).toBeGreaterThanOrEqual(failed[1]!.endedAtMs!)
+  })
 
   test('a run shows its results and links, and a purge leaves nothing of its tree once it has ended', async () => {
     const [dure, other] = clients()

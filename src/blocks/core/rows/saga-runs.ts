@@ -7,6 +7,7 @@ export const sagaRunKey = (saga: string, id: string): Uint8Array => utf8(`+saga\
 /** The fields that show whether a run is compensated. `RunRecord` describes them. */
 export interface RunStatus {
   readonly runId?: string | undefined
+  readonly hasUnprefixedJobs?: true
   readonly phase: string
   readonly generation?: number | undefined
   readonly stoppedAt?: number | undefined
@@ -20,7 +21,8 @@ export interface RunStatus {
 }
 
 /** The start of all tokens of a run's fan-outs, by which its jobs are found. Empty if an earlier release started the run. */
-export const tokenPrefix = ({ runId }: RunStatus): string => runId?.padStart(11, '0') ?? ''
+export const tokenPrefix = ({ runId, hasUnprefixedJobs }: RunStatus): string =>
+  runId === undefined || hasUnprefixedJobs ? '' : runId.padStart(11, '0')
 
 export const jobIdPrefix = (token: string): string => `saga-${token}`
 

@@ -1,15 +1,16 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { readRun } from '../storage/decode-rows.ts'
 import { childId } from '../storage/derived-ids.ts'
 import { endMessage } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
-import { identityOf, type Parent, readRun, roundOf, rowKey } from '../storage/saga-rows.ts'
+import { isRunOf, type Parent, roundOf, rowKey } from '../storage/saga-rows.ts'
 
 export function parentOf({ claimed: { saga, id }, run, steps }: Journal, step: string): Parent {
   return {
     saga,
     id,
-    identity: identityOf(run),
+    identity: run.runId,
     step,
     generation: run.generation,
     round: roundOf({ run, steps }, step),
@@ -31,16 +32,12 @@ export async function findChild(
   const [usual, own] = await getMany(store, [rowKey(saga, 'run', usualId), rowKey(saga, 'run', ownId)])
   if (own!.exists) return { id: ownId, exists: true }
   if (!usual!.exists) return { id: usualId, exists: false }
-  const run = readRun(usual!, `the saga ${saga}/${usualId}`)
-  const owner = run.owner ?? run.parent
-  // A child of an earlier release forgets its parent once it has reported its end.
+  const { owner, isOwnerUnknown } = readRun(usual!, `the saga ${saga}/${usualId}`)
   if (owner === undefined) await journal.readInbox()
   const isOurs =
     owner === undefined
-      ? run.runId === undefined && hasChildEnded(journal, step)
-      : owner.saga === parent.saga &&
-        owner.id === parent.id &&
-        (owner.identity ?? parent.identity) === parent.identity
+      ? isOwnerUnknown === true && hasChildEnded(journal, step)
+      : owner.saga === parent.saga && owner.id === parent.id && isRunOf(owner, journal.run)
   return { id: isOurs ? usualId : ownId, exists: isOurs }
 }
 

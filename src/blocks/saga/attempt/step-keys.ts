@@ -7,7 +7,7 @@ import { logOf } from '../../core/monitor.ts'
 import { dateOf } from '../../schedule/due-times.ts'
 import { fitKey, stepKey } from '../storage/derived-ids.ts'
 import type { Journal } from '../storage/journal.ts'
-import { identityOf, type StepRecord } from '../storage/saga-rows.ts'
+import type { StepRecord } from '../storage/saga-rows.ts'
 import { DAY_MS } from '../storage/used-id.ts'
 
 /** The most key uses that a step's record lists. */
@@ -16,7 +16,7 @@ const USES_MAX = 16
 /**
  * The idempotency keys of one attempt of a step or its compensation. A key that contains the step's key gets a suffix
  * only where it could meet another record: in a run that reuses an id, and in a compensation that may repeat a key of
- * its step. Elsewhere it is stored as given, so that a worker of an earlier release finds the same record.
+ * its step. Elsewhere it is stored as given, so that the keys of existing runs never change.
  */
 export class StepKeys implements KeyScope {
   readonly key: string
@@ -73,7 +73,7 @@ export class StepKeys implements KeyScope {
       use === target + key || (target.startsWith('+') && use.endsWith(`\0${key}`))
     const mayRepeatStep =
       this.isUndo && own === this.key && (steps.get(this.#name)?.keyUses?.some(isSameUse) ?? run.scopesUndo)
-    const stored = mayRepeatStep ? withSuffix(key, `~undo~${identityOf(run)}`) : this.#inRun(key)
+    const stored = mayRepeatStep ? withSuffix(key, `~undo~${run.runId}`) : this.#inRun(key)
     this.#uses.set(target + key, stored)
     return stored
   }
@@ -88,8 +88,8 @@ export class StepKeys implements KeyScope {
   }
 
   /**
-   * Explains an error that may come from a key in an HTTP header. Such keys are not encoded, because a worker of an
-   * earlier release may repeat any attempt, and must send the same key.
+   * Explains an error that may come from a key in an HTTP header. Such keys are not encoded, because an attempt that is
+   * repeated after an upgrade must send the same key.
    */
   warnIfRefusedAsHeader(error: unknown): void {
     if (/^[ -~]*$/.test(this.key) || !withCauses(error).some(isHeaderError)) return
@@ -119,7 +119,7 @@ export class StepKeys implements KeyScope {
 
   #inRun(key: string): string {
     const { run } = this.#journal
-    return run.isIdReused ? withSuffix(key, `~${identityOf(run)}`) : key
+    return run.isIdReused ? withSuffix(key, `~${run.runId}`) : key
   }
 }
 

@@ -50,7 +50,7 @@ export class UndoOn {
       if (stored !== undefined) {
         const { listedAs = '' } = stored.failure
         if (this.names.includes(listedAs)) return listedAs
-        // A child with a policy of its own, or a worker of an earlier release, has not looked for these classes.
+        // A child with a policy of its own, or a job that was added without this one, has not looked for these classes.
         const { child, jobs } = steps.get(stored.step) ?? {}
         return child || jobs
           ? withCauses(each)

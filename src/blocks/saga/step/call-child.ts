@@ -48,7 +48,7 @@ export function callChild<Input, Result>(
       await scheduler.write(call, () => abandonChild(scheduler, call))
     const record = await startChild(scheduler, call, existing, kind, input)
     if (!scheduler.isDryRun && keptInboxFor(scheduler.journal, name) !== undefined)
-      await scheduler.write(call, () => releaseKeptMessages(scheduler.context, scheduler.journal, name))
+      await scheduler.write(call, () => releaseKeptMessages(scheduler.journal, name))
     const end = await awaitMessage(scheduler, call, record, {
       names: [endMessage(name)],
       read: async ({ data }) => ({

@@ -1,15 +1,11 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { logOf } from '../../core/monitor.ts'
 import type { SagaStart } from '../start.ts'
 import { childInboxName } from '../storage/child-messages.ts'
-import { type Inbox, KEYS_MAX, putInbox, readInbox } from '../storage/inbox.ts'
+import { type Inbox, putInbox } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { putReply, replyKey } from '../storage/replies.ts'
 import { rowKey } from '../storage/saga-rows.ts'
-
-/** The idempotency key that shows that a child has started with the kept messages. */
-const KEPT_KEY = '\0kept'
 
 /** The inbox that a retry has kept for the next child of this step. */
 export function keptInboxFor({ inbox }: Journal, step: string): Inbox | undefined {
@@ -20,8 +16,7 @@ export function keptInboxFor({ inbox }: Journal, step: string): Inbox | undefine
 /** Adds the kept messages to the commit that starts a child, so that they precede its deadlines and any new message. */
 export function withFirstInbox(start: SagaStart, saga: string, kept: Inbox | undefined): SagaStart {
   if (kept === undefined) return start
-  const keys = [...kept.keys.filter((key) => key !== KEPT_KEY), KEPT_KEY].slice(-KEYS_MAX)
-  const put = putInbox({ key: rowKey(saga, 'in', start.id) }, { ...kept, keys })
+  const put = putInbox({ key: rowKey(saga, 'in', start.id) }, kept)
   return { ...start, operations: [...start.operations, put] }
 }
 
@@ -53,20 +48,7 @@ interface Releases {
 const releases = new WeakMap<Journal, Releases>()
 
 /** Removes the kept messages from the parent's inbox once the child has started. It can be repeated after a crash. */
-export async function releaseKeptMessages(
-  context: BlockContext,
-  journal: Journal,
-  step: string,
-): Promise<void> {
-  const { saga, id } = journal.steps.get(step)!.child!
-  const stored = await journal.withRetries(() => context.store.get(rowKey(saga, 'in', id)))
-  if (!readInbox(saga, id, stored).inbox.keys.includes(KEPT_KEY)) {
-    const where = `saga ${journal.claimed.saga}/${journal.claimed.id}`
-    logOf(context).warn(
-      { event: 'message-dropped', where, steps: [step] },
-      `${where}: the child of the step ${step} may lack the messages that a retry has kept, as when a release before 0.8 has started it. Send what is still needed to ${saga}/${id}`,
-    )
-  }
+export async function releaseKeptMessages(journal: Journal, step: string): Promise<void> {
   const pending = releases.get(journal) ?? { names: new Set<string>(), last: Promise.resolve() }
   releases.set(journal, pending)
   pending.names.add(childInboxName(step))

@@ -2,10 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { rowKey } from './saga-rows.ts'
 
-/**
- * The row that each pause, resume and change of a key's limits rewrites. Workers watch its range for messages anyway.
- * Those of earlier releases take it for a message to a run that they do not have.
- */
+/** The row that each pause, resume and change of a key's limits rewrites. Workers watch its range for messages anyway. */
 export const controlSignalKey = (saga: string): Uint8Array => rowKey(saga, 'instruction', 'control')
 
 /** `hash` is that of the changed key. Without it, the change concerns the whole saga. */

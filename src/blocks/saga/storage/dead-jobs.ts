@@ -1,3 +1,4 @@
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
@@ -7,9 +8,10 @@ import { decodeLetter } from '../../queue/dead-letter/dead-letter-rows.ts'
 import { resolveInOrder } from '../../queue/dead-letter/resolve-dead-letters.ts'
 import { decodeLocator } from '../../queue/find-job.ts'
 import { rowKey as queueKey } from '../../queue/job-rows.ts'
+import { readStep } from './decode-rows.ts'
 import { jobIdPrefix } from './fan-out.ts'
 import { lastPartOf } from './run-index.ts'
-import { type JobsRecord, logRange, type RunRecord, readStep } from './saga-rows.ts'
+import { type JobsRecord, logRange, type RunRecord, stepOf } from './saga-rows.ts'
 
 // A job of a compensated `steps.jobs` must not run again, so its dead letter is deleted with the step's record. A dead
 // letter names no run if a release before 0.5 wrote it, or if its job has `isReplayable`. Such a dead letter stays.
@@ -53,9 +55,9 @@ export async function cancelReplayedJobs(
     for (const row of page) if (!decodeLocator(row).hasEnded) await cancel(lastPartOf(row.key))
 }
 
-function jobsIn(row: { readonly value: Uint8Array }): JobsRecord[] {
+function jobsIn(row: StoredRow): JobsRecord[] {
   try {
-    const { jobs } = readStep(row, 'a step')
+    const { jobs } = readStep(row, stepOf(row.key))
     return jobs === undefined ? [] : [jobs]
   } catch {
     // The input is not a step, and a malformed row must not stop the deletion.

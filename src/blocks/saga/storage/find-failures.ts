@@ -2,7 +2,7 @@ import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { type FoundRun, newestRuns, usesIndex } from './find-runs.ts'
+import { type FoundRun, newestRuns } from './find-runs.ts'
 import { entryKey, positionOf } from './run-index.ts'
 
 export type FailureQuery = ReadOptions & { readonly sinceMs: number }
@@ -27,9 +27,6 @@ export async function countFailures(
   saga: string,
   { sinceMs, ...call }: FailureQuery,
 ): Promise<number> {
-  const limit = Number.POSITIVE_INFINITY
-  if (!(await usesIndex(context, { saga, lists: ['failed'], limit, call })))
-    return (await findFailures(context, saga, { ...call, sinceMs, limit })).length
   const from = entryKey(saga, undefined, 'failed', positionOf(Math.max(0, sinceMs), ''))
   return countRange(context.store, { ...prefixRange(entryKey(saga, undefined, 'failed')), from }, call)
 }

@@ -1,4 +1,4 @@
-import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
@@ -11,25 +11,20 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
-import { listNames } from '../../core/rows/list-names.ts'
 import { readPage, readPages } from '../../core/rows/read-pages.ts'
-import { jobKey, partRange } from '../../queue/job-rows.ts'
-import { groupJobKey, groupKey, hashOf, Section } from '../../queue/keys/group-rows.ts'
+import { readRun, upgradeRun } from './decode-rows.ts'
 import {
   entryKey,
   hasFailed,
   idAt,
-  isComplete,
-  isUnlisted,
   lastPartOf,
   listOf,
   positionOf,
   type RunList,
+  readOverflows,
   STATE_LISTS,
-  sentinelKey,
 } from './run-index.ts'
-import { queueOf, queuePrefixOf } from './saga-queues.ts'
-import { NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { NEVER, type RunRecord, rowKey } from './saga-rows.ts'
 
 const SCAN_ROWS = 500
 const RUNS_PER_READ = 100
@@ -37,7 +32,6 @@ const RUNS_PER_READ = 100
 const SORTED_MAX = 5_000
 /** With this many due timers, a search of all suspended runs finds a page sooner. */
 const WOKEN_MAX = 1_000
-const SAMPLE_ROWS = 8
 
 export interface FoundRun {
   readonly saga: string
@@ -57,17 +51,17 @@ interface RunQuery {
   /** How many runs the caller expects to need. */
   readonly limit: number
   readonly call: ReadOptions
-  /** The positions of further matches, which are not in `lists`. */
-  readonly woken?: readonly string[]
+  /** The positions of further matches, which are not in `lists`, in ascending order. They all follow `after`. */
+  readonly others?: readonly string[]
 }
 
 /** Yields the runs that may match, sorted by id. */
 export async function* runsById(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
   const { saga, lists, key, after = '', limit, call } = query
   const isFiltered = key !== undefined || lists.length < STATE_LISTS.length
-  if (isFiltered && (await canUseIndex(context, query))) {
+  if (isFiltered) {
     const positions = await readIndex(context.store, {
-      ...(await withWoken(context, query)),
+      ...(await withOthers(context, query)),
       after: undefined,
       limit: SORTED_MAX,
     })
@@ -83,44 +77,47 @@ export async function* runsById(context: BlockContext, query: RunQuery): AsyncGe
   })
 }
 
-/** Monitoring polls the failures, so an incomplete index is better for them than a long scan. */
-export const usesIndex = async (context: BlockContext, query: RunQuery): Promise<boolean> =>
-  (await canUseIndex(context, query)) ||
-  (query.lists.includes('failed') && (await hasManyRuns(context.store, query)))
-
 /** Yields the runs in the lists, newest first. */
 export async function* newestRuns(context: BlockContext, query: RunQuery): AsyncGenerator<FoundRun> {
   const { store } = context
-  const isIndexed = await usesIndex(context, query)
-  const source = isIndexed ? await withWoken(context, query) : query
+  const { lists, others } = await withOthers(context, query)
   for (let { after, limit } = query; ; limit *= 2) {
     limit = Math.min(limit, RUNS_PER_READ)
-    const page = new Set(await (isIndexed ? readIndex : scanPositions)(store, { ...source, after, limit }))
+    while (others.length > 0 && !follows(others.at(-1)!, after)) others.pop()
+    const page = new Set(await readIndex(store, { ...query, lists, others, after, limit }))
     for await (const found of readRuns(store, query.saga, [...new Set([...page].map(idAt))], query.call))
       if (page.has(positionIn(query, found) ?? '')) yield found
-    if (!isIndexed || page.size < limit) return
+    if (page.size < limit) return
     after = [...page].at(-1)
   }
 }
 
-/** Extends a query for running or undoing runs to those in the `waiting` list whose time has come. */
-async function withWoken({ store, runtime }: BlockContext, query: RunQuery): Promise<RunQuery> {
+/** Extends a query to the new runs in overflow rows, and to the runs in the `waiting` list whose time has come. */
+async function withOthers(
+  { store, runtime }: BlockContext,
+  query: RunQuery,
+): Promise<RunQuery & { readonly others: string[] }> {
   const { saga, lists, call } = query
-  if (lists.some((list) => list !== 'running' && list !== 'undoing')) return query
+  // The overflow rows are read before the index, so that no entry is missed while a worker moves it.
+  const others = lists.includes('running') ? await overflowPositions(store, query) : []
+  if (lists.some((list) => list !== 'running' && list !== 'undoing'))
+    return { ...query, others: sorted(others) }
   const after = positionOf(runtime.clock.wallMs() + 1, '')
   const timers = await readIndex(store, { saga, lists: ['timer'], after, limit: WOKEN_MAX, call })
-  if (timers.length === WOKEN_MAX) return { ...query, lists: ['waiting', ...lists] }
-  const woken: string[] = []
+  if (timers.length === WOKEN_MAX) return { ...query, lists: ['waiting', ...lists], others: sorted(others) }
   for await (const found of readRuns(store, saga, timers.map(idAt), call)) {
     const position = positionIn(query, found)
-    if (position !== undefined) woken.push(position)
+    if (position !== undefined) others.push(position)
   }
-  return { ...query, woken }
+  return { ...query, others: sorted(others) }
 }
 
-async function hasManyRuns(store: KeyValueStore, { saga, call }: RunQuery): Promise<boolean> {
-  const options = { ...call, limit: SCAN_ROWS, valueBytesMax: 0 }
-  return (await readPage(store, prefixRange(rowKey(saga, 'run')), options)).length === SCAN_ROWS
+async function overflowPositions(store: KeyValueStore, { saga, key, call }: RunQuery): Promise<string[]> {
+  const prefix = text(entryKey(saga, key, 'running'))
+  const positions: string[] = []
+  for await (const { entries } of readOverflows(store, saga, call))
+    positions.push(...entries.filter((entry) => text(entry).startsWith(prefix)).map(lastPartOf))
+  return positions
 }
 
 function positionIn({ lists, key }: RunQuery, { id, run }: FoundRun): string | undefined {
@@ -131,7 +128,7 @@ function positionIn({ lists, key }: RunQuery, { id, run }: FoundRun): string | u
 
 async function readIndex(
   store: KeyValueStore,
-  { saga, lists, key, after, limit, call, woken = [] }: RunQuery,
+  { saga, lists, key, after, limit, call, others = [] }: RunQuery,
 ): Promise<string[]> {
   const rows: StoredRow[] = []
   // The lists are read in the order in which a run moves through them, so that it is not missed while it moves.
@@ -144,18 +141,9 @@ async function readIndex(
     const range = { from, to: after === undefined ? to : entryKey(saga, key, list, after) }
     rows.push(...(await readPage(store, range, { ...call, limit, reverse: true })))
   }
-  return sorted([...rows.map((row) => lastPartOf(row.key)), ...woken.filter((each) => follows(each, after))])
+  return sorted([...rows.map((row) => lastPartOf(row.key)), ...others.slice(-limit)])
     .reverse()
     .slice(0, limit)
-}
-
-async function scanPositions(store: KeyValueStore, query: RunQuery): Promise<string[]> {
-  const positions: string[] = []
-  for await (const found of scanRuns(store, query.saga, query.call)) {
-    const position = positionIn(query, found)
-    if (position !== undefined && follows(position, query.after)) positions.push(position)
-  }
-  return sorted(positions).reverse()
 }
 
 const follows = (position: string, after: string | undefined): boolean =>
@@ -167,35 +155,6 @@ const sorted = (parts: readonly string[]): string[] =>
     .map((part) => Buffer.from(part))
     .sort(compareBytes)
     .map(String)
-
-/**
- * An earlier release without a worker leaves the sentinel alone, but each run that it starts or resumes is due. The
- * worker that claims the run deletes the sentinel. Until then, a sample of the latest due runs reveals it.
- */
-async function canUseIndex(
-  { store, runtime }: BlockContext,
-  { saga, lists, key, call }: RunQuery,
-): Promise<boolean> {
-  const lastIn = async (range: KeyRange): Promise<string[]> =>
-    (await readPage(store, range, { ...call, limit: SAMPLE_ROWS, reverse: true })).map((row) =>
-      lastPartOf(row.key),
-    )
-  const due = { id: '', priority: 0, dueAt: runtime.clock.wallMs() + 1 }
-  const hasOpenRuns = lists.includes('running') || lists.includes('undoing')
-  for await (const version of hasOpenRuns ? listNames(store, `+queue\0${queuePrefixOf(saga)}`, call) : []) {
-    if (!/^\d+$/.test(version)) break
-    const queue = queueOf(saga, Number(version))
-    const ids = await lastIn({ ...partRange(queue, 'job'), to: jobKey(queue, due) })
-    for (const hash of key === undefined ? await lastIn(partRange(queue, 'new')) : [hashOf(key)]) {
-      const from = groupKey(queue, hash, Section.waiting)
-      ids.push(...(await lastIn({ from, to: groupJobKey(queue, hash, Section.waiting, due) })))
-    }
-    ids.push(...(await lastIn(partRange(queue, 'run'))))
-    for await (const found of readRuns(store, saga, ids, call))
-      if (await isUnlisted(store, found, call)) return false
-  }
-  return isComplete((await store.get(sentinelKey(saga), call)).value)
-}
 
 export async function* scanRuns(
   store: KeyValueStore,
@@ -227,6 +186,11 @@ export function foundRun(saga: string, id: string, { value, version }: Omit<Stor
     return { saga, id, version, run: readRun({ value }, `the saga ${saga}/${id}`) }
   } catch (error) {
     const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
-    return { saga, id, version, run: { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck } }
+    return {
+      saga,
+      id,
+      version,
+      run: upgradeRun({ version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }),
+    }
   }
 }

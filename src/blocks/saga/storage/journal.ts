@@ -10,6 +10,7 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { type ClaimedSaga, claimLost, retryPastLease, retryWhileClaimed } from './claimed-saga.ts'
 import { discardDeadJobsOfRun } from './dead-jobs.ts'
+import { isStep, readRun, readStep } from './decode-rows.ts'
 import { deleteRows } from './delete-rows.ts'
 import { deleteFanOuts } from './fan-out.ts'
 import {
@@ -24,16 +25,13 @@ import {
   withRefused,
 } from './inbox.ts'
 import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
-import { asIndexed, isUnlisted, putRun, sentinelKey } from './run-index.ts'
+import { putRun } from './run-index.ts'
 import { enqueueSaga } from './saga-queues.ts'
 import {
   DATA_BYTES_MAX,
   hasFailed,
   logRange,
-  REPAIR_MARKER,
   type RunRecord,
-  readRun,
-  readStep,
   rowKey,
   type StepRecord,
   stepOf,
@@ -119,8 +117,6 @@ export class Journal {
     journal.#noteStop(journal.inbox.stop ?? requestedStop(request!, `${saga}/${id}`, record))
     // A stop needs no steps, which may be malformed.
     if (journal.stopSignal.aborted) return journal
-    // The process of an earlier release that wrote this run may have written others.
-    if (await isUnlisted(store, { saga, id, run: record }, { signal })) await store.delete(sentinelKey(saga))
     if (record.hasStaleSteps) await journal.#deleteStaleSteps()
     // The worker in whose memory the run was waiting has died.
     if (record.inMemory !== undefined) await journal.writeRun({ ...journal.run, inMemory: undefined })
@@ -186,7 +182,7 @@ export class Journal {
       const name = stepOf(key)
       // The values are copied, because a cached slice would keep the store's whole response in memory.
       if (name === '') this.input = new Uint8Array(value)
-      else if (name !== REPAIR_MARKER) this.#load(name, { value: new Uint8Array(value), version })
+      else if (isStep(name)) this.#load(name, { value: new Uint8Array(value), version })
     }
   }
 
@@ -219,7 +215,7 @@ export class Journal {
 
   #load(name: string, row: JournalRow): void {
     const { saga, id } = this.claimed
-    this.steps.set(name, readStep(row, `the step ${name} of ${saga}/${id}`))
+    this.steps.set(name, readStep(row, name, `${saga}/${id}`))
     this.#setRow(name, row)
     if (this.claimed.isRecovered)
       for (const use of this.steps.get(name)!.keyUses ?? []) this.claimed.keyTargets.add(use)
@@ -382,7 +378,7 @@ export class Journal {
   async writeRun(record: RunRecord): Promise<void> {
     const own = this.#runRow()
     const version = await this.#commit(own, putRun(this.claimed.saga, this.claimed.id, record, this.run))
-    this.#run = { record: asIndexed(record), version: version! }
+    this.#run = { record, version: version! }
     // Compensations act on this phase. In the other, the row may change while a step's transaction is open.
     if (record.phase === 'undoing') this.#chain.dependOn(this.#runRow())
   }

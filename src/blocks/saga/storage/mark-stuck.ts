@@ -3,9 +3,11 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { ClaimedSaga } from './claimed-saga.ts'
-import { putRun, sentinelKey } from './run-index.ts'
+import { readRun } from './decode-rows.ts'
+import { foundRun } from './find-runs.ts'
+import { entriesOf, putEntry, putRun } from './run-index.ts'
 import { enqueueSaga } from './saga-queues.ts'
-import { NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { NEVER, type RunRecord, rowKey } from './saga-rows.ts'
 
 /**
  * Marks a saga as stuck without relying on its journal, which may be malformed. `run.retry()` resumes it once its rows
@@ -26,7 +28,8 @@ export async function markStuck(
     const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error, runtime) } as const
     const next: RunRecord = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
     operations.push(...putRun(saga, id, next, run))
-  } else operations.push({ kind: 'delete', key: sentinelKey(saga) })
+  } else if (stored.exists)
+    operations.push(...entriesOf(saga, id, foundRun(saga, id, stored).run).map(putEntry))
   await store.commit({ comparisons: [claim], operations })
 }
 

@@ -2,6 +2,7 @@ import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-va
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
+import { isStep, readStep } from './decode-rows.ts'
 import {
   confirmedKey,
   type FanOutId,
@@ -12,15 +13,7 @@ import {
 } from './fan-out.ts'
 import { readRuns } from './find-runs.ts'
 import type { KeptJobs, KeptKeys, KeyVersion } from './kept-keys.ts'
-import {
-  logRange,
-  mayHaveEffect,
-  REPAIR_MARKER,
-  type RunRecord,
-  readStep,
-  type StepRecord,
-  stepOf,
-} from './saga-rows.ts'
+import { logRange, mayHaveEffect, type RunRecord, type StepRecord, stepOf } from './saga-rows.ts'
 import { isChildOf } from './tombstone.ts'
 import { withLateSuccesses } from './unreported-jobs.ts'
 
@@ -45,7 +38,7 @@ export async function readSteps(
   const steps = new Map<string, StepRecord>()
   for await (const row of store.range(logRange(saga, id), { signal, timeoutMs })) {
     const name = stepOf(row.key)
-    if (name !== '' && name !== REPAIR_MARKER) steps.set(name, readStep(row, `the step ${name}`))
+    if (isStep(name)) steps.set(name, readStep(row, name))
   }
   return steps
 }

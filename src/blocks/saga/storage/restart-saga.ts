@@ -6,7 +6,7 @@ import { deleteRows } from './delete-rows.ts'
 import { deliverIncoming } from './incoming.ts'
 import { RemainingEffects, type Repeat, readSteps } from './remaining-effects.ts'
 import { repliesRange } from './replies.ts'
-import { isCancelled, isStopped, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
+import { isStopped, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
 import { beingRemoved, type RunCall, updateSaga } from './update-saga.ts'
 
 const STEPS_NAMED_MAX = 5
@@ -87,9 +87,9 @@ export async function restartSaga(
     call,
     async ({ run, runRow, isClaimed }) => {
       const { phase, endedAt: _ended, error: _error, errorDetails: _details, generation = 0, ...rest } = run
-      const parent = run.owner ?? run.parent
+      const parent = run.owner
       if (isStopped(run)) return [undefined, undefined]
-      if (phase !== 'undone' || (isBulk && (isCancelled(run) || parent || isClaimed)))
+      if (phase !== 'undone' || (isBulk && (run.isCancelled || parent || isClaimed)))
         return [undefined, undefined]
       if (parent !== undefined)
         refuseArgument(`the saga ${saga}/${id} is a child`, `retry or restart ${parent.saga}/${parent.id}`)
@@ -114,6 +114,7 @@ export async function restartSaga(
         generation: generation + 1,
         hasStaleSteps: true,
         stoppedAt: undefined,
+        isCancelled: undefined,
         round: undefined,
         repair: undefined,
         repaired: undefined,

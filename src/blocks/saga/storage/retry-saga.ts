@@ -9,7 +9,6 @@ import {
   describeCleanup,
   type Frontier,
   isRepeated,
-  markRepaired,
   nextOrderOf,
   type Progress,
   type RunRecord,
@@ -82,7 +81,7 @@ export async function retrySaga(
     }
     const kept = keepMessages &&
       rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
-    return [{ run: next, ...kept, more: [markRepaired(saga, id)] }, rewind]
+    return [{ run: next, ...kept }, rewind]
   })
   if (typeof retried !== 'object') return retried ?? false
   if (keepMessages) warnOfUnkept(context, { saga, id }, retried.taken)

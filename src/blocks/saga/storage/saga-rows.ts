@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
-import type { KeyRange, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { isStopped } from '../../core/rows/saga-runs.ts'
@@ -11,7 +11,7 @@ import type { KeptKeys } from './kept-keys.ts'
 
 /**
  * The kinds of row that a saga has. `run`: its state; `log`: its input and its steps; `in`: its inbox; `end`: its
- * result, and its replies (see `replies.ts`); `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list`: see
+ * result, and its replies (see `replies.ts`); `fan`: the progress of its `steps.jobs` calls (see `fan-out.ts`); `used`: see `used-id.ts`; `list` and `overflow`: see
  * `run-index.ts`; `incoming`: see `incoming.ts`; `interrupt`: see `stop-request.ts`; `report`: its progress; `tombstone`: see `tombstone.ts`.
  */
 type Part =
@@ -23,6 +23,7 @@ type Part =
   | 'interrupt'
   | 'list'
   | 'log'
+  | 'overflow'
   | 'report'
   | 'run'
   | 'tombstone'
@@ -45,18 +46,18 @@ export type Phase = 'done' | 'running' | 'stuck' | 'undoing' | 'undone'
 
 /** The stored state of a saga. While a worker has claimed the saga, only that worker writes it. */
 export interface RunRecord {
-  /** Distinguishes this run from others with the same id. Absent in runs that an earlier release started. */
-  readonly runId?: string
+  /** Distinguishes this run from others with the same id. */
+  readonly runId: string
+  /** Whether the ids of the run's jobs do not begin with `runId`, so that only its journal can find them. */
+  readonly hasUnprefixedJobs?: true
   /** Whether idempotency records of an earlier run with this id may exist. */
   readonly isIdReused?: true
-  /** Where steps have passed their keys: kinds of call, and row prefixes (`+…`) of jobs and sagas. */
+  /** Where steps have passed their keys: kinds of call, row prefixes (`+…`) of jobs and sagas, or `unknown`. */
   readonly keyTargets?: readonly string[]
   /** Set once no compensation can be in flight that an earlier release began, with unscoped keys. */
   readonly scopesUndo?: true
   readonly version: number
   readonly phase: Phase
-  /** The list of the index that has the run. It differs from `listOf(run)` only after a write of an earlier release. */
-  readonly indexedPhase?: Phase | 'waiting'
   /** The sagas that `steps.call` has started, also in steps that are no longer in the journal. */
   readonly childSagas?: readonly string[]
   readonly startedAt: number
@@ -70,12 +71,14 @@ export interface RunRecord {
   readonly order?: number | undefined
   /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */
   readonly waitsFor?: readonly string[] | undefined
-  /** In a compensation: when the function ended or was cancelled. Earlier releases do not record it. */
+  /** In a compensation: when the function ended or was cancelled, if known. */
   readonly stoppedAt?: number | undefined
   /** The generation that `run.stop` ended, with the phase `undone`. An earlier release may have restarted it since. */
   readonly stoppedIn?: number
   /** Why the saga is compensated or stopped. */
   readonly error?: string
+  /** Set with `error`: whether the run was cancelled or stopped, and has not failed. */
+  readonly isCancelled?: boolean | undefined
   readonly errorDetails?: ErrorDetails | undefined
   /** See `Failure`. */
   readonly listedAs?: string | undefined
@@ -138,7 +141,7 @@ export interface RunRecord {
   readonly keptKeys?: KeptKeys | undefined
   /**
    * Set while the run waits in the memory of a worker that keeps its claim. `dueAt` stays, because it locates the queue
-   * row. Its copy here shows whether an earlier release has moved the run since.
+   * row. Its copy here shows whether the run has moved since, for example because it was marked as stuck.
    */
   readonly inMemory?: { readonly untilMs: number; readonly dueAt: number } | undefined
   /** The step that a shutdown interrupted, and the end of its grace period if its handler had not returned. */
@@ -149,6 +152,8 @@ export interface RunRecord {
   readonly parent?: Parent
   /** The same saga, which may compensate this one. Unlike `parent`, it stays after the end was reported. */
   readonly owner?: Parent | undefined
+  /** Whether the run may be a child, although it has no `owner`. */
+  readonly isOwnerUnknown?: true
   /** Whether the retention has passed, and the saga is kept only for its owner. */
   readonly isHeld?: boolean | undefined
   /** How many times the saga has restarted with `steps.continueAsNew`. */
@@ -168,7 +173,7 @@ export interface Frontier {
   readonly beside?: readonly number[] | undefined
   /** The steps that it had called, and that a shutdown kept from beginning. */
   readonly next?: readonly string[] | undefined
-  /** Once a step has this `order`, the run has moved on. Earlier releases do not record it. */
+  /** Once a step has this `order`, the run has moved on. By default it follows the highest of `orders`. */
   readonly nextOrder?: number
   /** Whether even a plain step may not be added before this point, because `catch` or `finally` may have run the last ones. */
   readonly isStrict?: true | undefined
@@ -179,7 +184,7 @@ export interface Frontier {
 export interface Parent {
   readonly saga: string
   readonly id: string
-  /** See `identityOf`. Absent if an earlier release started the child. */
+  /** The `runId` of the parent, if known; see `isRunOf`. */
   readonly identity?: string
   /** The step of the parent that started this saga. */
   readonly step: string
@@ -202,13 +207,13 @@ export interface StepRecord extends Sealed {
   readonly round?: number | undefined
   /** Set while a step that has ended has no rank yet: after `tx.confirm`, or if an earlier event had yet to be delivered. */
   readonly isConfirmed?: true | undefined
-  /** Whether `tx.confirm` has ended the step. Earlier releases do not record it. */
+  /** Whether `tx.confirm` is known to have ended the step. */
   readonly hasConfirmation?: true | undefined
   /** The handler returned after the run's failure had aborted it. A compensation gets its result, but a retry repeats it. */
   readonly isCutShort?: true | undefined
   /** What a step had returned when it was cut short. Until its repetition succeeds, a compensation gets this result. */
   readonly earlier?: StepEnd | undefined
-  /** Whether the undo has run for `earlier`, so that only the repetition is left to compensate. Releases before 0.8 ignore it. */
+  /** Whether the undo has run for `earlier`, so that only the repetition is left to compensate. */
   readonly isEarlierUndone?: true
   readonly beganAt: number
   /** Whether it began before the replay was back where the run had stopped, as one that new code inserts does. */
@@ -219,7 +224,7 @@ export interface StepRecord extends Sealed {
    * order, as after another event in the same millisecond, or one that was timed by a clock that was ahead.
    */
   readonly rank?: number | undefined
-  /** Whether other calls were pending when the step ended. Releases before 0.6 do not record it. */
+  /** Whether other calls were pending when the step ended. */
   readonly isConcurrent?: true | undefined
   /** The number of failed attempts. */
   readonly failures?: number
@@ -275,8 +280,15 @@ export interface StepRecord extends Sealed {
    * lost.
    */
   readonly takenFrom?: readonly string[]
-  /** For `steps.receive`: what a retry needs to put its message back. Releases before 0.7 do not record it. */
-  readonly envelope?: { readonly name: string; readonly replyTo?: string | undefined }
+  /** For `steps.receive`: what a retry needs to put its message back. */
+  readonly envelope?:
+    | {
+        readonly name: string
+        readonly replyTo?: string | undefined
+        /** The message's name is unknown, so the name of the step stands in for it. */
+        readonly isNameAssumed?: true
+      }
+    | undefined
   /** Whether a retry has disposed of the step's message. A loop then skips it in every replay. */
   readonly isDropped?: true
   /** The name of the message that a branch of `steps.race` waits for. */
@@ -303,8 +315,8 @@ export interface JobsRecord {
   /** How many of the `count` jobs have been added to the queue so far. */
   readonly added: number
   readonly allSettled: boolean
-  /** Whether the step began with an `undo`. Earlier releases do not record it. */
-  readonly hasUndo?: boolean
+  /** Whether the step began with an `undo`. */
+  readonly hasUndo: boolean | 'unknown'
   /** Lets a restart recognize the same inputs. */
   readonly inputsHash?: string | undefined
   /** How many times `run.retry` or a restart has added jobs with these ids again. */
@@ -339,13 +351,9 @@ export const wakeAtOf = ({ dueAt, inMemory }: RunRecord): number =>
 export const nextOrderOf = (steps: ReadonlyMap<string, StepRecord>): number =>
   Math.max(0, ...[...steps.values()].map(({ order }) => order + 1))
 
-export const identityOf = ({ runId, startedAt }: RunRecord): string => runId ?? `${startedAt}`
-
-/** A cancellation has no error details. Neither have the failures of release 0.2, so older runs need a known reason. */
-export const isCancelled = ({ error, errorDetails, scopesUndo }: RunRecord): boolean =>
-  error !== undefined &&
-  errorDetails === undefined &&
-  (scopesUndo ?? /^(it was cancelled|its parent saga)/.test(error))
+/** Whether this is the run that `parent` names, and not another with its id. */
+export const isRunOf = ({ identity }: Parent, { runId }: RunRecord): boolean =>
+  identity === undefined || identity === runId
 
 type StepRecords = ReadonlyMap<string, StepRecord>
 export type Progress = { readonly run: RunRecord; readonly steps: StepRecords }
@@ -372,12 +380,6 @@ export const isRepeated = ({ run, steps }: Progress, record: StepRecord): boolea
 export const roundOf = ({ run, steps }: Progress, step: string): number | undefined =>
   (steps.get(step) ?? run).round
 
-/**
- * The name of a journal row that is not a valid step. Earlier releases would compensate a stuck run, or repeat steps
- * under their old keys. They cannot read this row, so they mark the run as stuck, with this name in the error.
- */
-export const REPAIR_MARKER = '(held or repaired run: retry it when all workers have Dure 0.4)'
-
 /** The beginning of the name under which `steps.patched` is recorded. */
 export const PATCH_PREFIX = 'patched: '
 
@@ -390,12 +392,6 @@ export const mayHaveEffect = (
   ((untilMs === undefined || failures !== undefined) &&
     occurredAt === undefined &&
     !name.startsWith(PATCH_PREFIX))
-
-export const markRepaired = (saga: string, id: string): Operation => ({
-  kind: 'put',
-  key: rowKey(saga, 'log', id, REPAIR_MARKER),
-  value: utf8('{}'),
-})
 
 export const describeCleanup = (steps: readonly string[]): string =>
   `the function ran ${steps.join(', ')} after that failure, as in a catch or finally block, and a plain retry would keep what that did: retry with \`from\`, which repeats the steps from the one that you name, or cancel the run. If those steps may stand, retry this run with acceptChanges`
@@ -448,25 +444,10 @@ export const logRange = (saga: string, id: string): KeyRange => prefixRange(rowK
 
 export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 
-type Row = { readonly value: Uint8Array }
+export type Row = { readonly value: Uint8Array }
 
 /** In the order in which a run usually moves through them. */
 export const PHASES: readonly Phase[] = ['running', 'undoing', 'stuck', 'done', 'undone']
-
-export const readRun = (stored: Row, what: string): RunRecord =>
-  readRecord<RunRecord>(
-    stored,
-    what,
-    ({ phase, version, dueAt, startedAt }) =>
-      PHASES.includes(phase) && [version, dueAt, startedAt].every(Number.isFinite),
-  )
-
-export const readStep = (stored: Row, what: string): StepRecord =>
-  readRecord<StepRecord>(
-    stored,
-    what,
-    ({ order, beganAt, end = {} }) => [order, beganAt].every(Number.isFinite) && isObject(end),
-  )
 
 /** Throws `corrupt` unless the row is a JSON object that `isValid` accepts. */
 export function readRecord<Entry>(
@@ -483,7 +464,7 @@ export function readRecord<Entry>(
   }
 }
 
-const isObject = (value: unknown): boolean =>
+export const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** Whether this is an added step without a result, which a replay must skip once its own compensation has run. */

@@ -7,7 +7,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { type Attempt, type CombinedCall, combineInCallOrder } from '../../core/call-order.ts'
 import { KEYS_MAX, type Message, withMessage } from './inbox.ts'
 import { putReply, replyKey } from './replies.ts'
-import { identityOf, type RunRecord } from './saga-rows.ts'
+import type { RunRecord } from './saga-rows.ts'
 import {
   ATTEMPTS_MAX,
   attemptUpdate,
@@ -156,7 +156,7 @@ async function append(
   const outcomes = sends.map((send): Outcome => {
     const { message, key, identity, generation, hasTimestamp } = send
     const reply = replyOf(send)
-    if (identity !== undefined && identity !== identityOf(run)) return 'not-running'
+    if (identity !== undefined && identity !== run.runId) return 'not-running'
     if (key !== undefined && inbox.keys.includes(key)) return 'duplicate'
     if (reply !== undefined && inbox.keys.length >= KEYS_MAX && asked.has(reply)) return 'duplicate'
     if (run.phase === 'done' || run.phase === 'undone') return 'not-running'

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { NEVER, readStep, type StepRecord } from './saga-rows.ts'
+import { readStep } from './decode-rows.ts'
+import { NEVER, type StepRecord } from './saga-rows.ts'
 import {
   asAttempted,
   asAttempting,
@@ -24,7 +25,7 @@ const BASE = { order: 3, beganAt: 10 }
 const failure = { message: 'declined' }
 const success = { end: { result: 'paid' }, endedAt: 50 }
 const child = { saga: 'ship', id: 'a' }
-const jobs = { queue: 'mails', token: 't', count: 2, added: 2, allSettled: false }
+const jobs = { queue: 'mails', token: 't', count: 2, added: 2, allSettled: false, hasUndo: false }
 
 /** A record as a worker reads it. It is frozen, so a transition that changes its argument throws. */
 const stored = (fields: Partial<StepRecord> = {}): StepRecord =>
@@ -85,12 +86,12 @@ test('a stored deadline stays, unless the step has become another kind of wait',
   expect(asBegun(withoutWait(backoff), { untilMs: 99 })).toEqual(stored({ untilMs: 99 }))
 })
 
-test('a skipped step loses its rank, and its wait ends for earlier releases too', () => {
+test('a skipped step loses its rank, and its deadline moves to its end', () => {
   const skipped = asSkipped(stored({ untilMs: 99, rank: 21, isConfirmed: true }), { end: {}, endedAt: 40.5 })
   expect(skipped).toEqual(stored({ end: {}, endedAt: 40.5, untilMs: 40 }))
 })
 
-test('a transition keeps the fields of a later release', () => {
+test('a transition keeps the fields that it does not name', () => {
   const record = stored({ fromLater: 1 } as Partial<StepRecord>)
   expect(asUndone(asReturned(record, success))).toMatchObject({ fromLater: 1, undo: 'done' })
 })

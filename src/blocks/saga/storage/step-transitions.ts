@@ -34,7 +34,7 @@
  * | half undone | undo: 'asked', isEarlierUndone     | asUndone                            | undone            |
  * | undone      | undo: 'done'                       |                                     |                   |
  *
- * Workers of other releases read and write the same rows, so a transition keeps the fields that it does not name.
+ * A transition keeps the fields that it does not name.
  */
 import { type Failure, type JobsRecord, NEVER, type StepEnd, type StepRecord } from './saga-rows.ts'
 
@@ -206,8 +206,8 @@ export const withUndoFailure = (
 // Repairs
 
 /**
- * `run.skip` ends the step. It also moves `untilMs`, because workers of earlier releases ignore the end of a sleep. A
- * message loop recognizes a skipped turn by that, and by the absence of `occurredAt`.
+ * `run.skip` ends the step. It also moves `untilMs`: a message loop recognizes a skipped turn by that, and by the
+ * absence of `occurredAt`.
  */
 export const asSkipped = (record: StepRecord, { end, endedAt }: Ending): StepRecord =>
   changed(record, { endedAt, untilMs: Math.floor(endedAt), end, rank: undefined, isConfirmed: undefined })

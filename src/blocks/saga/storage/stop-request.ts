@@ -1,9 +1,8 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
-import { identityOf, NEVER, type RunRecord, readRecord, rowKey } from './saga-rows.ts'
+import { NEVER, type RunRecord, readRecord, rowKey } from './saga-rows.ts'
 
 // A stop takes several commits. Its request is a row that stays until a worker has finished it (`stop-run.ts`).
-// Earlier releases ignore the row, whereas they would take an `incoming` row for a cancellation.
 
 export interface StopRequest {
   /** The run to stop. Without it, whichever run has the id. */
@@ -28,8 +27,8 @@ export const readStopRequest = (row: { readonly value: Uint8Array }, name: strin
 /** The reason of the stored request, if that is meant for this run. */
 export function requestedStop(stored: Stored, name: string, run: RunRecord): string | undefined {
   if (!stored.exists) return undefined
-  const { identity = identityOf(run), reason } = readStopRequest(stored, name)
-  return identity === identityOf(run) ? reason : undefined
+  const { identity = run.runId, reason } = readStopRequest(stored, name)
+  return identity === run.runId ? reason : undefined
 }
 
 /** Whether steps may have been compensated before the stop. */
@@ -39,7 +38,7 @@ const isCompensating = ({ phase, stuck, repair }: RunRecord): boolean =>
 const describeStop = (run: RunRecord, reason: string): string =>
   isCompensating(run) ? `${reason} (its compensation had begun, so steps may have been compensated)` : reason
 
-/** Earlier releases read a stopped run as cancelled and compensated, so they leave it alone. */
+/** A stopped run is stored as cancelled and `undone`. Only `stoppedIn` shows that it was not compensated. */
 export const stoppedState = (run: RunRecord, reason: string, nowMs: number): RunRecord => ({
   ...run,
   stuck: undefined,
@@ -50,7 +49,7 @@ export const stoppedState = (run: RunRecord, reason: string, nowMs: number): Run
   // The worker that finishes the stop knows the retention.
   dueAt: NEVER,
   error: describeStop(run, reason),
-  scopesUndo: true,
+  isCancelled: true,
   errorDetails: undefined,
   listedAs: undefined,
   repair: undefined,
@@ -67,6 +66,6 @@ export function stoppedRows(saga: string, id: string, run: RunRecord, reason: st
   const end = { error, errorDetails: { name: 'DureError', code: 'stopped', message: error }, isStopped: true }
   return [
     { kind: 'put', key: rowKey(saga, 'end', id), value: utf8(JSON.stringify(end)) },
-    putStopRequest(saga, id, { identity: identityOf(run), reason }),
+    putStopRequest(saga, id, { identity: run.runId, reason }),
   ]
 }

@@ -7,20 +7,11 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { jobHandleOf } from '../../queue/inspect.ts'
 import { logUnreceived } from '../unreceived.ts'
+import { isStep, readStep } from './decode-rows.ts'
 import { cancelOpenJobs, fanOutId } from './fan-out.ts'
 import { readRuns } from './find-runs.ts'
 import { idOfInbox } from './inbox.ts'
-import {
-  identityOf,
-  isStopped,
-  logRange,
-  NEVER,
-  REPAIR_MARKER,
-  type RunRecord,
-  readStep,
-  type StepRecord,
-  stepOf,
-} from './saga-rows.ts'
+import { isStopped, logRange, NEVER, type RunRecord, type StepRecord, stepOf } from './saga-rows.ts'
 import { putStopRequest, readStopRequest, stopKey, stoppedRows, stoppedState } from './stop-request.ts'
 import { isChildOf } from './tombstone.ts'
 import { type RunCall, updateSaga } from './update-saga.ts'
@@ -71,7 +62,7 @@ function endOrAsk(
       return [isStale ? { inbox: { ...inbox, stop: undefined } } : undefined, { run, hadEnded: true }]
     }
     if (session !== undefined && (await store.get(utf8(session), { signal, timeoutMs })).exists) {
-      const more = [putStopRequest(saga, id, { identity: identityOf(run), reason })]
+      const more = [putStopRequest(saga, id, { identity: run.runId, reason })]
       return [inbox.stop === undefined ? { inbox: { ...inbox, stop: reason }, more } : undefined, { run }]
     }
     // A lost attempt may have passed its key to any call.
@@ -95,7 +86,8 @@ async function stopDescendants(
   const steps = new Map<string, StepRecord>()
   for await (const row of store.range(logRange(parent.saga, parent.id), call)) {
     try {
-      if (!['', REPAIR_MARKER].includes(stepOf(row.key))) steps.set(stepOf(row.key), readStep(row, 'a step'))
+      const name = stepOf(row.key)
+      if (isStep(name)) steps.set(name, readStep(row, name))
     } catch {
       // A malformed step, which `run.state()` shows, must not keep the others' children running.
     }
@@ -109,7 +101,7 @@ async function stopDescendants(
     for await (const { run } of readRuns(store, child.saga, [child.id], call)) {
       if (run.endedAt !== undefined || !isChildOf(parent, run)) continue
       const reason = 'its parent saga was stopped'
-      await stopSaga(context, child.saga, child.id, reason, { ...call, identity: identityOf(run) })
+      await stopSaga(context, child.saga, child.id, reason, { ...call, identity: run.runId })
     }
   }
   return steps
@@ -152,11 +144,10 @@ async function finishStop(
   await endOrAsk(context, { saga, id, reason }, { ...call, identity })
   // Whatever the request says, a stopped run with this id depends on it.
   const { run } = (await readRuns(context.store, saga, [id], call).next()).value ?? {}
-  if (run !== undefined && run.endedAt === undefined && (identity ?? identityOf(run)) === identityOf(run))
-    return false
+  if (run !== undefined && run.endedAt === undefined && (identity ?? run.runId) === run.runId) return false
   if (run !== undefined && isStopped(run) && run.dueAt === NEVER) {
     const steps = await stopDescendants(context, { saga, id, run }, call)
-    const target = { ...call, identity: identityOf(run) }
+    const target = { ...call, identity: run.runId }
     const inbox = await updateSaga(context, saga, id, target, ({ run, inbox, isClaimed }) => {
       // A child is due at once, so that its parent is notified.
       const dueAt = run.endedAt! + (run.parent === undefined ? keepMs : 0)

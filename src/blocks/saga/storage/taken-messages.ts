@@ -18,8 +18,6 @@ export interface TakenMessage {
   readonly step: string
   readonly record: StepRecord
   readonly message: Message
-  /** An earlier release has not recorded the `sentAs` of `steps.receive`, so the name of the step stands in for it. */
-  readonly isNameAssumed?: boolean
   /** The result came from `run.skip`. A retry does not keep it, so that the step can get the real message. */
   readonly isSkipped?: boolean
 }
@@ -45,29 +43,18 @@ function messageOf(step: string, record: StepRecord): TakenMessage | undefined {
     return { step, record, message: { name: 'the result of run.skip' }, isSkipped: true }
   // Only the steps that wait for a message have both times.
   if (untilMs === undefined || sentAt === undefined) return undefined
-  const envelope = record.envelope ?? record.received
+  const { envelope } = record
   if (envelope !== undefined)
     return { step, record, message: { name: envelope.name, data: result, sentAt, replyTo: envelope.replyTo } }
-  if (isTurn(step, result))
-    return {
-      step,
-      record,
-      message: { name: result.name, data: result.value, sentAt, replyTo: result.replyTo },
-    }
-  const hasTimedOut = result === undefined && sentAt === untilMs
-  return hasTimedOut
-    ? undefined
-    : { step, record, message: { name: step, data: result, sentAt }, isNameAssumed: true }
+  // What is left is a turn of `steps.messages`, or a wait that has timed out.
+  if (result === undefined) return undefined
+  const { name, value, replyTo } = result as Turn
+  return { step, record, message: { name, data: value, sentAt, replyTo } }
 }
 
 /** `run.skip` moves the deadline of a step to its end. Sleeps and handlers are told apart by their own fields. */
 const isSkippedWait = ({ untilMs, endedAt, kind, failures, undo }: StepRecord): boolean =>
   untilMs === Math.floor(endedAt!) && (kind ?? failures ?? undo) === undefined
-
-function isTurn(step: string, result: unknown): result is Turn {
-  const { name, value: _value, replyTo: _replyTo, ...others } = (result ?? {}) as Partial<Turn>
-  return / \d+$/.test(step) && typeof name === 'string' && Object.keys(others).length === 0
-}
 
 /** Puts messages back into an inbox, behind those that were sent earlier and are still there. */
 export function withTakenMessages(inbox: Inbox, taken: readonly TakenMessage[]): Inbox {
@@ -115,7 +102,7 @@ export function warnOfUnkept(
   logDropped(
     context,
     run,
-    kept.filter(({ isNameAssumed }) => isNameAssumed),
+    kept.filter(({ record }) => record.envelope?.isNameAssumed),
     (messages) =>
       `the retry assumes the names of ${messages} that an earlier release did not record. If such a step has sentAs, send its message again`,
   )

@@ -10,7 +10,7 @@ import { jobIdPrefix, sourceKey, tokenPrefix } from './fan-out.ts'
 import { type FoundRun, foundRun, scanRuns } from './find-runs.ts'
 import { lastPartOf } from './run-index.ts'
 import { usedIdQueueOf } from './saga-queues.ts'
-import { identityOf, type RunRecord, rowKey } from './saga-rows.ts'
+import { isRunOf, type RunRecord, rowKey } from './saga-rows.ts'
 
 // Children and jobs can outlive the retention of their run. For that long, a tombstone keeps
 // what `purge` needs to find them.
@@ -41,9 +41,8 @@ export async function* scanWithTombstones(
     for (const row of page) yield { ...foundRun(saga, text(row.key).split('\0')[3]!, row), isTombstone: true }
 }
 
-export function isChildOf({ saga, id, run }: Run, child: RunRecord): boolean {
-  const owner = child.owner ?? child.parent
-  return owner?.saga === saga && owner.id === id && (owner.identity ?? identityOf(run)) === identityOf(run)
+export function isChildOf({ saga, id, run }: Run, { owner }: RunRecord): boolean {
+  return owner?.saga === saga && owner.id === id && isRunOf(owner, run)
 }
 
 /** Finds the children of a run by their ids, also those of steps that are no longer in the journal. */
@@ -84,7 +83,11 @@ export async function putTombstone(
 ): Promise<Operation[]> {
   const { saga, id } = found
   const { runId, version, phase, startedAt, group, owner, childSagas } = found.run
-  if (runId === undefined || (group ?? owner) === undefined || !(await hasChildrenOrJobs(store, found)))
+  if (
+    found.run.hasUnprefixedJobs ||
+    (group ?? owner) === undefined ||
+    !(await hasChildrenOrJobs(store, found))
+  )
     return []
   const addedAt = Math.ceil(runtime.clock.wallMs())
   const dueAt = addedAt + Math.min(Math.max(4 * lastDelayMs, CHECK_DELAY_MS.min), CHECK_DELAY_MS.max)
@@ -98,5 +101,5 @@ export async function putTombstone(
 
 export const deleteTombstone = ({ saga, id, run: { runId, dueAt } }: Run): Operation[] => [
   { kind: 'delete', key: rowKey(saga, 'tombstone', id, runId) },
-  { kind: 'delete', key: jobKey(usedIdQueueOf(saga), { id: runId!, priority: 0, dueAt }) },
+  { kind: 'delete', key: jobKey(usedIdQueueOf(saga), { id: runId, priority: 0, dueAt }) },
 ]

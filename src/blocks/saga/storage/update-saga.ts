@@ -12,19 +12,11 @@ import { decodeLive } from '../../queue/handle/job-state.ts'
 import { possibleKeys, withdraw } from '../../queue/job-moves.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import type { Changes } from '../../transaction/participant.ts'
+import { readRun, readStep } from './decode-rows.ts'
 import { type Inbox, putInbox, readInbox } from './inbox.ts'
 import { putRun } from './run-index.ts'
 import { enqueueSaga, jobOfSaga } from './saga-queues.ts'
-import {
-  awaitsRepair,
-  describeCleanup,
-  hasFailed,
-  identityOf,
-  type RunRecord,
-  readRun,
-  readStep,
-  rowKey,
-} from './saga-rows.ts'
+import { awaitsRepair, describeCleanup, hasFailed, type RunRecord, rowKey } from './saga-rows.ts'
 import { asSkipped, asUndone } from './step-transitions.ts'
 import { requestedStop, stopKey } from './stop-request.ts'
 
@@ -36,7 +28,7 @@ const CONCURRENT_ATTEMPTS = 2
 const SUSPENSION_WAIT_MS = 20_000
 
 export interface RunCall extends CallOptions {
-  /** Restricts the call to one run (see `identityOf`). Another run with the same id then counts as absent. */
+  /** Restricts the call to one run (see `RunRecord.runId`). Another run with the same id then counts as absent. */
   readonly identity?: string | undefined
 }
 
@@ -137,7 +129,7 @@ export async function attemptUpdate<Value>(
   const stored = await store.get(runKey, options)
   if (!stored.exists) return { value: undefined }
   const run = readRun(stored, `the saga ${saga}/${id}`)
-  if (identity !== undefined && identity !== identityOf(run)) return { value: undefined }
+  if (identity !== undefined && identity !== run.runId) return { value: undefined }
   const { queue, job } = jobOfSaga(saga, id, run, 0)
   const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
   const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
@@ -198,6 +190,7 @@ export async function cancelSaga(
       phase: 'undoing',
       stoppedAt: endedAt ?? cancelledAt,
       error: reason,
+      isCancelled: true,
       scopesUndo: true,
       replayFailures: undefined,
     }
@@ -262,7 +255,7 @@ export async function skipStep(
         'skip the step when the saga is suspended or stuck',
       )
     }
-    const record = readStep(stored, `the step ${step}`)
+    const record = readStep(stored, step)
     const { phase, repair } = run
     const isRewinding = repair?.fromOrder !== undefined
     const isHeld = awaitsRepair(run)

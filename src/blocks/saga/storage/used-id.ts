@@ -26,10 +26,9 @@ export async function markUsedId(
   id: string,
   run: RunRecord,
 ): Promise<Operation[]> {
-  // Runs of earlier releases have no `runId`, and did not record where their keys went.
-  if (run.isIdReused || (run.keyTargets === undefined && run.runId !== undefined)) return []
+  if (run.isIdReused || run.keyTargets === undefined) return []
   const marker = { kind: 'put', key: rowKey(saga, 'used', id), value: utf8('{}') } as const
-  const check = await nextCheck(context, saga, id, run.keyTargets ?? [])
+  const check = await nextCheck(context, saga, id, run.keyTargets)
   if (check !== undefined) return [marker, ...check]
   // The second day allows for clock skew.
   return context.runtime.clock.wallMs() < run.endedAt! + 2 * DAY_MS ? [{ ...marker, ttlMs: DAY_MS }] : []

@@ -7,21 +7,13 @@ import { reportTrouble } from '../../core/monitor.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { decodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
+import { readRun, readStep } from '../storage/decode-rows.ts'
 import { fitKey } from '../storage/derived-ids.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { removeRun } from '../storage/remove-run.ts'
 import { endedQueueOf, enqueueSaga, stuckQueueOf, usedIdQueueOf } from '../storage/saga-queues.ts'
-import {
-  identityOf,
-  NEVER,
-  type Parent,
-  type RunRecord,
-  readEnd,
-  readRun,
-  readStep,
-  rowKey,
-} from '../storage/saga-rows.ts'
+import { isRunOf, NEVER, type Parent, type RunRecord, readEnd, rowKey } from '../storage/saga-rows.ts'
 import { sendMessage } from '../storage/send-message.ts'
 import { deleteTombstone, putTombstone } from '../storage/tombstone.ts'
 import { replayAgain } from '../storage/update-saga.ts'
@@ -118,8 +110,6 @@ export class EndedSagas {
     for await (const row of store.range(partRange(queue, 'job'), { pageSize: 100 })) {
       try {
         const job = decodeJob(row)
-        // The row without an id is the sentinel of the index.
-        if (job.id === '') continue
         if (job.dueAt === NEVER) break
         if (job.dueAt > runtime.clock.wallMs()) return job.dueAt - runtime.clock.wallMs()
         await process(job)
@@ -146,11 +136,11 @@ export class EndedSagas {
     const { id, key, version } = ended
     const [stored, end] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'end', id)])
     const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
-    const owner = run?.owner ?? run?.parent
+    const owner = run?.owner
     if (run === undefined || owner === undefined || !end!.exists) return this.#remove(ended, run)
     const { parent, ...rest } = run
     const nowMs = Math.ceil(runtime.clock.wallMs())
-    let next: RunRecord = { ...rest, owner, dueAt: run.endedAt! + this.#keepMs }
+    let next: RunRecord = { ...rest, dueAt: run.endedAt! + this.#keepMs }
     if (parent !== undefined) {
       const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
       const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
@@ -213,14 +203,13 @@ export class EndedSagas {
   }
 
   /** Whether the parent may still compensate its child. Until then, it may also read the child's result. */
-  async #canCompensate({ saga, id, identity, step, generation }: Parent): Promise<boolean> {
+  async #canCompensate(owner: Parent): Promise<boolean> {
+    const { saga, id, step, generation } = owner
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
     const [run, record] = await getMany(this.#context.store, keys)
     if (!run!.exists || !record!.exists) return false
     const parent = readRun(run!, `the saga ${saga}/${id}`)
-    const isSameRun = identity === undefined || identity === identityOf(parent)
-    return (
-      isSameRun && parent.generation === generation && readStep(record!, `the step ${step}`).undo === 'asked'
-    )
+    const isSameRun = isRunOf(owner, parent)
+    return isSameRun && parent.generation === generation && readStep(record!, step).undo === 'asked'
   }
 }

@@ -8,7 +8,6 @@ import type { Journal } from '../storage/journal.ts'
 import {
   describeCleanup,
   type Frontier,
-  markRepaired,
   nextOrderOf,
   PATCH_PREFIX,
   type RunRecord,
@@ -44,7 +43,7 @@ export class FailedRuns {
 
   /** Returns false if the run is to be compensated instead. */
   async markStuck(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
-    const { saga, id } = journal.claimed
+    const { id } = journal.claimed
     const { verdict, problem = '' } = await this.#decide(journal, execution, error)
     if (verdict === 'undo') return false
     await execution.recordAborted()
@@ -74,7 +73,7 @@ export class FailedRuns {
         }
     const run = { ...next, frontier: frontierOf(journal, execution, failed), replayFailures: undefined }
     while (journal.inbox.cancel === undefined) {
-      if (!(await journal.release(run, [markRepaired(saga, id)]))) continue
+      if (!(await journal.release(run))) continue
       if (!isRetried) this.#report(id, reason, error, retry?.holds?.count)
       return true
     }

@@ -37,7 +37,7 @@ import { findCompensations, REPLAY_MS, type Replayer, replayerOf } from './repla
 import { type ResidentRun, ResidentRuns } from './resident-runs.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { failingStep, StuckSagas } from './stuck-sagas.ts'
-import { keepIndexComplete } from './verify-index.ts'
+import { keepUnpackingOverflows } from './unpack-overflows.ts'
 
 /**
  * How many workers in a row may lose their claim on a saga before it is marked as stuck. The saga itself may be what
@@ -86,7 +86,7 @@ export class SagaRunner {
     closed.addEventListener('abort', () => this.#stuck.clearHealth())
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(closed)
-    void keepIndexComplete(context, definition, closed)
+    void keepUnpackingOverflows(context, definition, closed)
   }
 
   /** Reports ended children to their parents, resumes the stuck sagas that are due, and removes expired ones. */
@@ -243,6 +243,7 @@ export class SagaRunner {
       stoppedAt: journal.inbox.cancelledAt ?? this.#context.runtime.clock.wallMs(),
       scopesUndo: true,
       error: errorText(error),
+      isCancelled,
       errorDetails: details,
       listedAs: execution.undoOn?.match(error, journal.steps),
       replayFailures: undefined,
