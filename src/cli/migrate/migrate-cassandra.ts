@@ -3,13 +3,7 @@ import { settingsOf } from '../../engines/cassandra/options.ts'
 import { schemaCql } from '../../engines/cassandra/schema.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
-import type { GlobalOptions } from '../options.ts'
-
-export interface MigrateOptions extends GlobalOptions {
-  readonly sql?: true
-  readonly schema?: string
-  readonly role?: string
-}
+import type { MigrateOptions } from './run-migration.ts'
 
 /** Creating a table waits for all nodes to agree on the schema, which takes longer than a request. */
 const TIMEOUT_MS_MIN = 60_000

@@ -1,37 +1,34 @@
-import { checkMigration, migrateStore } from '../../app/migrate-store.ts'
+import { checkMigration } from '../../app/migrate-store.ts'
 import { PostgresMigrationTarget } from '../../engines/postgres/migrate.ts'
 import { schemasOf } from '../../engines/postgres/schema/store-schemas.ts'
 import { StoreHome } from '../../engines/postgres/stores/store-home.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { isCurrentFormat, STORE_FORMAT, type StoredFormat } from '../../ports/key-value/store-format.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
+import { STORE_FORMAT, type StoredFormat } from '../../ports/key-value/store-format.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { type FoundStores, findStores, requireStore } from '../stores/find-stores.ts'
 import { serversOf } from '../stores/servers.ts'
-import type { MigrateOptions } from './migrate-cassandra.ts'
+import { callOf, type MigrateOptions, outcomeOf, runMigration } from './run-migration.ts'
 
 /**
  * `dure migrate` for the stores of `openStores`, or for the one that `--store` selects. It changes no store unless all
  * can be migrated. Kept copies stay as they are, so one that is reopened needs another run.
  */
 export async function migrateStores(context: CommandContext, options: MigrateOptions): Promise<void> {
-  const { shell, styles } = context
-  const { role, storeNumber, timeoutMs } = options
+  const { shell } = context
+  const { role, storeNumber } = options
   const env = { ...shell.env, ...(options.schema !== undefined && { DURE_POSTGRES_SCHEMA: options.schema }) }
   await using found = await findStores(serversOf(env, options, 'migrate'))
   if (storeNumber !== undefined) requireStore(found, storeNumber)
   const numbers = storeNumber === undefined ? [...Array(found.count).keys()] : [storeNumber]
-  const call = { timeoutMs, signal: shell.interrupted }
+  const call = callOf(context, options)
   const stores = []
   for (const [store, before] of await checkAll(found, numbers, call)) {
     await using target = targetOf(found, store)
-    await migrateStore(target, { runtime: nodeTime, call })
+    await runMigration(context, options, target)
     if (role !== undefined) await target.grant(role, call)
     stores.push({ store, before: before.format, format: STORE_FORMAT })
-    const verb = isCurrentFormat(before) ? 'unchanged' : 'migrated'
-    if (!options.json)
-      say(context, `${styles.stderr('good', verb)}  store ${store} has format ${STORE_FORMAT}`)
+    if (!options.json) say(context, outcomeOf(context, `store ${store}`, before))
   }
   if (options.json) await writeJson(context, { stores })
 }

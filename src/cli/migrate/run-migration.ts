@@ -1,37 +1,62 @@
 import { type MigrationProgress, migrateStore } from '../../app/migrate-store.ts'
 import { counted } from '../../foundation/text/counted.ts'
-import type { MigrationTarget } from '../../ports/key-value/store-format.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import {
+  isCurrentFormat,
+  type MigrationTarget,
+  STORE_FORMAT,
+  type StoredFormat,
+} from '../../ports/key-value/store-format.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import type { CommandContext } from '../command-context.ts'
 import { inSteps } from '../in-steps.ts'
+import type { GlobalOptions } from '../options.ts'
 import { Progress } from '../output/progress.ts'
 
-/** Shows one line for each migration, with its rows so far. Dispose of it after the last one. */
-export function showProgress({
-  shell,
-  styles,
-}: CommandContext): ((progress: MigrationProgress) => void) & Disposable {
-  const output = new Progress(shell.stderr)
-  let startedMs = performance.now()
-  function show({ name, rowCount, isDone }: MigrationProgress): void {
-    const line = (): string =>
-      `${name}  ${styles.stderr('quiet', `${counted(rowCount, 'row')} in ${formatDuration(performance.now() - startedMs)}`)}`
-    if (!isDone) return output.update(() => `running   ${line()}`)
-    output.finish(`${styles.stderr('good', 'done')}      ${line()}`)
-    startedMs = performance.now()
-  }
-  return Object.assign(show, { [Symbol.dispose]: () => output.abandon() })
+export interface MigrateOptions extends GlobalOptions {
+  readonly sql?: true
+  readonly schema?: string
+  readonly role?: string
+  readonly keyPrefix?: string
 }
 
-/** Migrates a store that `checkMigration` has accepted, and shows the progress. */
+/** The width of the longest word that starts a line. */
+const VERB_COLUMNS = 'unchanged'.length
+
+export const callOf = ({ shell }: CommandContext, { timeoutMs }: GlobalOptions): CallOptions => ({
+  timeoutMs,
+  signal: shell.interrupted,
+})
+
+/** Migrates a store that `checkMigration` has accepted. It shows one line for each migration, with the rows that it has read. */
 export async function runMigration(
   context: CommandContext,
+  options: GlobalOptions,
   target: MigrationTarget,
-  timeoutMs: number,
 ): Promise<void> {
+  const { shell, styles } = context
+  const output = new Progress(shell.stderr)
+  let startedMs = performance.now()
+  function onProgress({ name, rowCount, isDone }: MigrationProgress): void {
+    const line = (): string => {
+      const amount = `${counted(rowCount, 'row')} read, ${formatDuration(performance.now() - startedMs)}`
+      return `${(isDone ? 'done' : 'running').padEnd(VERB_COLUMNS)}  ${name}  ${styles.stderr('quiet', amount)}`
+    }
+    if (!isDone) return output.update(line)
+    output.finish(line())
+    startedMs = performance.now()
+  }
   context.reportsInterruption = true
-  using onProgress = showProgress(context)
-  const call = { timeoutMs, signal: context.shell.interrupted }
-  await inSteps(migrateStore(target, { runtime: nodeTime, call, onProgress }))
+  try {
+    await inSteps(migrateStore(target, { runtime: nodeTime, call: callOf(context, options), onProgress }))
+  } finally {
+    output.abandon()
+  }
+}
+
+/** The last line for a store. `found` is its format before the migration. */
+export function outcomeOf({ styles }: CommandContext, name: string, found: StoredFormat | undefined): string {
+  const verb = found === undefined ? 'created' : isCurrentFormat(found) ? 'unchanged' : 'migrated'
+  return `${styles.stderr('good', verb.padEnd(VERB_COLUMNS))}  ${name} has format ${STORE_FORMAT}`
 }

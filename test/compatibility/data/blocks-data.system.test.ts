@@ -62,6 +62,15 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
       renameSync(join(directory, 'etcd'), server.directoryOf(0))
       await server.start()
       await using dure = await open({ engine: etcd({ endpoints: server.endpoints }) })
+      await expect(dure.keyspace('default').get('a')).rejects.toThrow(/has format 8.*run dure migrate/)
+      // The killed writer's session outlives the restart of etcd.
+      const migrate = () => runInProcess(['migrate', '--etcd', server.endpoints[0]!])
+      await expect.poll(migrate, { timeout: 60_000, interval: 500 }).toMatchObject({
+        code: 0,
+        stderr: expect.stringMatching(
+          /^done +.* rows read.*\nmigrated +the store in etcd has format \d+\n$/s,
+        ),
+      })
       await finishWork(commit, dure.store, { isSplit: false })
     })
 })

@@ -34,10 +34,11 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
   async function losingAnswer<Result>(
     isMade: () => Promise<boolean>,
     call: () => Promise<Result>,
+    swallow = () => door.swallowAnswers(),
   ): Promise<Result> {
     await store.put(utf8('warm'), one)
     await store.put(utf8('warm'), one, { idempotencyKey: 'warm' })
-    door.swallowAnswers()
+    swallow()
     const result = call()
     result.catch(() => {})
     try {
@@ -193,7 +194,12 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
       comparisons: keys.map((key) => ({ key, version: absent })),
       operations: keys.map((key) => ({ kind: 'put' as const, key, value: one })),
     }
-    const lost = losingAnswer(exists('once-only/0'), () => store.commit(transaction))
+    const lost = losingAnswer(
+      exists('once-only/0'),
+      () => store.commit(transaction),
+      // The read of the store's format comes first.
+      () => door.swallowAnswersTo((said) => said.includes('once-only/0')),
+    )
     await expect(lost).rejects.toMatchObject({ code: 'unavailable', outcome: 'unknown' })
     const again = await store.commit(transaction)
     expect(again.committed).toBe(false)
