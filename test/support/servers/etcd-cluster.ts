@@ -6,6 +6,7 @@ import { ServerProcess } from '../../../bench/contenders/server-process.ts'
 import { etcd } from '../../../src/engines/etcd/etcd.ts'
 import type { EtcdOptions } from '../../../src/engines/etcd/options.ts'
 import { hasExactProgress } from '../../../src/engines/etcd/watch/exact-progress.ts'
+import { codeOf } from '../../../src/foundation/error-details.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
@@ -105,6 +106,8 @@ export class EtcdCluster implements AsyncDisposable {
     try {
       await store.cursor({ timeoutMs: START_TIMEOUT_MS })
     } catch (cause) {
+      // The refusal of an older store also took a strong read.
+      if (codeOf(cause) === 'data-directory') return
       const output = this.#members.map(({ process }) => process.lastOutput).join('\n')
       throw new Error(`etcd did not start; it wrote:\n${output}`, { cause })
     }
