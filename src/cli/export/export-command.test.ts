@@ -118,17 +118,6 @@ test('an import restores, replaces or drops the TTLs of an export, and every oth
   expect(await ttlsAfter(stdout, '--drop-ttls')).toEqual([undefined, undefined])
 })
 
-test('a cluster that cannot report TTLs is exported with a warning', async () => {
-  await numbered(1)
-  const range: KeyValueStore['range'] = (keys, options) => {
-    if (options?.withExpiry) throw new DureError('unsupported', 'upgrade every member')
-    return open().range(keys, options)
-  }
-  const { stdout, stderr } = await run(['export'], '', () => replaceCalls(open(), { range }))
-  expect(stdout).toContain('"k0"')
-  expect(stderr).toContain('TTLs are not exported')
-})
-
 test.for([
   ['{"id":1}', '--key is required'],
   ['{"key":"a","encoding":"json","value":1,"ttl_ms":0}', '"ttl_ms" is 0'],

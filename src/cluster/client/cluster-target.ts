@@ -6,8 +6,8 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { Request, Response } from '../wire/envelope/envelope.ts'
 import type { NodeStatus } from '../wire/node-status.ts'
-import { STORE_FORMAT_VERSION } from '../wire/protocol-version.ts'
 import { Call, unexpected } from './call.ts'
+import { knowsFormats } from './knows-formats.ts'
 import { storeFormatIn } from './store-format-in.ts'
 import type { Transport } from './transport.ts'
 
@@ -36,16 +36,13 @@ export class ClusterTarget implements MigrationTarget {
     const { runtime, checkMembers } = this.#parts
     const deadlineMs = runtime.clock.monotonicMs() + (call.timeoutMs ?? TIMEOUT_MS)
     let status = await this.#status(call)
-    if (status.protocol_version < STORE_FORMAT_VERSION) await checkMembers?.(status)
+    if (!knowsFormats(status.protocol_version)) await checkMembers?.(status)
     // The node that reports the format must have applied all that was committed before this call.
     const cursor = await this.#send({ kind: 'cursor' }, call)
     if (cursor.status !== 'cursor') throw unexpected(cursor)
-    while (
-      status.protocol_version < STORE_FORMAT_VERSION ||
-      status.applied_index + 1 < cursor.position.index
-    ) {
+    while (!knowsFormats(status.protocol_version) || status.applied_index + 1 < cursor.position.index) {
       if (runtime.clock.monotonicMs() > deadlineMs) {
-        const message = `node ${status.node_id} has not caught up with its cluster and protocol version ${STORE_FORMAT_VERSION} in time: see dure status, and try again`
+        const message = `node ${status.node_id} has not caught up with its cluster and the newest protocol version in time: see dure status, and try again`
         throw new DureError('timeout', message, { retryable: true })
       }
       await new Promise<void>((resolve) => runtime.timer(POLL_MS, resolve))

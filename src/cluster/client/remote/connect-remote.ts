@@ -8,10 +8,10 @@ import type { TlsSource } from '../../../runtime/node/network/tls.ts'
 import { createNodeRuntime, type NodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
-import { STORE_FORMAT_VERSION } from '../../wire/protocol-version.ts'
 import { Client } from '../client.ts'
 import { ClientStore } from '../client-store.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
+import { knowsFormats } from '../knows-formats.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
 export const remoteGuarantees: Guarantees = {
@@ -61,7 +61,7 @@ export async function connectRemote(options: RemoteOptions): Promise<ClientStore
 
 /** A node that knows no formats would serve the client, so the client refuses the node. */
 function checkNode(address: string, { versionMax }: Hello): DureError | undefined {
-  if (versionMax >= STORE_FORMAT_VERSION) return undefined
+  if (knowsFormats(versionMax)) return undefined
   const { code, message } = formatError('the cluster', { format: UNNUMBERED_FORMAT, isMigrating: false })
   return new DureError(code, `${address} has not been upgraded: upgrade the nodes first. Then ${message}`)
 }

@@ -2,11 +2,11 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { MigrationTarget } from '../../../ports/key-value/store-format.ts'
 import { parseAddress } from '../../../runtime/node/network/address.ts'
 import type { MemberStatus, NodeStatus } from '../../wire/node-status.ts'
-import { STORE_FORMAT_VERSION } from '../../wire/protocol-version.ts'
 import { Client } from '../client.ts'
 import { ClientStore } from '../client-store.ts'
 import { ClusterTarget } from '../cluster-target.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
+import { knowsFormats } from '../knows-formats.ts'
 import { openTransport, type RemoteOptions, remoteGuarantees } from './connect-remote.ts'
 
 const STATUS_MS_MAX = 2_000
@@ -37,9 +37,7 @@ async function checkMembers(options: RemoteOptions, status: NodeStatus): Promise
     status.members.map(async (member) => {
       const own = member.node_id === status.node_id ? status : await statusOf(options, status, member)
       if (own !== undefined)
-        return own.protocol_version_max < STORE_FORMAT_VERSION
-          ? [`node ${own.node_id} runs Dure ${own.version}`]
-          : []
+        return !knowsFormats(own.protocol_version_max) ? [`node ${own.node_id} runs Dure ${own.version}`] : []
       // A member that only this client cannot reach may well be upgraded.
       return status.unreachable.includes(member.node_id) ? [`node ${member.node_id} does not respond`] : []
     }),

@@ -66,7 +66,7 @@ export type MalformedOperation = { readonly problem: string } & (
 )
 
 /** None of these is a valid keyspace name. */
-export const RESERVED_NAMES = {
+const RESERVED_NAMES = {
   removal: '+removal',
   survey: '+survey',
   departure: '+departures',

@@ -1,7 +1,6 @@
 import { text } from '../../../../foundation/bytes.ts'
 import type { GroupId } from '../../../../foundation/ids.ts'
 import { keyspaceOfSettings } from '../../../../ports/cluster/keyspace-settings.ts'
-import { keyspaceOfPartitionMap, partitionsKey } from '../../../../ports/cluster/split-settings.ts'
 import { describeRemoval } from '../../../../ports/key-value/keyspace-removal.ts'
 import { groupsOfMap } from '../../../../protocols/partitions/deleted-partitions.ts'
 import {
@@ -10,7 +9,6 @@ import {
   isRecordKey,
   keyOfIntent,
 } from '../../../../protocols/partitions/intent.ts'
-import { decodeMap } from '../../../../protocols/partitions/partition-map.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { wellFormed } from '../../../client/partitions/resolve-request.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
@@ -26,11 +24,6 @@ export function removalRefusal(
   request: Request,
 ): ErrorResponse | undefined {
   const { removals } = keyspaces
-  if (to === 0 && keyspaces.reservedIds > 0 && reusesPartitionId(keyspaces, request)) {
-    const message =
-      'the partition map uses the ID of a deleted partition: update this program to the version of the nodes'
-    return errorResponse('invalid', message)
-  }
   if (removals.size === 0) return undefined
   // Refuse requests to a deleted partition explicitly, because it may keep running here until all members know of the
   // deletion.
@@ -52,28 +45,6 @@ function operationsOf(request: Request): readonly CommandOperation[] {
   const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
   return command?.kind === 'commit' ? command.operations : []
 }
-
-/**
- * Whether the request writes a partition map that reuses the ID of a deleted partition. A client of an earlier release
- * does not know that these IDs are reserved.
- */
-function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
-  if (request.kind !== 'command') return false
-  const { buffer, byteOffset, length } = request.command
-  // Fast path: skip commits whose bytes do not contain the key prefix of partition maps. That is cheaper than decoding
-  // them.
-  if (!Buffer.from(buffer, byteOffset, length).includes(MAPS_PREFIX)) return false
-  return operationsOf(request).some((operation) => {
-    const name = keyspaceOfPartitionMap(operation.key)
-    // No check is needed if this node has no partition map for the keyspace. Either the commit writes the keyspace's
-    // first map, or it is based on an outdated map and will fail its version comparison.
-    if (operation.kind !== 'put' || name === undefined || !keyspaces.maps.has(name)) return false
-    const map = decodeMap(operation.value)
-    return map !== undefined && groupsOfMap(map).some((id) => keyspaces.isDeletedPartition(id))
-  })
-}
-
-const MAPS_PREFIX = Buffer.from(partitionsKey(''))
 
 /** The keyspaces that a request to the system group reads, writes or creates. */
 function keyspacesIn(request: Request): readonly string[] {
