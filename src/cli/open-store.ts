@@ -17,7 +17,13 @@ export async function openStore(
   command: string,
   anyFormat = false,
 ): Promise<KeyValueStore> {
-  requireOneStore(options)
+  const given = (['connect', 'etcd', 'postgres', 'cassandra'] as const).filter(
+    (name) => options[name] !== undefined,
+  )
+  if (given.length > 1) {
+    const names = given.map((name) => `--${name}`).join(' and ')
+    throw new DureError('invalid', `${names} select different stores: use only one of them`)
+  }
   if (options.storeNumber !== undefined) {
     refuseNode(options, 'PostgreSQL')
     const { serversOf } = await import('./stores/servers.ts')
@@ -48,16 +54,6 @@ export async function openStore(
   const target = storeAddresses(options, command)
   await requireRunning(options, command)
   return shell.connect({ ...target, ...(anyFormat && { anyFormat }) })
-}
-
-export function requireOneStore(options: GlobalOptions): void {
-  const given = (['connect', 'etcd', 'postgres', 'cassandra'] as const).filter(
-    (name) => options[name] !== undefined,
-  )
-  if (given.length > 1) {
-    const names = given.map((name) => `--${name}`).join(' and ')
-    throw new DureError('invalid', `${names} select different stores: use only one of them`)
-  }
 }
 
 async function openEmbedded(directory: string): Promise<KeyValueStore> {

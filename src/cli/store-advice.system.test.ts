@@ -39,7 +39,7 @@ test.for<[string, number, RegExp]>([
   ],
   ['saga list --json', 3, /"code":"unavailable".*DATABASE_URL/],
   ['saga list --postgres=', 64, /--postgres is empty.*cat data\/postgres\/url/s],
-  ['migrate', 64, /add --postgres "\$DATABASE_URL"/],
+  ['migrate', 3, /add --postgres "\$DATABASE_URL"/],
   ['dashboard', 64, /add --postgres "\$DATABASE_URL"/],
   ['status', 3, /DATABASE_URL.*does not work on that kind of store/],
 ])(

@@ -167,14 +167,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
       'base-port': 'use --port instead of --base-port',
     },
   },
-  migrate: ({ sql }) =>
-    sql
-      ? { ...noStore, uses: ['cassandra'] }
-      : {
-          uses: ['postgres', 'cassandra', 'server', 'store'],
-          harmless: ['kafka'],
-          does: 'works on PostgreSQL or Cassandra',
-        },
+  migrate: ({ sql }) => (sql ? { ...noStore, uses: ['cassandra'] } : keys),
   'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),
   backup: ({ verify, http }) => {
     if (verify) return noStore
@@ -217,8 +210,7 @@ export function storesAcceptedBy(command: Command): AcceptedStores {
   const [path, uses = []] = [pathOf(command), storeFlagsUsedBy(command)]
   const postgres = uses.includes('postgres')
   // For the other commands, --directory means a local cluster.
-  const directory =
-    path === 'backup' || (postgres && uses.includes('etcd') && path !== 'dashboard' && path !== 'migrate')
+  const directory = path === 'backup' || (postgres && uses.includes('etcd') && path !== 'dashboard')
   return { postgres, directory }
 }
 
@@ -248,7 +240,8 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     throw new DureError('invalid', `${path} works on one store: add --store with its number`)
   if ((other === 'server' || other === 'store') && used.includes('kafka'))
     throw new DureError('invalid', 'each store of openStores keeps its own topics: omit --kafka')
-  if (other !== undefined && other !== 'connect' && used.includes('certificates')) {
+  const takesCertificates = other === 'connect' || (other === 'etcd' && path === 'migrate')
+  if (other !== undefined && !takesCertificates && used.includes('certificates')) {
     const found = `--certificates is for a Dure cluster, and does not secure the connection of --${other}`
     throw new DureError('invalid', `${found}: omit it`)
   }

@@ -18,6 +18,9 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
     .option('--key-prefix <prefix>', 'the keyPrefix of a store in etcd')
     .action(async (_own, command) => {
       const { migrate } = await import('./migrate.ts')
-      await migrate(context, command.optsWithGlobals())
+      const isNamed = ['connect', 'etcd', 'directory', 'basePort'].some(
+        (name) => program.getOptionValueSource(name) === 'cli',
+      )
+      await migrate(context, command.optsWithGlobals(), isNamed)
     })
 }

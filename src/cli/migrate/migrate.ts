@@ -9,28 +9,28 @@ import { type MigrationTarget, STORE_FORMAT, type StoredFormat } from '../../por
 import { clientCertificatesIn } from '../../runtime/node/network/tls.ts'
 import { requireRunning } from '../cluster/require-running.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
-import { requireOneStore } from '../open-store.ts'
 import { storeAddresses } from '../options.ts'
 import { hasServers } from '../stores/servers.ts'
 import { callOf, type MigrateOptions, outcomeOf, runMigration } from './run-migration.ts'
 
-/** `dure migrate`. Each engine's code is loaded only if it is selected. */
-export async function migrate(context: CommandContext, options: MigrateOptions): Promise<void> {
-  requireOneStore(options)
+/** `dure migrate`. `isNamed` says whether a flag names a cluster, etcd or a directory, which overrides `DURE_POSTGRES_SERVERS`. */
+export async function migrate(
+  context: CommandContext,
+  options: MigrateOptions,
+  isNamed: boolean,
+): Promise<void> {
   if (options.etcd === undefined)
     refuse(options.keyPrefix, '--key-prefix is for etcd: add --etcd, or omit it')
   if (options.cassandra !== undefined) {
     const { migrateCassandra } = await import('./migrate-cassandra.ts')
     return migrateCassandra(context, options.cassandra, options)
   }
-  if (options.etcd === undefined && options.connect === undefined) {
-    if (options.sql || options.postgres !== undefined) return migratePostgres(context, options)
-    if (options.storeNumber !== undefined || hasServers(context.shell.env, options)) {
-      const { migrateStores } = await import('./migrate-stores.ts')
-      return migrateStores(context, options)
-    }
+  if (options.sql || options.postgres !== undefined) return migratePostgres(context, options)
+  if (options.storeNumber !== undefined || hasServers(isNamed ? {} : context.shell.env, options)) {
+    const { migrateStores } = await import('./migrate-stores.ts')
+    return migrateStores(context, options)
   }
-  for (const name of ['sql', 'schema', 'role'] as const)
+  for (const name of ['schema', 'role'] as const)
     refuse(
       options[name],
       `--${name} is for PostgreSQL: name a database with --engine postgres://…, or omit it`,
