@@ -91,6 +91,14 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is {{ $value }} {{ $labels.unit }} behind in {{ $labels.keyspace }}"
           description: Stop no other node. dure status shows the progress. If the lag does not shrink, check the node's network, disk and CPU.
+      - alert: DureMigrationDue
+        # A new node reports 1 until it has caught up, so one node that reports 0 is enough.
+        expr: min by (cluster) (dure_store_needs_migration) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster's nodes are upgraded, but its store is not migrated
+          description: Topic retention and the metrics of the blocks stand still meanwhile. Stop the applications, take a backup, and run dure migrate.
       - alert: DureEventLoopSlow
         expr: dure_event_loop_delay_seconds{quantile="0.99"} > 0.5
         for: 2m

@@ -181,8 +181,8 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
 }
 
 /**
- * How long the cluster may take to serve a new keyspace. It allows for leader elections and slow disks, because a
- * cluster that has not assigned the keyspace by then is taken to be too old for it. A longer `timeoutMs` extends it.
+ * How long the cluster may take to serve a new keyspace. It allows for leader elections and slow disks.
+ * A longer `timeoutMs` extends it.
  */
 const READY_MS_MAX = 30_000
 const POLL_MS = 20
@@ -223,7 +223,6 @@ export async function createKeyspace(
   const untilMs = runtime.clock.monotonicMs() + readyMs
   while (!(await isServed(store, name, options).catch(explain))) {
     if (runtime.clock.monotonicMs() > untilMs) {
-      if (await deleteSettings(store, name, options).catch(explain)) throw unsupportedError(copy)
       explain(
         new DureError('timeout', `its replicas did not start within ${readyMs} ms`, { retryable: true }),
       )
@@ -342,18 +341,6 @@ async function writeSettings(
   throw new DureError('invalid', `the keyspace ${name} has keys already: choose another name`)
 }
 
-/** Deletes the settings of a keyspace. Returns false if the cluster has already assigned its partitions or replicas. */
-async function deleteSettings(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
-  const { committed } = await store.commit(
-    {
-      comparisons: [partitionsKey(name), placementKey(name)].map((key) => ({ key, version: absent })),
-      operations: [{ kind: 'delete', key: settingsKey(name) }],
-    },
-    options,
-  )
-  return committed
-}
-
 const actions = {
   consensus: 'split a keyspace over partitions',
   quorum: 'keep a keyspace without a leader',
@@ -361,10 +348,7 @@ const actions = {
 } as const
 
 const unsupportedError = (copy: AnyKeyspaceSettings['copy']): DureError =>
-  new DureError(
-    'unsupported',
-    `the store cannot ${actions[copy]}: that needs a Dure cluster whose nodes are all up to date`,
-  )
+  new DureError('unsupported', `the store cannot ${actions[copy]}: that needs a Dure cluster`)
 
 /** Returns whether the partitions have been assigned, and checks with a read that they respond. */
 async function hasPartitions(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {

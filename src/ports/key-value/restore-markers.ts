@@ -9,7 +9,7 @@ export interface LinkPause {
   readonly by: 'operator' | 'restore'
   /**
    * The remote cluster's addresses, saved here while the replication link to that cluster is paused. A paused link has
-   * an empty address list, so that even older releases, which do not support pausing, stop replicating.
+   * an empty address list.
    */
   readonly addresses: readonly string[]
 }

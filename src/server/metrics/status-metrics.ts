@@ -1,3 +1,4 @@
+import { storeFormatIn } from '../../cluster/client/store-format-in.ts'
 import { ownLag } from '../../cluster/wire/catching-up.ts'
 import {
   type KeyspaceStatus,
@@ -6,6 +7,7 @@ import {
   type PartitionsStatus,
 } from '../../cluster/wire/node-status.ts'
 import { gauge, type Metric } from '../../metrics/metric.ts'
+import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 
 function healthMetrics(found: KeyspaceStatus): Metric[] {
   const { name: keyspace, state, replicas, configured_replicas, rebuild, survives_zone_loss } = found
@@ -113,6 +115,11 @@ export function statusMetrics(status: NodeStatus): Metric[] {
     ),
     gauge('dure_dead_members', 'Members declared dead.', status.members.filter(({ dead }) => dead).length),
     gauge('dure_maintenance', '1 while self-healing is suspended.', status.maintenance ? 1 : 0),
+    gauge(
+      'dure_store_needs_migration',
+      "1 until dure migrate has brought the store to this node's format.",
+      isCurrentFormat(storeFormatIn(status)) ? 0 : 1,
+    ),
     ...keyspacesOf(status).flatMap(healthMetrics),
     ...catchUpMetrics(status),
     ...status.members
