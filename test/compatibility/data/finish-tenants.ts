@@ -30,9 +30,18 @@ export async function finishTenants(commit: string, written: string, url: string
     openOn(homeOf3),
   ])
   await expect(run(databaseUrl(url, 'a'), 'delete from dure_0.entry')).rejects.toThrow(/sealed|moved/)
+  const migrate = () =>
+    runInProcess([
+      'migrate',
+      '--timeout-ms',
+      '30000',
+      ...SERVERS.flatMap((name) => ['--server', `${name}=${databaseUrl(url, name)}`]),
+    ])
+  expect((await migrate()).stderr).toMatch(/no store was migrated:\s+store 1 is moving/)
   // Finishing the interrupted move balances the servers.
   expect(await stores.rebalance()).toEqual([])
   expect((await stores.status()).stores).toMatchObject(['b', 'a', homeOf2, homeOf3].map(openOn))
+  expect(await migrate()).toMatchObject({ code: 0 })
   // This replaces the sealed schema that the release left on `a`.
   expect(await stores.move(0, 'a')).toMatchObject({ from: 'b', to: 'a' })
   if (hasKeptCopies) await removeKeptCopies(stores, url)
@@ -61,6 +70,17 @@ export async function reopenKeptCopy(written: string, url: string): Promise<void
   const a = databaseUrl(url, 'a')
   const { code, stderr } = await runInProcess(['stores', 'reopen', '2', 'a', '--server', `a=${a}`])
   expect(code, stderr).toBe(0)
+  await expect(run(a, 'select format from dure_2.state')).resolves.toEqual([{ format: 1 }])
+  const migrated = await runInProcess([
+    'migrate',
+    '--store',
+    '2',
+    '--server',
+    `a=${a}`,
+    '--timeout-ms',
+    '30000',
+  ])
+  expect(migrated.code, migrated.stderr).toBe(0)
   // The fourth order was placed after the move.
   expect(await run(a, 'update dure_2_app.orders set invoices = 1 returning id')).toHaveLength(3)
   expect(

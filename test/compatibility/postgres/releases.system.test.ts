@@ -1,20 +1,21 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { keepOriginSql } from '../../support/releases/old-schemas.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
-import { openRelease, previousRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { previousRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { migrateSchema } from '../../support/servers/migrate-schema.ts'
+import { createDatabase } from '../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { hasClinic, hasHotel, hasTheatre } from '../data/applications.ts'
 import { finishOffers } from '../data/finish-offers.ts'
 import { finishTenants, reopenKeptCopy } from '../data/finish-tenants.ts'
 import { finishWork } from '../data/finish-work.ts'
-import { mixedWorkers } from '../mixed-workers.ts'
-import { rollingDeploy } from '../rolling-deploy.ts'
 
 /** Expiry follows the server's clock. This moves all stored times, as if the dump had been written five minutes ago. */
 const MOVE_TIMES = `
@@ -68,12 +69,25 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
     } finally {
       await client.end()
     }
+    await migrateSchema(server.url)
     return await open({ engine: postgres({ url: server.url }) })
   }
 
   test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
     await using dure = await restore(`${commit}/postgres.sql`)
     await finishWork(commit, dure.store, { isSplit: false })
+  })
+
+  test('a backup of the previous release is restored with its format, and migrated like any store', async () => {
+    const url = await createDatabase(server.url)
+    const backup = join(directory, previousRelease, 'backup')
+    const omitted = 'keyspace:dure-blobs-masters,keyspace:viewers,keyspace:visits'
+    const { code, stderr } = await runInProcess(['restore', backup, '--into', url, '--omit', omitted])
+    expect(code, stderr).toBe(0)
+    await using dure = await open({ engine: postgres({ url }) })
+    await expect(dure.cursor({ timeoutMs: 30_000 })).rejects.toThrow('has format 8')
+    await migrateSchema(url)
+    await dure.cursor({ timeoutMs: 30_000 })
   })
 
   describe.for(releasesWithBlocks.filter(hasClinic))('the open offers of %s', (commit) => {
@@ -96,16 +110,4 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   test.for(releasesWithBlocks.filter(hasTheatre))('a kept copy of %s can be reopened', (commit) =>
     reopenKeptCopy(join(directory, commit, 'stores'), server.url),
   )
-
-  test('clients of the previous release and of today share a queue, a consumer group and a saga', async () => {
-    const release = openRelease(previousRelease)
-    const options = { url: server.url, schema: 'rolling' }
-    const engine = (await release.loadPostgres()).postgres(options)
-    await using released = await (await release.load()).open({ engine })
-    // The release creates the schema.
-    await released.cursor()
-    await using today = await open({ engine: postgres(options) })
-    await mixedWorkers(released, today)
-    await rollingDeploy(released, today)
-  })
 })

@@ -8,6 +8,7 @@ import { postgres as database } from '../../../src/entries/databases.ts'
 import { open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { createOldSchema } from '../../support/releases/old-schemas.ts'
+import { migrateSchema } from '../../support/servers/migrate-schema.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 
 const require = createRequire(import.meta.url)
@@ -228,6 +229,7 @@ describe.runIf(requirePostgres())("PostgreSQL with the application's drivers and
     ] as const) {
       await createOldSchema(where, dump, 'keys')
       await poolOf(where).query(`update keys.answer set due = now() + interval '1 hour'`)
+      await migrateSchema(where, 'keys')
       await using store = await postgres({ url: where, schema: 'keys' }).open()
       expect(await store.put(key, value, { idempotencyKey })).toEqual({ version: 1 })
       const putAll = () =>

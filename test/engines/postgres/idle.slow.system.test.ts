@@ -11,6 +11,7 @@ import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { pause } from '../../../src/proof/clusters/wait-for.ts'
 import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { ask } from '../../support/servers/ask.ts'
+import { migrateSchema } from '../../support/servers/migrate-schema.ts'
 import { requirePooler, startPooler } from '../../support/servers/pooler.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
@@ -373,10 +374,11 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     expect(await count('(select distinct commit from dure.change) as commits')).toBe(3)
   })
 
-  test('a schema of df238f8 is upgraded under a publication of all tables, and then delivers changes', async () => {
+  test('a schema of df238f8 is migrated under a publication of all tables, and then delivers changes', async () => {
     await createOldSchema(server.url, 'df238f8', schema)
     await sql('create publication everything for all tables')
     cleanup.defer(async () => void (await sql('drop publication everything')))
+    await migrateSchema(server.url, schema)
     const today = await open()
     const seen = await follow(today, prefixRange(utf8('a')))
     await sql(`delete from dure.moment; insert into dure.moment values (0, now() - interval '1 hour');

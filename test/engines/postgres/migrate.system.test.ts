@@ -1,11 +1,10 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
-import { REVISION } from '../../../src/engines/postgres/schema/schema-sql.ts'
-import { type Dure, open } from '../../../src/entries/index.ts'
+import { open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { createOldSchema } from '../../support/releases/old-schemas.ts'
-import { openRelease, previousRelease } from '../../support/releases/release.ts'
+import { migrateSchema } from '../../support/servers/migrate-schema.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -22,21 +21,12 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     return client
   }
 
-  /** A process of the previous release, which creates the schema in its revision. */
-  async function openOld(schema: string): Promise<Dure> {
-    const release = openRelease(previousRelease)
-    const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
-    const dure = await (await release.load()).open({ engine })
-    await dure.cursor(PATIENT)
-    return dure
-  }
-
   const migrate = (...args: readonly string[]) => runInProcess(['migrate', ...args])
 
   test('commands use the schema that DURE_POSTGRES_SCHEMA names', async () => {
     const env = { DURE_POSTGRES_SCHEMA: 'named' }
     const run = (...args: readonly string[]) => runInProcess(['--postgres', server.url, ...args], { env })
-    expect((await run('migrate')).stderr).toContain('the schema named has revision')
+    expect((await run('migrate')).stderr).toContain('has format 9')
     await using dure = await open({ engine: postgres({ url: server.url, schema: 'named' }) })
     await dure.keyspace('default').put('greeting', 'hello', PATIENT)
     expect((await run('get', 'greeting', '--timeout-ms', '30000')).stdout).toContain('hello')
@@ -51,10 +41,9 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
         await createOldSchema(server.url, 'df238f8', schema)
         await owner.query(`grant usage on schema old to ${role}`)
       }
-      await using dure = await open({
-        engine: postgres({ url: server.url.replace('app@', `${role}@`), schema }),
-      })
-      const state = schema === 'old' ? 'has revision 3' : 'is missing'
+      const url = server.url.replace('app@', `${role}@`)
+      await using dure = await open({ engine: postgres({ url, schema }) })
+      const state = schema === 'old' ? 'may not use' : 'is missing'
       await expect(dure.cursor()).rejects.toMatchObject({
         code: 'invalid',
         message: expect.stringMatching(`${state}.*dure migrate --sql --schema ${schema} --role`),
@@ -62,6 +51,12 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
 
       const { stdout: script } = await migrate('--sql', '--schema', schema, '--role', role)
       for (let run = 0; run < 2; run++) await owner.query(script)
+      if (schema === 'old') {
+        await expect(dure.cursor()).rejects.toThrow('has not finished')
+        expect(await migrate('--engine', url, '--schema', schema, '--timeout-ms', '30000')).toMatchObject({
+          code: 0,
+        })
+      }
       const jobs = dure.queue<number, number>('jobs')
       await using _worker = await jobs.work(({ data }) => data + 1)
       await dure.lock('lock', () => dure.keyspace('keys').put('a', 1, { ttlMs: 100, idempotencyKey: '주문' }))
@@ -100,9 +95,9 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
       grant select, insert, update, delete on all tables in schema dure to writer;
       grant usage, update on all sequences in schema dure to writer`)
     await using dure = await open({ engine: postgres({ url: urlOf('writer') }) })
-    await expect(dure.cursor(PATIENT)).rejects.toMatchObject({
+    await expect(migrateSchema(urlOf('writer'))).rejects.toMatchObject({
       code: 'invalid',
-      message: expect.stringMatching('has revision 10.*dure migrate'),
+      message: expect.stringMatching('has format 8, but this role may not change it.*dure migrate --sql'),
     })
 
     await migrate('--engine', urlOf('app'))
@@ -124,92 +119,17 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
       JSON.parse(
         (await migrate('--engine', server.url, '--schema', schema, '--role', 'app', '--json')).stdout,
       )
-    expect(await run('created')).toEqual({ schema: 'created', before: 0, revision: REVISION })
-    expect(await run('created')).toMatchObject({ before: REVISION })
-    expect(await run('upgraded')).toMatchObject({ before: 3, revision: REVISION })
+    expect(await run('created')).toMatchObject({ before: 0, format: 9 })
+    expect(await run('created')).toMatchObject({ before: 9 })
+    expect(await run('upgraded')).toMatchObject({ before: 8, format: 9 })
     expect(await migrate()).toMatchObject({ code: 64, stderr: expect.stringContaining('--sql') })
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
-  })
-
-  test('the schema of the previous release is upgraded under load, without a failed call or a deadlock', async () => {
-    const schema = 'loaded'
-    await using old = await openOld(schema)
-    await using otherOld = await openOld(schema)
-    const handled: string[] = []
-    const confirming = await connect()
-    await using _worker = await old.queue<string>('jobs').work(
-      async (job) => {
-        await confirming.query('begin')
-        await old.transact((step) => step.confirm(job), { ...PATIENT, tx: confirming })
-        await confirming.query('commit')
-        handled.push(job.data)
-      },
-      { concurrency: 1 },
-    )
-    const added: string[] = []
-    let isStopped = false
-    async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
-      const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
-      for (let i = 0; !isStopped; i++) {
-        await tx?.query('begin')
-        await dure.transact(
-          async (step) => {
-            expect((await step.get(keys, name)).value ?? 0).toBe(i)
-            step.put(keys, name, i + 1)
-            step.add(jobs, `${name} ${i}`)
-          },
-          { ...PATIENT, ...(tx && { tx }) },
-        )
-        await tx?.query('commit')
-        added.push(`${name} ${i}`)
-        if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
-      }
-    }
-    async function loadWithAdds(dure: Dure, name: string, tx: pg.Client): Promise<void> {
-      for (let i = 0; !isStopped; i++) {
-        await tx.query('begin')
-        await dure.transact((step) => step.add(dure.queue('jobs'), `${name} ${i}`), { ...PATIENT, tx })
-        await tx.query('select pg_sleep(0.01); commit')
-        added.push(`${name} ${i}`)
-      }
-    }
-    const progress = (count: number) => {
-      const target = added.length + count
-      return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
-    }
-    const [first, second] = [await connect(), await connect()]
-    const loads = Promise.all([
-      load(old, 'a'),
-      load(otherOld, 'b'),
-      load(old, 'c', first),
-      load(otherOld, 'd', second),
-      loadWithAdds(old, 'g', await connect()),
-    ])
-    const upgrade = async () => {
-      await progress(40)
-      await using one = await open({ engine: postgres({ url: server.url, schema }) })
-      await using two = await open({ engine: postgres({ url: server.url, schema }) })
-      await Promise.all([
-        load(one, 'e'),
-        load(two, 'f'),
-        loadWithAdds(one, 'h', await connect()),
-        (async () => {
-          await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
-          await progress(80)
-          isStopped = true
-        })(),
-      ])
-    }
-    await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
-    await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
-    const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
-    expect(rows).toEqual([{ deadlocks: 0 }])
   })
 
   test.each([
     ['the commit lock', 'held_commit'],
     ['a table lock', 'held_table'],
-  ])('an upgrade behind a transaction with %s names its session, and then completes', async (_, schema) => {
+  ])('a migration behind a transaction with %s names its session, and then completes', async (_, schema) => {
     await createOldSchema(server.url, 'df238f8', schema)
     const tx = await connect('checkout')
     const { pid } = (await tx.query('select pg_backend_pid() as pid')).rows[0]
@@ -219,15 +139,15 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     else await tx.query(`select from ${schema}.state; delete from ${schema}.lease where false`)
 
     await using dure = await open({ engine: postgres({ url: server.url, schema }) })
-    const read = () => dure.keyspace<number>('keys').get('a', { timeoutMs: 2_500 })
     await expect
-      .poll(() => read().then(() => 'no error', String), { timeout: 30_000 })
+      .poll(() => migrateSchema(server.url, schema, 2_500).then(() => 'no error', String), {
+        timeout: 30_000,
+      })
       .toMatch(
         `the migration is waiting for the transaction of session ${pid} (checkout, idle in transaction`,
       )
-    // The waiting migration blocks no reader.
-    await (await connect()).query(`select from ${schema}.entry, ${schema}.state`)
     await tx.query('commit')
+    await migrateSchema(server.url, schema)
     expect((await dure.keyspace('keys').get('a', PATIENT)).exists).toBe(false)
   })
 })

@@ -9,6 +9,7 @@ import { postgres } from '../../../src/entries/postgres.ts'
 import { concatBytes, text, utf8 } from '../../../src/foundation/bytes.ts'
 import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { ask } from '../../support/servers/ask.ts'
+import { migrateSchema } from '../../support/servers/migrate-schema.ts'
 import { newPGlite } from '../../support/servers/pglite.ts'
 import { connect, createDatabase, openOn } from '../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres, runPostgresProgram } from '../../support/servers/postgres-server.ts'
@@ -383,10 +384,11 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     expect(await ask(url.replace('app@', 'analyst@'), 'table aside.jobs')).toHaveLength(2)
   })
 
-  test('an upgrade shows the jobs of d0fd73ef, and leaves a relation with the name of a view alone', async () => {
+  test('a migration shows the jobs of d0fd73ef, and leaves a relation with the name of a view alone', async () => {
     const url = await createDatabase(server.url)
     await createOldSchema(url, 'd0fd73ef-job')
     await ask(url, 'create view dure.saga_runs as select 1 as mine')
+    await migrateSchema(url)
     const dure = await openOn(url)
     await dure.queue('mails').add('after')
     expect(await jobsOf('mails', url)).toMatchObject([{ data: 'before' }, { data: 'after' }])

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { migrationScript } from '../../../../src/engines/postgres/schema/migration.ts'
 import { createOldSchema } from '../../../support/releases/old-schemas.ts'
 import { ask } from '../../../support/servers/ask.ts'
+import { migrateSchema } from '../../../support/servers/migrate-schema.ts'
 import { connect, createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 
@@ -146,7 +147,7 @@ describe.runIf(requirePostgres())('scripts that reset a PostgreSQL database', { 
     await expect.poll(() => handled, POLL).toContain('after')
   })
 
-  test('an upgrade adds primary keys, but does not wait for a transaction that has read the tables', async () => {
+  test('a migration adds primary keys, but does not wait for a transaction that has read the tables', async () => {
     const url = await createDatabase(server.url)
     await createOldSchema(url, 'd0fd73ef')
     const withoutKey = async () =>
@@ -159,8 +160,8 @@ describe.runIf(requirePostgres())('scripts that reset a PostgreSQL database', { 
       ).map(({ relname }) => relname)
     const tx = await connect(url)
     await tx.query('begin; select from dure.state')
+    await migrateSchema(url)
     const dure = await openOn(url)
-    await dure.cursor(PATIENT)
     expect(await withoutKey()).toEqual(['moment', 'origin', 'state'])
     await dure.queue('mails').add(1, { tx })
     await tx.query('commit')

@@ -15,6 +15,7 @@ import type { StoredRow } from '../../../../src/ports/key-value/key-value-store.
 import { prefixRange } from '../../../../src/ports/key-value/prefix-range.ts'
 import { nodeTime } from '../../../../src/runtime/node/node-time.ts'
 import { createOldSchema } from '../../../support/releases/old-schemas.ts'
+import { migrateSchema } from '../../../support/servers/migrate-schema.ts'
 import { openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
 
@@ -234,8 +235,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     )
     await addJob(client, { queue: 'limits', key: longKey, unique_key: longKey, data: data(bytesMax) })
     await expect(jobs.add(1, { key: `${longKey}a` })).rejects.toMatchObject({ code: 'invalid' })
-    const beyond = await jobs.add(1, { name: 'a'.repeat(129) })
-    expect(await jobs.get(beyond.id).state()).not.toHaveProperty('name')
+    await expect(jobs.add(1, { name: 'a'.repeat(129) })).rejects.toMatchObject({ code: 'invalid' })
     const largest = { data: data(DATA_BYTES_MAX), key: '주'.repeat(256), idempotency_key: '😀'.repeat(64) }
     const id = await addJob(client, { queue: 'limits', run_at: '-infinity', ...largest })
     await using _worker = await jobs.work(() => undefined)
@@ -285,8 +285,8 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
 
   test('an upgraded schema of df238f8 has the function', async () => {
     await createOldSchema(server.url, 'df238f8', 'old')
+    await migrateSchema(server.url, 'old')
     await using upgraded = await open({ engine: postgres({ url: server.url, schema: 'old' }) })
-    await upgraded.cursor({ timeoutMs: 30_000 })
     await addJob(await connect(), { queue: 'jobs' }, 'old')
     expect(await upgraded.queue('jobs').count()).toMatchObject({ waiting: 1 })
   })
@@ -315,6 +315,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       await caller.query(`prepare positional (jsonb) as select kept.add_job('jobs', $1, null, null, 0, null, null, true);
         execute positional ('1')`)
       for (let run = 0; run < 2; run++) await admin.query(script('kept'))
+      await migrateSchema(server.url, 'kept')
 
       await caller.query(
         `execute positional ('2'); table adding; select kept.add_job('jobs', '4', name => 'new')`,
@@ -334,7 +335,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
       await admin.query('drop role "Caller"')
     })
 
-    test('keeps a grant to public, and fails no call in flight', async () => {
+    test('keeps a grant to public, and waits for a call in flight', async () => {
       await createOldSchema(server.url, commit, 'busy')
       const [admin, client] = [await connect(), await connect()]
       await admin.query(`create role anyone; grant usage on schema busy to public; grant execute on function busy.add_job to public;
@@ -343,9 +344,10 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
         case when n = 2 then pg_advisory_xact_lock(1) end from generate_series(1, 4) as n`)
       const isWaiting = async () => (await admin.query('select from pg_locks where not granted')).rowCount
       await expect.poll(isWaiting, PATIENT).toBe(1)
-      await admin.query(script('busy'))
+      await expect(admin.query(script('busy'))).rejects.toThrow('lock timeout')
       await admin.query('select pg_advisory_unlock(1)')
       await calls
+      await migrateSchema(server.url, 'busy')
       await client.query(`select busy.add_job('jobs', '5')`)
       expect(await (await openOn(server.url, { schema: 'busy' })).queue('jobs').count()).toMatchObject({
         waiting: 5,

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { Dure } from '../../../../src/entries/index.ts'
 import { type KeyStarts, keyStartsOf } from '../../../../src/ports/key-value/key-starts.ts'
 import { createOldSchema, dumpOf } from '../../../support/releases/old-schemas.ts'
-import { openRelease, previousRelease } from '../../../support/releases/release.ts'
+import { migrateSchema } from '../../../support/servers/migrate-schema.ts'
 import { createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import {
   PostgresServer,
@@ -67,24 +67,16 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
   beforeAll(() => server.start(), 60_000)
   afterAll(() => server[Symbol.asyncDispose]())
 
-  async function openReleased(url: string): Promise<Dure> {
-    const release = openRelease(previousRelease)
-    const engine = (await release.loadPostgres()).postgres({ url })
-    const dure = (await (await release.load()).open({ engine })) as Dure
-    onTestFinished(() => dure.close())
-    return dure
-  }
-
-  test('they hold beside a worker and a producer of the previous release', async () => {
+  test('they hold with two workers and two producers', async () => {
     const url = await createDatabase(server.url)
-    const [old, current] = [await openReleased(url), await openOn(url)]
+    const [other, current] = [await openOn(url), await openOn(url)]
     const starts = countStarts(current)
     const ledger = new Ledger()
-    await Promise.all([ledger.work(old), ledger.work(current)])
+    await Promise.all([ledger.work(other), ledger.work(current)])
     let count = 0
     for (let round = 0; round < 20 || starts.jobs < 50 || ledger.workers.size < 2; round++) {
       const added = numbers(count, count + 1 + ((7 * round) % 30))
-      await queueOf(round % 2 === 0 ? old : current).addMany(added)
+      await queueOf(round % 2 === 0 ? other : current).addMany(added)
       count += added.length
       if (round % 4 === 3) await ledger.expectInOrder(count)
     }
@@ -108,9 +100,10 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
     expect(starts.jobs).toBeGreaterThan(0)
   })
 
-  test('they hold when a dump of 0.7.0 is restored under a running worker', async () => {
+  test('they hold when a dump of 0.7.0 is restored and migrated under a running worker', async () => {
     const url = await createDatabase(server.url)
     await createOldSchema(url, '72005c79-keyed-jobs')
+    await migrateSchema(url)
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warning.mockRestore())
 
@@ -124,6 +117,7 @@ describe.runIf(requirePostgres())('the order and limit of keys on PostgreSQL', {
     // If this deadlocks with the worker, the worker's statement is the one that fails.
     const script = `set deadlock_timeout = '1min'; drop schema dure cascade; ${dumpOf('72005c79-keyed-jobs')}`
     runPostgresProgram('psql', ['-Xq1', '-v', 'ON_ERROR_STOP=1', '-f', '-', url], script)
+    await migrateSchema(url)
     await ledger.expectInOrder(5 * KEYS)
     expect(starts.claims).toBeGreaterThan(0)
   })

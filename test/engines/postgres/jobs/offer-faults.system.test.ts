@@ -2,7 +2,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { Job } from '../../../../src/entries/index.ts'
 import { testSeeds } from '../../../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { SeededRandom } from '../../../../src/runtime/seeded-random.ts'
-import { openRelease, previousRelease } from '../../../support/releases/release.ts'
 import { ask } from '../../../support/servers/ask.ts'
 import { createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../../support/servers/postgres-server.ts'
@@ -59,10 +58,6 @@ describe.runIf(requirePostgres())('random failures of offers on PostgreSQL', { t
         const concurrency = random.integer(1, 3)
         await client.queue<Data>('q', options).work(handlerFor(concurrency), { concurrency })
       }
-      const release = openRelease(previousRelease)
-      const engine = (await release.loadPostgres()).postgres({ url })
-      await using old = await (await release.load()).open({ engine, ...patient })
-      await old.queue<Data>('q', options).work(handlerFor(1))
 
       let count = 0
       const plain = (): Data => ({ n: count++ })

@@ -134,10 +134,11 @@ describe.runIf(requirePostgres())('SQL transactions at serializable', { timeout:
     // Predicate locks last while a concurrent transaction is open.
     const { rows } = await observer.query(`
       select distinct coalesce(indrelid, relation)::regclass::text as locked
-      from pg_locks left join pg_index on indexrelid = relation where mode = 'SIReadLock' order by 1`)
+      from pg_locks left join pg_index on indexrelid = relation and indexrelid <> '${schema}.state_not_9'::regclass
+      where mode = 'SIReadLock' order by 1`)
     await third.query('commit')
-    // No staged write and no confirmation changes these tables.
-    const harmless = ['orders', 'origin', 'drained', 'watcher'].map((table) => `${schema}.${table}`)
+    // No staged write and no confirmation changes these tables. Only a migration writes to the partial index.
+    const harmless = ['orders', 'origin', 'drained', 'watcher', 'state_not_9'].map((table) => `${schema}.${table}`)
     expect(rows.filter(({ locked }) => !harmless.includes(locked))).toEqual([])
     expect((await observer.query(`select from ${schema}.fence`)).rowCount).toBe(0)
   })
