@@ -234,8 +234,7 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     )
     await addJob(client, { queue: 'limits', key: longKey, unique_key: longKey, data: data(bytesMax) })
     await expect(jobs.add(1, { key: `${longKey}a` })).rejects.toMatchObject({ code: 'invalid' })
-    const beyond = await jobs.add(1, { name: 'a'.repeat(129) })
-    expect(await jobs.get(beyond.id).state()).not.toHaveProperty('name')
+    await expect(jobs.add(1, { name: 'a'.repeat(129) })).rejects.toMatchObject({ code: 'invalid' })
     const largest = { data: data(DATA_BYTES_MAX), key: '주'.repeat(256), idempotency_key: '😀'.repeat(64) }
     const id = await addJob(client, { queue: 'limits', run_at: '-infinity', ...largest })
     await using _worker = await jobs.work(() => undefined)
