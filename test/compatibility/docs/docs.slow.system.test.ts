@@ -97,11 +97,11 @@ describe.concurrent('the self-contained programs still have the result of their 
 
   for (const { program: title, from, others } of omissions)
     for (const program of runnable.filter((each) => each.title === title))
-      test(`${title} needs its edit of ${from}`, async () => {
+      test(`${title} needs its edit of ${from}`, async ({ expect }) => {
         await expect(expectResult(editProgram(program, others))).rejects.toThrow()
       })
 
-  test('a program is ended before it connects to a server that is not its own', async () => {
+  test('a program is ended before it connects to a server that is not its own', async ({ expect }) => {
     let connections = 0
     await using other = createServer((socket) => {
       connections++
