@@ -122,7 +122,7 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
     expect(await run('created')).toMatchObject({ before: 0, format: 9 })
     expect(await run('created')).toMatchObject({ before: 9 })
     expect(await run('upgraded')).toMatchObject({ before: 8, format: 9 })
-    expect(await migrate()).toMatchObject({ code: 64, stderr: expect.stringContaining('--sql') })
+    expect(await migrate()).toMatchObject({ code: 3, stderr: expect.stringContaining('--postgres') })
     expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
   })
 
