@@ -1,7 +1,9 @@
 import { expect, test, vi } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
+import { formatError, UNNUMBERED_FORMAT } from '../../ports/key-value/store-format.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 
 const untilOver = ({ signal }: Claim) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
@@ -119,4 +121,16 @@ test('a function that outlasts its leadership is reported until it returns', () 
       await sleep(6_000)
       expect((await dure.health()).workers).toMatchObject([{ state }])
     }
+  }))
+
+test('a candidate waits for the migration of its store, and reports that meanwhile', () =>
+  inVirtualTime(async ({ start, retry }) => {
+    const { dure, store } = start({ logger: recordingLogger() })
+    const refusal = formatError('the store', { format: UNNUMBERED_FORMAT, isMigrating: false })
+    const leases = vi.spyOn(store, 'lease').mockRejectedValue(refusal)
+    const candidate = dure.elect('billing', untilOver)
+    await retry(async () => expect((await dure.health()).workers).toMatchObject([{ state: 'failed' }]))
+    leases.mockRestore()
+    await retry(() => expect(candidate.isLeading).toBe(true))
+    await candidate.close()
   }))

@@ -169,7 +169,9 @@ export function elect(
           const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
           logOf(context).error({ event: 'handler-error', where, err: error }, message)
         }
-        if (held !== undefined || task === undefined) {
+        // Like every worker, a candidate waits for the store's migration. `campaign` has reported it.
+        const isPermanent = task === undefined && !hasCode(error, 'data-directory')
+        if (held !== undefined || isPermanent) {
           if (onError === undefined) {
             campaign.stop(error)
             throw error
