@@ -63,12 +63,13 @@ export function dueTimesOf(
 ): DueTimes {
   const misplaced = { ...elsewhere, tz: { meant: 'timeZone' } }
   checkNames<object>('the times of a schedule', when, whenNames, misplaced)
-  if ('cron' in when && 'everyMs' in when)
+  const given: { readonly cron?: string; readonly timeZone?: string | undefined; readonly everyMs?: number } = when
+  const { cron, timeZone = 'UTC', everyMs } = given
+  if (cron !== undefined && everyMs !== undefined)
     refuseArgument('the schedule has both cron and everyMs', 'use one of them')
-  if ('everyMs' in when) {
+  if ('everyMs' in when && cron === undefined) {
     checkOptionNames(context, when, { call, names: { everyMs: true } })
-    const { everyMs } = when
-    if (!(Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
+    if (!(everyMs !== undefined && Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
       refuseArgument(
         `everyMs is ${described(everyMs)}`,
         `use a whole number of milliseconds, at least ${limits.ttlMsMin}`,
@@ -76,8 +77,7 @@ export function dueTimesOf(
     }
     return intervalTimes(everyMs)
   }
-  checkOptionNames(context, when, { call, names: { cron: true, timeZone: true } })
-  const { cron, timeZone = 'UTC' } = when
+  checkOptionNames<object>(context, when, { call, names: { cron: true, timeZone: true } })
   // Reject a null or empty time zone, such as one from a nullable database column. It would select the local time zone
   // of whichever machine computes the next occurrence.
   if (typeof timeZone !== 'string' || timeZone === '')

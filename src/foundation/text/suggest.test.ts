@@ -17,3 +17,13 @@ test.for([
 test.for(['', 'x', 'kafka', 'serializable'])('%j is near nothing', (word) => {
   expect(suggest(word, known)).toBeUndefined()
 })
+
+test.for([
+  ['udno', 'undo'],
+  ['kye', 'key'],
+  ['dealy', 'delayMs'],
+  ['keys', undefined],
+  ['date', undefined],
+] as const)('the option %s is refused as a typo of %s', ([word, meant]) => {
+  expect(suggest(word, ['undo', 'key', 'delayMs', 'data'], { isStrict: true })).toBe(meant)
+})

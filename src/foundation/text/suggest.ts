@@ -14,7 +14,7 @@ const TIME_UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
  * ```
  *
  * Pass `isStrict` if the word may be valid, and is refused only because it has a suggestion. It then finds at most one
- * edit in a long name, and neither a plural nor a prefix.
+ * edit in a long name or two swapped neighbours in any name, and neither a plural nor a prefix.
  */
 export function suggest(
   word: string,
@@ -27,6 +27,7 @@ export function suggest(
   for (const candidate of known) {
     const other = lettersOf(candidate)
     if (letters === other || differsInTimeUnit(letters, other)) return candidate
+    if (isStrict && [other, other.replace(/ms$/, '')].some((name) => isSwapOf(letters, name))) return candidate
     const editsMax = Math.min(bestEdits - 1, editsAllowed(letters, other, isStrict))
     if (Math.abs(letters.length - other.length) > editsMax) continue
     const edits = editsBetween(letters, other)
@@ -42,6 +43,9 @@ const differsInTimeUnit = (letters: string, known: string): boolean =>
   known.endsWith('ms') &&
   letters.startsWith(known.slice(0, -2)) &&
   TIME_UNIT.test(letters.slice(known.length - 2))
+
+const isSwapOf = (letters: string, known: string): boolean =>
+  letters.length === known.length && [...letters].sort().join() === [...known].sort().join() && editsBetween(letters, known) === 1
 
 function editsAllowed(letters: string, known: string, isStrict: boolean): number {
   if (isStrict) return known.length >= STRICT_LENGTH_MIN && letters !== `${known}s` ? 1 : 0

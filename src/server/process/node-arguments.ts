@@ -76,6 +76,8 @@ const httpUrl = (example: string) =>
       'contains a password, which would appear in logs: remove it',
     )
 
+const flag = z.boolean('must be true or false').default(false)
+
 const given = z.object({
   nodeId: z
     .string('is missing: give the id of this node, for example 1')
@@ -133,15 +135,15 @@ const given = z.object({
     .refine((ms) => ms > 0, 'is not a time: write 26h or 8d, or off')
     .default(2 * UNIT_MS.d),
   logLevel: z.enum(logLevels, `must be one of ${logLevels.join(', ')}`).default('info'),
-  initialize: z.boolean().default(false),
-  join: z.boolean().default(false),
-  found: z.boolean().default(false),
-  allowFaults: z.boolean().default(false),
+  initialize: flag,
+  join: flag,
+  found: flag,
+  allowFaults: flag,
   faultDisk: z.enum(faultDisks, `must be one of ${faultDisks.join(', ')}`).optional(),
   certificates: z.string().min(1, 'is empty').optional(),
   firstUser: z.string().min(1, 'is empty').optional(),
-  insecure: z.boolean().default(false),
-  endWithStdin: z.boolean().default(false),
+  insecure: flag,
+  endWithStdin: flag,
 })
 
 /** Parses a node's command line. Throws `invalid` for a bad option, with a message that says how to correct it. */

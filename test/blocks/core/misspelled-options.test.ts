@@ -58,3 +58,14 @@ test.for([
 
 test("queue.work refuses BullMQ's limiter, which would limit nothing", () =>
   expectRefusal('queue.work', { limiter: { max: 1, duration: 1 } }, 'or use perSecond'))
+
+test.for([
+  { everyMs: 60_000, cron: undefined },
+  { everyMs: undefined, cron: '* * * * *' },
+])('dure.schedule takes an undefined kind of timing as omitted: %j', async (when) => {
+  const { dure } = await start()
+  let runs = 0
+  dure.schedule('minutes', when as never, () => void runs++)
+  await dure.advance(150_000)
+  expect(runs).toBeGreaterThanOrEqual(2)
+})
