@@ -16,7 +16,7 @@ export type ErrorCode =
   | 'compacted' // the changes after a cursor are no longer retained: read the data again and restart the watch
   | 'comparison-failed' // an expected version was not the current one
   | 'corrupt' // stored bytes do not match their checksum
-  | 'data-directory' // the data directory belongs to another node, or to a newer format
+  | 'data-directory' // the store has another format, or the data directory belongs to another node
   | 'deadlock' // lock waits formed a cycle, and this one was aborted to break it
   | 'disk' // a disk operation failed: the disk is full, read-only or faulty
   | 'forbidden' // the caller lacks the required permission

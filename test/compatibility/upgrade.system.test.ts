@@ -1,4 +1,5 @@
-import { cpSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { checkMigration } from '../../src/app/migrate-store.ts'
@@ -6,8 +7,11 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { openClusterTarget } from '../../src/cluster/client/remote/migration-target.ts'
 import { openDirectory } from '../../src/cluster/node/host/open-directory.ts'
+import { decodeVersionRow, versionRowKey } from '../../src/cluster/node/state-machine/version-row.ts'
+import { rowOfGroup } from '../../src/cluster/storage/snapshot/partition-rows.ts'
 import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { open } from '../../src/entries/index.ts'
+import { equalBytes } from '../../src/foundation/bytes.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { migrateCluster } from '../support/clusters/migrate-cluster.ts'
 import { RecordedLoad } from '../support/clusters/recorded-load.ts'
@@ -51,6 +55,20 @@ async function startRelease(commit: Parameters<typeof openRelease>[0], protocolV
   }
   await uses(protocolVersion)
   return { cluster, upgraded, uses, previous: await release.load() }
+}
+
+/** Reads a backup with the previous release's reader, and returns the protocol version of each group. */
+async function protocolVersionsIn(file: string): Promise<number[]> {
+  const { BackupReader } = await openRelease(previousRelease).loadBackupReader()
+  const reader = new BackupReader(file, createHash('sha256'))
+  const rows = reader
+    .push(readFileSync(file))
+    .flat()
+    .map((row) => rowOfGroup(row).row)
+  reader.end()
+  return rows
+    .filter(({ key }) => equalBytes(key, versionRowKey))
+    .map(({ value }) => decodeVersionRow(value).protocol)
 }
 
 test('three nodes of the previous release are upgraded under its writes, are migrated, and then refuse its client', async () => {
@@ -106,6 +124,8 @@ test('three nodes of the previous release are upgraded under its writes, are mig
   await run('member', 'list', ...peers)
   const directory = temporaryDirectory('upgrade')
   await run('backup', join(directory, 'backup'), ...http)
+  // It is the way back, so the previous release must accept the file and the versions in it.
+  expect(await protocolVersionsIn(join(directory, 'backup'))).toEqual([PREVIOUS_PROTOCOL_VERSION])
   expect(await run('restore', join(directory, 'backup'), '--into', join(directory, 'restored'))).toContain(
     'dure migrate',
   )

@@ -63,7 +63,8 @@ export function dueTimesOf(
 ): DueTimes {
   const misplaced = { ...elsewhere, tz: { meant: 'timeZone' } }
   checkNames<object>('the times of a schedule', when, whenNames, misplaced)
-  const given: { readonly cron?: string; readonly timeZone?: string | undefined; readonly everyMs?: number } = when
+  const given: { readonly cron?: string; readonly timeZone?: string | undefined; readonly everyMs?: number } =
+    when
   const { cron, timeZone = 'UTC', everyMs } = given
   if (cron !== undefined && everyMs !== undefined)
     refuseArgument('the schedule has both cron and everyMs', 'use one of them')

@@ -2,6 +2,7 @@ import { PASSPHRASE, readBackup, verifyBackup } from '../../cluster/node/backup/
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted, formatCount } from '../../foundation/text/counted.ts'
+import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import type { StoreAddress } from '../../transfer/copy/addresses.ts'
 import { copyStore } from '../../transfer/copy/copy-store.ts'
@@ -150,6 +151,8 @@ export async function runPostgresRestore(
   })
   if (!options.json) warnOfMissing(context, contents)
   await report.summary('restored', file, transferred, { json: contentsJson(contents) })
+  if (header.store === undefined || !isCurrentFormat(header.store))
+    report.line('warn', 'first', 'run dure migrate on it, because the backup has an older format')
 }
 
 /** The output of one copy or restore. With `--json`, it is only the summary. */

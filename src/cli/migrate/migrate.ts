@@ -4,7 +4,10 @@ import { releasePreviousSessions } from '../../app/end-previous-sessions.ts'
 import { checkMigration } from '../../app/migrate-store.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import { etcdLogin } from '../../engines/etcd/etcd-login.ts'
+import type { PostgresMigrationTarget } from '../../engines/postgres/migrate.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { namedList } from '../../foundation/text/counted.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { type MigrationTarget, STORE_FORMAT, type StoredFormat } from '../../ports/key-value/store-format.ts'
 import { clientCertificatesIn } from '../../runtime/node/network/tls.ts'
 import { requireRunning } from '../cluster/require-running.ts'
@@ -54,11 +57,24 @@ async function migratePostgres(context: CommandContext, options: MigrateOptions)
   }
   await using target = await openPostgresTarget({ url: url!, schema })
   const name = `the schema "${schema}"`
+  const isDefault = options.schema === undefined && !context.shell.env.DURE_POSTGRES_SCHEMA
+  if (isDefault) await refuseWrongSchema(target, callOf(context, options))
   const found = await checkAndRun(context, options, target, name)
   if (role !== undefined) await target.grant(role, callOf(context, options))
   if (json) return writeJson(context, { schema, ...formatsOf(found) })
   const grants = role === undefined ? '' : `, and ${role} may use it`
   say(context, outcomeOf(context, name, found) + grants)
+}
+
+/** Creating an empty store would report success, while the one that the operator meant stays closed. */
+async function refuseWrongSchema(target: PostgresMigrationTarget, call: CallOptions): Promise<void> {
+  if ((await target.readFormat(call)) !== undefined) return
+  const older = await target.findOlderSchemas(call)
+  if (older.length === 0) return
+  const found = `this database has no schema "dure", but it has unmigrated stores in ${namedList('schema', older)}`
+  const advice =
+    'name one with --schema, or the servers of openStores with --server. To create the schema, add --schema dure'
+  throw new DureError('invalid', `${found}: ${advice}`)
 }
 
 async function migrateEtcd(

@@ -1,4 +1,6 @@
 import { type MigrationProgress, migrateStore } from '../../app/migrate-store.ts'
+import { sleep } from '../../blocks/core/block-context.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import {
@@ -23,6 +25,7 @@ export interface MigrateOptions extends GlobalOptions {
 
 /** The width of the longest word that starts a line. */
 const VERB_COLUMNS = 'unchanged'.length
+const OTHER_POLL_MS = 500
 
 export const callOf = ({ shell }: CommandContext, { timeoutMs }: GlobalOptions): CallOptions => ({
   timeoutMs,
@@ -49,7 +52,20 @@ export async function runMigration(
   }
   context.reportsInterruption = true
   try {
-    await inSteps(migrateStore(target, { runtime: nodeTime, call: callOf(context, options), onProgress }))
+    const call = callOf(context, options)
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await migrateStore(target, { runtime: nodeTime, call, onProgress })
+      } catch (error) {
+        // A deploy may run this command on every replica. The next attempt finds the store migrated.
+        if (!hasCode(error, 'not-acquired')) return await inSteps(Promise.reject(error))
+        if (attempt === 0 && !options.json)
+          output.finish(
+            `${'waiting'.padEnd(VERB_COLUMNS)}  for another process that migrates or moves the store`,
+          )
+        await sleep(nodeTime, OTHER_POLL_MS, call.signal)
+      }
+    }
   } finally {
     output.abandon()
   }

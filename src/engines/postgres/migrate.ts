@@ -18,6 +18,7 @@ import {
   markMigrated,
   markMigrating,
   migrationScript,
+  OLDER_SCHEMAS_SQL,
   type RunSql,
   readSchemaState,
   type SchemaState,
@@ -96,6 +97,11 @@ export class PostgresMigrationTarget implements MigrationTarget {
   async finishMigration(call: CallOptions): Promise<void> {
     await this.#run(call, (run) => markMigrated(run, this.#name), { hasEffect: true })
     await this.#unlock()
+  }
+
+  /** The other stores in this database that still need a migration. */
+  async findOlderSchemas(call: CallOptions): Promise<string[]> {
+    return (await this.#run(call, (run) => run(OLDER_SCHEMAS_SQL))).map(({ name }) => String(name))
   }
 
   /** Lets a role use the store. */

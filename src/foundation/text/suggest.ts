@@ -27,7 +27,8 @@ export function suggest(
   for (const candidate of known) {
     const other = lettersOf(candidate)
     if (letters === other || differsInTimeUnit(letters, other)) return candidate
-    if (isStrict && [other, other.replace(/ms$/, '')].some((name) => isSwapOf(letters, name))) return candidate
+    if (isStrict && [other, other.replace(/ms$/, '')].some((name) => isSwapOf(letters, name)))
+      return candidate
     const editsMax = Math.min(bestEdits - 1, editsAllowed(letters, other, isStrict))
     if (Math.abs(letters.length - other.length) > editsMax) continue
     const edits = editsBetween(letters, other)
@@ -45,7 +46,9 @@ const differsInTimeUnit = (letters: string, known: string): boolean =>
   TIME_UNIT.test(letters.slice(known.length - 2))
 
 const isSwapOf = (letters: string, known: string): boolean =>
-  letters.length === known.length && [...letters].sort().join() === [...known].sort().join() && editsBetween(letters, known) === 1
+  letters.length === known.length &&
+  [...letters].sort().join() === [...known].sort().join() &&
+  editsBetween(letters, known) === 1
 
 function editsAllowed(letters: string, known: string, isStrict: boolean): number {
   if (isStrict) return known.length >= STRICT_LENGTH_MIN && letters !== `${known}s` ? 1 : 0

@@ -98,13 +98,13 @@ function httpStatus(code: ErrorCode): number {
       return 409
     case 'aborted':
     case 'closed':
+    case 'data-directory':
     case 'not-leader':
     case 'overloaded':
     case 'timeout':
     case 'unavailable':
       return 503
     case 'corrupt':
-    case 'data-directory':
     case 'disk':
     case 'forgotten':
     case 'unknown-event':

@@ -1,8 +1,12 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
-import { migrationSql, openPostgresTarget } from '../../../src/engines/postgres/migrate.ts'
+import {
+  migrationSql,
+  openPostgresTarget,
+  PostgresMigrationTarget,
+} from '../../../src/engines/postgres/migrate.ts'
 import type { Dure } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
@@ -96,6 +100,31 @@ describe.runIf(requirePostgres())('the format of a PostgreSQL store', { timeout:
       expect(await ask(url, 'select format from dure.state')).toEqual([{ format: 9 }])
     },
   )
+
+  test('dure migrate waits for another migration, and then succeeds', async () => {
+    const url = await createDatabase(server.url)
+    await createOldSchema(url, '72005c79')
+    const first = await openTarget(url)
+    await first.beginMigration(PATIENT)
+    const refusals = vi.spyOn(PostgresMigrationTarget.prototype, 'beginMigration')
+    onTestFinished(() => refusals.mockRestore())
+    const second = runInProcess(['migrate', '--engine', url])
+    await until(async () => refusals.mock.calls.length > 1, 'the second migration has tried again')
+    await first.finishMigration(PATIENT)
+    expect(await second).toMatchObject({ code: 0, stderr: expect.stringMatching(/^waiting .*has format 9/s) })
+  })
+
+  test('dure migrate creates no schema beside an older store, unless it is named', async () => {
+    const url = await createDatabase(server.url)
+    await createOldSchema(url, '72005c79')
+    await ask(url, 'alter schema dure rename to jobs')
+    expect(await runInProcess(['migrate', '--engine', url])).toMatchObject({
+      code: 64,
+      stderr: expect.stringContaining('unmigrated stores in schema jobs: name one with --schema'),
+    })
+    expect(await ask(url, `select from pg_namespace where nspname = 'dure'`)).toEqual([])
+    expect(await runInProcess(['migrate', '--engine', url, '--schema', 'dure'])).toMatchObject({ code: 0 })
+  })
 
   test('during a migration, only its own client is served', async () => {
     const url = await createDatabase(server.url)

@@ -32,6 +32,7 @@ export interface Release {
   load(): Promise<typeof import('../../../src/entries/index.ts')>
   /** The exports of `dure/engines/postgres`. */
   loadPostgres(): Promise<typeof import('../../../src/entries/postgres.ts')>
+  loadBackupReader(): Promise<typeof import('../../../src/cluster/storage/snapshot/backup-reader.ts')>
 }
 
 const cache = join(import.meta.dirname, '../../../node_modules/.cache')
@@ -58,6 +59,7 @@ export function openRelease(commit: typeof previousRelease | typeof outdatedRele
     program: join(directory, 'cli/node/main.js'),
     load: () => load('index.js'),
     loadPostgres: () => load('postgres.js'),
+    loadBackupReader: () => load('../cluster/storage/snapshot/backup-reader.js'),
   }
 }
 

@@ -6,6 +6,7 @@ import type { OpenCallback } from '../options/node-options.ts'
 import type { BackupSource, SnapshotSource } from './backups.ts'
 import type { Catalog } from './catalog.ts'
 import type { QuorumScan } from './quorum-scan.ts'
+import { unmigratedChunk } from './unmigrated-chunk.ts'
 
 /** The open snapshot of one group. */
 export interface Part {
@@ -24,21 +25,24 @@ export function joinSnapshots(parts: readonly Part[], scan: QuorumScan, found: F
   const readers = [...parts, { id: QUORUM_REPLICAS_GROUP, source: scan }].sort(
     (left, right) => left.id - right.id,
   )
+  const header = headerOf(parts, found)
   let at = 0
   const next = (done: OpenCallback<Uint8Array>): void => {
     const reader = readers[at]
     if (reader === undefined) return done(undefined, undefined)
     reader.source.next((error, chunk) => {
       if (error !== undefined) return done(error, undefined)
-      if (chunk !== undefined)
-        return done(undefined, reader.id === 0 ? chunk : chunkOfPartition(reader.id, chunk))
+      if (chunk !== undefined) {
+        const own = header.store === undefined && reader.source !== scan ? unmigratedChunk(chunk) : chunk
+        return done(undefined, reader.id === 0 ? own : chunkOfPartition(reader.id, own))
+      }
       reader.source.close()
       at++
       next(done)
     })
   }
   return {
-    header: headerOf(parts, found),
+    header,
     get missing() {
       return [...found.missing, ...scan.missing].sort((left, right) =>
         left.keyspace < right.keyspace ? -1 : 1,

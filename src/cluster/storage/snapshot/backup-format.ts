@@ -27,6 +27,8 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * come last, under the group id 0xffffffff.
  */
 export const BACKUP_FORMAT = 4
+/** The format of a backup whose header has no `store`. The release from which the store was upgraded can restore it. */
+export const UNMIGRATED_BACKUP_FORMAT = 3
 
 export const MAGIC: Uint8Array = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4

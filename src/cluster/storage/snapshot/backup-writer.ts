@@ -15,6 +15,7 @@ import {
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
   TRAILER_RECORD,
+  UNMIGRATED_BACKUP_FORMAT,
 } from './backup-format.ts'
 
 /**
@@ -42,7 +43,8 @@ export class BackupWriter {
     assert(this.#records === 0, 'the header comes first')
     const preamble = new Uint8Array(MAGIC.length + 4)
     preamble.set(MAGIC)
-    new DataView(preamble.buffer).setUint32(MAGIC.length, BACKUP_FORMAT)
+    const format = header.store === undefined ? UNMIGRATED_BACKUP_FORMAT : BACKUP_FORMAT
+    new DataView(preamble.buffer).setUint32(MAGIC.length, format)
     return this.#digested(concatBytes([preamble, this.#record(HEADER_RECORD, utf8(JSON.stringify(header)))]))
   }
 

@@ -40,7 +40,7 @@ export class FormatGate {
     if (found.format !== STORE_FORMAT || (found.isMigrating && !this.isMigration))
       return formatError('the store in etcd', found)
     if (found.isMigrating !== this.isMigration)
-      return new DureError('comparison-failed', 'another dure migrate has finished this migration')
+      return new DureError('not-acquired', 'another dure migrate has finished this migration')
     this.revision = pair!.modRevision
     return undefined
   }

@@ -1,6 +1,6 @@
 // The store's format in SQL; see "Formats" in DESIGN.md.
 
-import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
+import { STORE_FORMAT, UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { indexSql } from './tables.ts'
 
@@ -21,7 +21,7 @@ export const isReadableSql = (schema: string): string => `${schema}.${ofFormat('
 export const refuseFormatSql = (schema: string, stored: string, wanted: string): string =>
   `raise sqlstate '${OTHER_FORMAT}' using message = case when ${stored} < 0
       then format('the schema ${schema} is being migrated to format %s: wait for dure migrate, or run it again if it was interrupted', -${stored})
-      else format('the schema ${schema} has format %s, but this client of Dure uses format %s', ${stored}, abs(${wanted})) end;`
+      else format('the schema ${schema} has format %s, but this client of Dure uses format %s', greatest(${stored}, ${UNNUMBERED_FORMAT}), abs(${wanted})) end;`
 
 export const formatSql = (schema: string): string => `
 -- It is empty while the store is usable. A serializable transaction that reads it therefore conflicts with no commit.

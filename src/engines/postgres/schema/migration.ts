@@ -89,6 +89,11 @@ export interface SchemaState {
   readonly revision: number
 }
 
+/** A query for the names of the database's schemas that an earlier release has set up. */
+export const OLDER_SCHEMAS_SQL = `select nspname as name from pg_proc join pg_namespace on pg_namespace.oid = pronamespace
+  where proname = 'commit' and pg_get_function_identity_arguments(pg_proc.oid) like '% uuid, % bigint, % jsonb' and pronargs = 3
+    and coalesce(substring(obj_description(pg_proc.oid, 'pg_proc') from '^\\d+$')::int, 1) < ${REVISION} order by 1`
+
 /** Changes nothing, and works on every revision. Like every read, it fails on a replica and in a sealed store. */
 export async function readSchemaState(run: RunSql, name: string): Promise<SchemaState> {
   const schema = `"${name}"`

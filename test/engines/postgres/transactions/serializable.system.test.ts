@@ -138,7 +138,9 @@ describe.runIf(requirePostgres())('SQL transactions at serializable', { timeout:
       where mode = 'SIReadLock' order by 1`)
     await third.query('commit')
     // No staged write and no confirmation changes these tables. Only a migration writes to the partial index.
-    const harmless = ['orders', 'origin', 'drained', 'watcher', 'state_not_9'].map((table) => `${schema}.${table}`)
+    const harmless = ['orders', 'origin', 'drained', 'watcher', 'state_not_9'].map(
+      (table) => `${schema}.${table}`,
+    )
     expect(rows.filter(({ locked }) => !harmless.includes(locked))).toEqual([])
     expect((await observer.query(`select from ${schema}.fence`)).rowCount).toBe(0)
   })
