@@ -53,7 +53,8 @@ const onExpress = (dure: Dure, app = express()) =>
   listening(app.use(forExpress(dure, admin)).listen(0, '127.0.0.1'))
 
 const servers = {
-  node: ({ store }) => startServer({ httpHost: '127.0.0.1', httpPort: 0, log, store } as ServerOptions),
+  node: ({ store }) =>
+    startServer({ httpHost: '127.0.0.1', httpPort: 0, log, store, node: {} } as ServerOptions),
   dashboard: (dure) =>
     startDashboard(
       { port: 0, log, connect: async () => dure } as DashboardOptions,
