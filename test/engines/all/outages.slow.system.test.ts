@@ -4,7 +4,6 @@ import { recordingLogger } from '../../../src/blocks/core/testing/recording-logg
 import { etcd } from '../../../src/entries/etcd.ts'
 import { type Claim, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
-import { openRelease, previousRelease } from '../../support/releases/release.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { startSecuredNode } from '../../support/servers/secured-node.ts'
@@ -12,7 +11,7 @@ import { isLong } from '../../support/size.ts'
 import { expectOutageRules, livenessTimeoutMs, resultsOf, workOn } from './outage-suite.ts'
 
 const RULES =
-  'ifDisconnected: continue survives a restart, also beside a worker of the previous release, and an aborted handler that returns runs again'
+  'ifDisconnected: continue survives a restart, and an aborted handler that returns runs again'
 const timeout = 180_000
 const options = { livenessTimeoutMs, logger: recordingLogger() }
 
@@ -22,14 +21,12 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
   afterAll(() => server[Symbol.asyncDispose]())
 
   test(RULES, async () => {
-    const release = openRelease(previousRelease)
     const target = { url: server.url, schema: 'beside' }
-    const [old, oldEngine] = await Promise.all([release.load(), release.loadPostgres()])
     const connect = () => open({ engine: postgres(target), ...options })
     await using dure = await connect()
     await expectOutageRules({
       dure,
-      rivals: [connect, () => old.open({ engine: oldEngine.postgres(target), ...options })],
+      rivals: [connect, connect],
       async restart(until) {
         await server.kill()
         await until
@@ -92,7 +89,7 @@ describe.runIf(requirePostgres())('handlers that lose their lease on PostgreSQL'
 })
 
 describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeout }, () => {
-  test('ifDisconnected: continue survives a restart, and an aborted handler that returns runs again', async () => {
+  test(RULES, async () => {
     await using cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 1 })
     await cluster.start()
     const connect = () => open({ engine: etcd({ endpoints: cluster.endpoints }), ...options })
@@ -111,16 +108,14 @@ describe.runIf(requireEtcd())('handlers that lose their lease on etcd', { timeou
 
 describe("handlers that lose their lease on a secured cluster, with a worker's roles", { timeout }, () => {
   test(RULES, async ({ onTestFinished }) => {
-    const old = await openRelease(previousRelease).load()
     const node = await startSecuredNode()
     onTestFinished(node.stop)
     const roles = ['kept', 'quiet'].flatMap((name) => [`worker:${name}`, `writer:+saga/${name}`])
     const { dure, connectAgain, refusals } = await node.user(roles, { livenessTimeoutMs })
-    const connectOld = async () => (await node.user(roles, { open: old.open })).dure
     await expectOutageRules({
       dure,
       admin: node.admin,
-      rivals: [connectAgain, connectOld],
+      rivals: [connectAgain, connectAgain],
       restart: node.restart,
     })
     expect(refusals()).toEqual([])

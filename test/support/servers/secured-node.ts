@@ -18,8 +18,6 @@ interface UserOptions {
   readonly livenessTimeoutMs?: number
   /** Stands in for Kafka. */
   readonly events?: EventLog
-  /** The `open` of another release. */
-  readonly open?: typeof open
 }
 
 /** Starts one node with TLS on loopback, in this process. */
@@ -48,7 +46,7 @@ export async function startSecuredNode() {
   /** Adds a user with these roles, and connects as that user until the test ends. */
   async function user(
     roles: readonly string[],
-    { limits, events, open: earlier, ...rest }: UserOptions = {},
+    { limits, events, ...rest }: UserOptions = {},
   ) {
     const name = `user-${++users}`
     const { token, fingerprint } = newToken(name)
@@ -64,7 +62,7 @@ export async function startSecuredNode() {
       ...(elsewhere && { events: { name: 'elsewhere', open: async () => elsewhere } }),
     }
     const connectAgain = async () => {
-      const dure = await (earlier ?? open)(options)
+      const dure = await open(options)
       onTestFinished(() => dure.close())
       return dure
     }
