@@ -29,9 +29,9 @@ const notWritten: Readonly<Record<string, string>> = {
 }
 
 test('every kind of row that a block stores is in the workload, or left out for a stated reason', () => {
-  const sources = globSync(['src/{blocks,sql}/**/*.ts', 'src/ports/key-value/count-sessions.ts'], { cwd: root }).filter(
-    (path) => !/\.test\.ts$|\/testing\//.test(path),
-  )
+  const sources = globSync(['src/{blocks,sql}/**/*.ts', 'src/ports/key-value/count-sessions.ts'], {
+    cwd: root,
+  }).filter((path) => !/\.test\.ts$|\/testing\//.test(path))
   const found = sources.flatMap(
     (path) => readFileSync(join(root, path), 'utf8').match(/(?<=['`])\+[a-z][a-z-]*/g) ?? [],
   )

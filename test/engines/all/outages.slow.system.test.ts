@@ -10,8 +10,7 @@ import { startSecuredNode } from '../../support/servers/secured-node.ts'
 import { isLong } from '../../support/size.ts'
 import { expectOutageRules, livenessTimeoutMs, resultsOf, workOn } from './outage-suite.ts'
 
-const RULES =
-  'ifDisconnected: continue survives a restart, and an aborted handler that returns runs again'
+const RULES = 'ifDisconnected: continue survives a restart, and an aborted handler that returns runs again'
 const timeout = 180_000
 const options = { livenessTimeoutMs, logger: recordingLogger() }
 

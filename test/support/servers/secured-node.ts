@@ -44,10 +44,7 @@ export async function startSecuredNode() {
   let users = 0
 
   /** Adds a user with these roles, and connects as that user until the test ends. */
-  async function user(
-    roles: readonly string[],
-    { limits, events, ...rest }: UserOptions = {},
-  ) {
+  async function user(roles: readonly string[], { limits, events, ...rest }: UserOptions = {}) {
     const name = `user-${++users}`
     const { token, fingerprint } = newToken(name)
     await admin.store.put(userKey(name), encodeUser({ fingerprint, roles, createdMs: 0, ...limits }))

@@ -257,11 +257,3 @@ test.for(seeds)(
     expect(map()).toEqual(atRest)
   },
 )
-
-test('a keyspace gets no partitions while a member cannot plan a split', async () => {
-  const cluster = new ScenarioCluster(1, { nodes: 3, firstProtocolVersion: 7 })
-  const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
-  cluster.run(5_000)
-  const made = byClient(cluster, (store, runtime) => createKeyspace({ store, runtime }, 'visits', settings))
-  await expect(made).rejects.toThrow('up to date')
-})

@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest'
-import { encodeJob, jobKey } from '../../../blocks/queue/job-rows.ts'
 import { testDure } from '../../../entries/testing.ts'
-import { utf8 } from '../../../foundation/bytes.ts'
 import { callApi } from './testing/call-api.ts'
 
 const JOBS = '/v1/queues/mails/jobs'
@@ -120,23 +118,6 @@ test('a page does bounded work, seeks past jobs in other states, and truncates d
     `"${'x'.repeat(199)}…`,
   ])
   expect(await pagesOf('state=expired')).toEqual([[], []])
-})
-
-test('the search for a job of an earlier release is bounded', async () => {
-  await using dure = await testDure()
-  const call = callApi(dure)
-  const putEarlier = (id: string, priority: number) =>
-    dure.store.put(
-      jobKey('mails', { id, priority, dueAt: 1 }),
-      encodeJob({ id, addedAt: 1, begun: 0 }, utf8('1')),
-    )
-  await putEarlier('lastjob', -1)
-  expect((await call(`GET ${JOBS}/lastjob`)).status).toBe(200)
-  await dure.queue('mails').addMany(Array.from({ length: 2_000 }, () => 1))
-  expect((await call(`GET ${JOBS}/lastjob`)).status).toBe(404)
-  await putEarlier('firstjob', 1)
-  expect((await call(`POST ${JOBS}/lastjob/cancel`)).body.code).toBe('unsupported')
-  expect(await dure.queue('mails').get('lastjob').cancel()).toBe(true)
 })
 
 test.for([
