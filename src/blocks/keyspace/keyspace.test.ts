@@ -96,8 +96,8 @@ describe('input validation', () => {
     ],
     [
       'a watch of a range without bounds',
-      async (accounts) => accounts.watch({ range: { form: 'a' } }),
-      'has "form", but no bound',
+      async (accounts) => accounts.watch({ range: { since: 'a' } }),
+      'has "since", but no bound',
     ],
     ['a watch up to a key', async (accounts) => accounts.watch({ to: 'b' }), '`range: { from, to }`'],
   ])('%s is refused, and nothing happens', async ([, call, message]) => {

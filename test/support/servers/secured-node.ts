@@ -55,7 +55,7 @@ export async function startSecuredNode() {
       tls: { ca },
       token,
       ...rest,
-      ...(earlier === undefined && { logger }),
+      logger,
       ...(elsewhere && { events: { name: 'elsewhere', open: async () => elsewhere } }),
     }
     const connectAgain = async () => {
