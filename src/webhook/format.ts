@@ -15,7 +15,7 @@ function lineOf({ kind, where, error, jobName, count }: CountedTrouble): string 
   const [one, noun] = where.startsWith('queue ') ? ['a job', 'job'] : ['an event', 'event']
   const what = {
     'dead-letter': `dead-lettered ${count === 1 ? one : `${count} ${noun}s`}. Last error`,
-    resting: `is paused by its circuit breaker, because one ${noun} after another fails. Last error`,
+    failing: 'has work that keeps failing, and is still being retried. Last error',
     stuck: 'cannot continue without intervention. Last error',
     failed: 'has a permanent error',
     'handler-error': 'has a handler that failed',

@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { BlockRuntime } from './block-context.ts'
 import { TIMEOUT_MS_MAX } from './failure-policy.ts'
+import { DEFAULT_TIMEOUT_MS } from './handler-run.ts'
 
 /** Work that a shutdown stops waiting for. */
 export interface Interruptible {
@@ -23,7 +24,7 @@ interface DecodingLimits {
 export function awaitDecoding<Data>(
   runtime: BlockRuntime,
   decoding: Promise<Data>,
-  { timeoutMs, graceMs, running }: DecodingLimits,
+  { timeoutMs = DEFAULT_TIMEOUT_MS, graceMs, running }: DecodingLimits,
 ): Promise<Data> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
@@ -40,7 +41,7 @@ export function awaitDecoding<Data>(
     }
     const work = { interrupt }
     const timer =
-      timeoutMs === undefined
+      timeoutMs === Infinity
         ? undefined
         : runtime.timer(Math.min(timeoutMs + graceMs, TIMEOUT_MS_MAX), timeOut)
     running?.add(work)

@@ -30,6 +30,12 @@ const TRANSIENT_BACKOFF: JitteredBackoff = { firstMs: 250, maxMs: 2_000, jitter:
  */
 const PERMANENT_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 10_000, jitter: 'equal' }
 
+/** Why a worker is `degraded`. */
+export interface HandlerProblem {
+  readonly error: unknown
+  readonly sinceMs: number
+}
+
 interface Failure {
   readonly error: unknown
   readonly count: number
@@ -48,6 +54,7 @@ export class BackgroundTask {
   readonly #options: TaskOptions
   #failure: Failure | undefined
   #degraded: { error: unknown; readonly sinceMs: number } | undefined
+  #handlerProblem: (() => HandlerProblem | undefined) | undefined
   #runningSinceMs: number
   readonly #children = new Set<BackgroundTask>()
 
@@ -194,6 +201,11 @@ export class BackgroundTask {
     this.#runningSinceMs = this.#context.runtime.clock.wallMs()
   }
 
+  /** Makes the task `degraded` for as long as this function returns a problem. */
+  includeHandlers(problem: () => HandlerProblem | undefined): void {
+    this.#handlerProblem = problem
+  }
+
   close(): void {
     monitorOf(this.#context).workers.delete(this)
   }
@@ -202,7 +214,7 @@ export class BackgroundTask {
     const worker = this.#options.worker!
     const failure = [this, ...this.#children].map((task) => task.#failure).find((each) => each?.reported)
     const state = failure?.reported
-    const problem = failure ?? this.#degraded
+    const problem = failure ?? this.#degraded ?? this.#handlerProblem?.()
     if (problem === undefined)
       return { ...worker, state: 'running', sinceMs: Math.round(this.#runningSinceMs) }
     const sinceMs = Math.round(problem.sinceMs)

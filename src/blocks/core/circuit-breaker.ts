@@ -1,7 +1,6 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { AttemptCounts } from './failure-policy.ts'
-import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
 
 /**
  * The breaker opens when this many different jobs fail without a success between them, because the cause is then
@@ -93,10 +92,7 @@ export class CircuitBreaker {
   /** The breaker is disabled if `outageMs` is 0. */
   constructor(
     clock: Clock,
-    {
-      attempts,
-      outageMs = DEFAULT_OUTAGE_MS,
-    }: { readonly attempts: number; readonly outageMs?: number | undefined },
+    { attempts, outageMs = 0 }: { readonly attempts: number; readonly outageMs?: number | undefined },
   ) {
     this.#clock = clock
     this.#attempts = attempts

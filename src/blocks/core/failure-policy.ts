@@ -6,28 +6,24 @@ import { errorText } from './error-text.ts'
 import { callHook, logOf } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
 
-export const DEFAULT_ATTEMPTS = 5
+/** The default of `retryForMs`. Idempotency keys last a day, at most providers too, which leaves an hour for the last attempt. */
+export const RETRY_FOR_MS = 23 * 60 * 60_000
 /** A handler that is retried by time has no limit of attempts, but must not crash its workers for all that time. */
 export const CRASHES_MAX = 5
-/**
- * The default of `outageMs`: how long a job's failures are exempt from the retry limit while the circuit breaker is
- * open. One hour covers most outages. Without a limit, a queue in which every job is broken would look like an endless
- * outage, and its jobs would never be dead-lettered.
- */
-export const DEFAULT_OUTAGE_MS = 60 * 60_000
-/** With `retryForMs`, a job or event that has been failing for this long makes its worker `degraded`. */
+/** The number of attempts that may reach the default timeout. Each has taken an hour. */
+export const HANGS_MAX = 3
+/** Work that has been failing for this long is reported to `onTrouble`, and to the alerts. */
 export const LONG_FAILURE_MS = 60_000
-/** A saga is marked as `stuck` once its compensation or replay has kept failing for this long. */
-export const SAGA_STUCK_AFTER_MS = 24 * 60 * 60_000
+/** A saga is marked as `stuck` once a step, a compensation or a replay has failed this often. It is still retried. */
+export const SAGA_STUCK_AFTER_FAILURES = 5
 /**
  * A projection cannot skip an event. It retries forever, and is reported as `stuck` after this many consecutive
  * failures.
  */
 export const PROJECTION_STUCK_AFTER_FAILURES = 3
 
-export const HANDLER_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 60_000, jitter: 'equal' }
-/** The default backoff of a handler that is retried by time. */
-export const TIMED_BACKOFF: JitteredBackoff = { ...HANDLER_BACKOFF, maxMs: 5 * 60_000 }
+/** The default backoff grows to this, or to a tenth of the time spent failing if that is longer. */
+export const BACKOFF_MS_MAX = 5 * 60_000
 export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000, jitter: 'equal' }
 
 /** Maximum delay, about a thousand years. It is bounded because the resulting due time must fit into a row key. */
@@ -36,8 +32,8 @@ export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
 export const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 /**
- * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure counts neither toward the
- * retry limit nor toward opening the circuit breaker.
+ * Requests a retry after a delay that the application chooses. With `snoozeMs`, the failure uses no attempt,
+ * and the time of the retries starts again.
  */
 export type RetryLater = { readonly retryInMs: number } | { readonly snoozeMs: number }
 
@@ -60,13 +56,10 @@ export type BackoffMs = number | ((attempt: number) => number)
 export interface AttemptCounts {
   /** The number of attempts that count toward the retry limit. */
   readonly counted: number
-  /**
-   * The number of attempts that failed while the circuit breaker was open. They count toward the retry limit only once
-   * the outage has lasted for `outageMs`.
-   */
-  readonly spared?: number
-  /** The time of the first failure, in milliseconds since 1970. */
-  readonly failedAt?: number
+  /** When the first failed attempt since the last snooze started, in milliseconds since 1970. `afterWait` moves it. */
+  readonly failedAt?: number | undefined
+  /** The number of attempts since the last snooze that have reached the default timeout. */
+  readonly hangs?: number | undefined
 }
 
 export type FailureDecision =
@@ -76,17 +69,20 @@ export type FailureDecision =
       readonly delayMs: number
       readonly isSnoozed?: true
     }
-  | { readonly action: 'fail'; readonly counts: AttemptCounts; readonly isOutOfTime?: boolean }
+  | {
+      readonly action: 'fail'
+      readonly counts: AttemptCounts
+      /** The limit that has ended the retries, unless the application has. */
+      readonly limit?: 'attempts' | 'time' | 'hangs'
+    }
   | { readonly action: 'skip'; readonly counts: AttemptCounts }
 
 /** The options of a handler that concern its failures. `Item` is the job, event or step. */
 interface FailureOptions<Item> {
   readonly attempts?: number | undefined
-  /** How long the handler is retried after its first failure. Its attempts are then unlimited by default. */
   readonly retryForMs?: number | undefined
-  /** How many crashes use no attempt. With `retryForMs`, one more ends the work. */
+  /** How many crashes use no attempt. If the work is retried by time, one more ends it. */
   readonly crashes?: number | undefined
-  readonly outageMs?: number | undefined
   readonly backoffMs?: BackoffMs | undefined
   readonly onError?: ((error: unknown, item: Item) => unknown) | undefined
 }
@@ -99,11 +95,17 @@ interface Handler {
   readonly where: string
 }
 
-export type RecordFailure = ((isLast: boolean) => boolean) | 'invalid-data'
+/** What the policy needs to know of the attempt that has failed. */
+interface FailedRun {
+  /** The time that `isLast` got, so that only an attempt that knew itself to be the last runs out of time. */
+  readonly startedAtMs: number
+  /** The `isOverdue` of its `HandlerRun`. */
+  readonly isOverdue?: boolean | undefined
+}
 
 /**
- * Decides what happens after the handler of a job, an event or a saga step has thrown. The block stores and reports the
- * outcome.
+ * The one retry rule of jobs, events, steps, compensations and scheduled runs: by time, unless `attempts` is set. The block
+ * stores and reports the outcome.
  */
 export class FailurePolicy<Item> {
   readonly #context: BlockContext
@@ -117,12 +119,12 @@ export class FailurePolicy<Item> {
   }
 
   get attempts(): number {
-    return this.#options.attempts ?? (this.#options.retryForMs === undefined ? DEFAULT_ATTEMPTS : Infinity)
+    return this.#options.attempts ?? Infinity
   }
 
-  /** The `outageMs` of the circuit breaker. It is 0, which disables the breaker, if only `retryForMs` is set. */
-  get outageMs(): number {
-    return this.#options.outageMs ?? (this.#options.retryForMs === undefined ? DEFAULT_OUTAGE_MS : 0)
+  get retryForMs(): number {
+    const { retryForMs, attempts } = this.#options
+    return retryForMs ?? (attempts === undefined ? RETRY_FOR_MS : Infinity)
   }
 
   /** How many crashes use no attempt. */
@@ -132,17 +134,28 @@ export class FailurePolicy<Item> {
 
   /** The number of crashes that ends the work, whatever attempts are left. */
   get crashesMax(): number {
-    const { retryForMs, crashes = CRASHES_MAX - 1 } = this.#options
-    return retryForMs === undefined ? Infinity : crashes + 1
+    const { crashes = CRASHES_MAX - 1 } = this.#options
+    return this.retryForMs === Infinity ? Infinity : crashes + 1
+  }
+
+  /**
+   * Excludes a pause from the time of the retries. Call it before an attempt starts. Any long wait past the retry's due time
+   * counts as one, because the work could not be tried, whether an operator, a lack of workers or a backlog held it.
+   */
+  afterWait<Counts extends Pick<AttemptCounts, 'failedAt'>>(
+    counts: Counts,
+    dueAtMs: number,
+    startedAtMs: number,
+  ): Counts {
+    const waitedMs = Math.floor(startedAtMs - dueAtMs)
+    if (counts.failedAt === undefined || waitedMs <= Math.min(BACKOFF_MS_MAX, this.retryForMs / 10))
+      return counts
+    return { ...counts, failedAt: counts.failedAt + waitedMs }
   }
 
   /** Whether an attempt that starts at this time is the last. `counts` includes that attempt. */
-  isLast(counts: AttemptCounts, startedAtMs: number): boolean {
-    return counts.counted >= this.attempts || this.#isOutOfTime(counts, startedAtMs)
-  }
-
-  #isOutOfTime({ failedAt }: AttemptCounts, startedAtMs: number): boolean {
-    return startedAtMs >= (failedAt ?? startedAtMs) + (this.#options.retryForMs ?? Infinity)
+  isLast({ counted, failedAt }: AttemptCounts, startedAtMs: number): boolean {
+    return counted >= this.attempts || startedAtMs >= (failedAt ?? startedAtMs) + this.retryForMs
   }
 
   /** Returns the policy for a job, whose own options replace those of its worker. */
@@ -151,7 +164,10 @@ export class FailurePolicy<Item> {
     backoffMs,
   }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs'>): FailurePolicy<Item> {
     if (attempts === undefined && backoffMs === undefined) return this
-    const own = { attempts: attempts ?? this.attempts, backoffMs: backoffMs ?? this.#options.backoffMs }
+    const own = {
+      attempts: attempts ?? this.#options.attempts,
+      backoffMs: backoffMs ?? this.#options.backoffMs,
+    }
     return new FailurePolicy(this.#context, this.#handler, { ...this.#options, ...own })
   }
 
@@ -174,45 +190,29 @@ export class FailurePolicy<Item> {
     return verdict === 'dead-letter' ? 'fail' : 'retry'
   }
 
-  /**
-   * Applies the limits of attempts and time to the requested action. `counts` includes the attempt that has just failed.
-   * `recordFailure` is called only if a retry was requested: it reports the failure to the circuit breaker, and returns
-   * whether the breaker is open. Pass `'invalid-data'` instead for a failure that says nothing about an outage.
-   * With the `startedAtMs` that `isLast` got, only an attempt that knew itself to be the last runs out of time.
-   */
-  decide(
-    requested: FailureAction,
-    counts: AttemptCounts,
-    recordFailure?: RecordFailure,
-    startedAtMs = this.#context.runtime.clock.wallMs(),
-  ): FailureDecision {
-    if (requested === 'fail' || requested === 'skip') return { action: requested, counts }
-    if (requested !== 'retry' && 'snoozeMs' in requested) {
-      const { counted, spared, failedAt } = counts
+  /** Applies the limits to the requested action. `before` includes the attempt that has just failed. */
+  decide(requested: FailureAction, before: AttemptCounts, run: FailedRun): FailureDecision {
+    const { counted, failedAt = Math.floor(run.startedAtMs) } = before
+    if (requested === 'fail' || requested === 'skip') return { action: requested, counts: before }
+    if (requested !== 'retry' && 'snoozeMs' in requested)
       return {
         action: 'retry',
-        counts: { counted: counted - 1, spared, failedAt },
+        counts: { counted: counted - 1 },
         delayMs: requested.snoozeMs,
         isSnoozed: true,
       }
-    }
-    const isLast = this.isLast(counts, startedAtMs)
-    const isInvalid = recordFailure === 'invalid-data'
-    const isOutage = this.attempts > 1 && !isInvalid && recordFailure?.(isLast) === true
-    // The handler knew that this was its last attempt, so it is not repeated even in an outage.
-    if (isLast)
-      return { action: 'fail', counts, ...(counts.counted < this.attempts && { isOutOfTime: true }) }
+    const hangs = run.isOverdue ? (before.hangs ?? 0) + 1 : before.hangs
+    const counts = { counted, failedAt, ...(hangs && { hangs }) }
+    if (this.isLast(before, run.startedAtMs))
+      return { action: 'fail', counts, limit: counted < this.attempts ? 'time' : 'attempts' }
+    if (this.attempts === Infinity && (hangs ?? 0) >= HANGS_MAX)
+      return { action: 'fail', counts, limit: 'hangs' }
+    if (requested !== 'retry') return { action: 'retry', counts, delayMs: requested.retryInMs }
     const { runtime } = this.#context
-    const { retryForMs } = this.#options
-    const { failedAt, ...attempts } = this.#countFailure(counts, isOutage)
-    // Without the time of a failure, an open breaker neither holds the retry back nor spends a probe on it.
-    const next = isInvalid && retryForMs === undefined ? attempts : { ...attempts, failedAt }
-    const leftMs = Math.max(0, failedAt + (retryForMs ?? Infinity) - runtime.clock.wallMs())
-    if (requested !== 'retry') return { action: 'retry', counts: next, delayMs: requested.retryInMs }
-    const backoff = retryForMs === undefined ? HANDLER_BACKOFF : TIMED_BACKOFF
-    const delayMs = this.#backoffMs(counts.counted) ?? retryDelayMs(runtime, next.counted, backoff)
+    const failingMs = runtime.clock.wallMs() - failedAt
+    const delayMs = this.#backoffMs(counted) ?? retryDelayMs(runtime, counted, failingMs)
     // The last attempt is made when the time is up, so that every shorter outage is survived.
-    return { action: 'retry', counts: next, delayMs: Math.min(delayMs, leftMs) }
+    return { action: 'retry', counts, delayMs: Math.min(delayMs, Math.max(0, this.retryForMs - failingMs)) }
   }
 
   /**
@@ -244,20 +244,13 @@ export class FailurePolicy<Item> {
     logOf(this.#context).error({ event: 'hook-failed', where }, message)
     return false
   }
-
-  #countFailure(counts: AttemptCounts, isOutage: boolean): AttemptCounts & { readonly failedAt: number } {
-    const nowMs = this.#context.runtime.clock.wallMs()
-    const { counted, spared = 0, failedAt = nowMs } = counts
-    if (!isOutage) return { counted, spared, failedAt }
-    if (nowMs - failedAt < this.outageMs) return { counted: counted - 1, spared: spared + 1, failedAt }
-    // The exempt failures count now, but they leave the last attempt.
-    return { counted: Math.min(counted + spared, this.attempts - 1), spared: 0, failedAt }
-  }
 }
 
-/** The delay before a handler runs again after `failures` consecutive failures. */
-export const retryDelayMs = ({ random }: BlockRuntime, failures: number, backoff = HANDLER_BACKOFF): number =>
-  backoffMs(backoff, failures - 1, random.next())
+/** The default delay before a handler runs again, after `failures` failures in a row that have lasted `failingMs`. */
+export function retryDelayMs({ random }: BlockRuntime, failures: number, failingMs = 0): number {
+  const maxMs = Math.max(BACKOFF_MS_MAX, Math.min(failingMs, RETRY_FOR_MS) / 10)
+  return backoffMs({ firstMs: 1_000, maxMs, jitter: 'equal' }, failures - 1, random.next())
+}
 
 const isDelay = (value: unknown): value is number =>
   typeof value === 'number' && value >= 0 && value <= DELAY_MS_MAX
@@ -275,6 +268,15 @@ export function checkTimeout(name: string, value: unknown): void {
       `${name} is ${described(value)}`,
       `use milliseconds above 0, and at most ${TIMEOUT_MS_MAX}`,
     )
+}
+
+/** Throws `invalid` unless this is a valid timeout of a handler. */
+export function checkHandlerTimeout(name: string, value: unknown): void {
+  if (value === Infinity || (typeof value === 'number' && value > 0 && value <= TIMEOUT_MS_MAX)) return
+  refuseArgument(
+    `${name} is ${described(value)}`,
+    `use milliseconds above 0 and at most ${TIMEOUT_MS_MAX}, or Infinity`,
+  )
 }
 
 /** Validates the limits of a worker or a subscription besides `attempts`. */
@@ -297,18 +299,20 @@ export function checkRetryLimits({
 export function checkFailureOptions(
   options: { readonly [Name in 'onError' | 'outageMs' | 'onTrouble' | 'backoffMs' | 'timeoutMs']?: unknown },
 ): void {
-  const { onError, outageMs, onTrouble, backoffMs: backoff, timeoutMs } = options
+  const { onError, onTrouble, backoffMs: backoff, timeoutMs } = options
   if (backoff !== undefined && typeof backoff !== 'function' && !isDelay(backoff))
     refuseArgument(
       `backoffMs is ${described(backoff)}`,
       'use milliseconds, or a function from the attempt to milliseconds',
     )
-  if (timeoutMs !== undefined) checkTimeout('timeoutMs', timeoutMs)
+  if (timeoutMs !== undefined) checkHandlerTimeout('timeoutMs', timeoutMs)
   if (onError !== undefined && typeof onError !== 'function') {
     refuseArgument(`onError is ${described(onError)}`, 'pass a function')
   }
-  if (outageMs !== undefined && !(typeof outageMs === 'number' && outageMs >= 0)) {
-    refuseArgument(`outageMs is ${described(outageMs)}`, 'use a number of milliseconds from 0')
-  }
+  if (options.outageMs !== undefined)
+    refuseArgument(
+      'outageMs is not an option, because workers have no circuit breaker',
+      'remove it, and attempts too: work is then retried for 23 hours, or for retryForMs',
+    )
   checkOnTrouble(onTrouble)
 }

@@ -1,7 +1,7 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { checkDelay, checkTimeout } from './failure-policy.ts'
+import { checkDelay, checkHandlerTimeout, TIMEOUT_MS_MAX } from './failure-policy.ts'
 
 /** The maximum of `attempts` and of `concurrency`. */
 export const COUNT_MAX = 10_000
@@ -46,8 +46,9 @@ const parsers: { readonly [Name in keyof JobSettings]-?: (value: never) => JobSe
     return value
   },
   handlerTimeoutMs(value: number) {
-    checkTimeout('handlerTimeoutMs', value)
-    return value
+    checkHandlerTimeout('handlerTimeoutMs', value)
+    // JSON has no Infinity.
+    return Math.min(value, TIMEOUT_MS_MAX)
   },
 }
 

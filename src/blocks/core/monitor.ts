@@ -84,7 +84,7 @@ export function reportTrouble(
   { kind, where, error, summary, fields }: TroubleReport,
 ): void {
   const text = errorText(error)
-  const level = kind === 'resting' || kind === 'unusual' ? 'warn' : 'error'
+  const level = kind === 'failing' || kind === 'unusual' ? 'warn' : 'error'
   logOf(context)[level]({ event: kind, where, err: error, ...fields }, `${where}: ${summary}: ${text}`)
   if (onTrouble === undefined) return
   const named = typeof fields?.jobName === 'string' && { jobName: fields.jobName }

@@ -15,7 +15,7 @@ export interface WorkerHealth {
   readonly name: string
   /**
    * - `running`: working, idle, or on standby.
-   * - `degraded`: it reaches the store, but its handler keeps failing. This does not affect `isHealthy`.
+   * - `degraded`: it reaches the store, but has work that waits for a retry, or a handler that hangs. This does not affect `isHealthy`.
    * - `retrying`: a transient error, such as an outage of the store, or a consumer that has not rejoined its group after one.
    * - `failed`: a permanent error, such as a missing role. It needs an operator.
    */

@@ -1,10 +1,11 @@
+import { backoffMs } from '../../foundation/backoff.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import type { DureError } from '../../foundation/errors.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { PROJECTION_BACKOFF, PROJECTION_STUCK_AFTER_FAILURES, retryDelayMs } from '../core/failure-policy.ts'
+import { PROJECTION_BACKOFF, PROJECTION_STUCK_AFTER_FAILURES } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { EventFailure } from './event-failure.ts'
@@ -114,7 +115,7 @@ export class FailureReporter {
       this.#isStuck = true
       await this.#record(report, cause, EVENT_TTL_MS).catch((error: unknown) => this.#task.failed(error))
     }
-    return retryDelayMs(this.#context.runtime, failures, PROJECTION_BACKOFF)
+    return backoffMs(PROJECTION_BACKOFF, failures - 1, this.#context.runtime.random.next())
   }
 
   #reportStuck(summary: string, error: unknown, fields: Record<string, unknown> = {}): void {

@@ -27,7 +27,6 @@ import { awaitSchema } from './await-schema.ts'
 import type { BatchCollector } from './batch-collector.ts'
 import type { Attempt } from './handler-job.ts'
 import { isSnooze, Unclaim } from './job-failures.ts'
-import { warnOfShortRetries } from './short-retries.ts'
 
 export interface CallerDefinition<Data, Result> extends QueueReader<Data> {
   readonly keys: KeyOptions<Data>
@@ -98,7 +97,6 @@ export class HandlerCaller<Data, Result> {
     const { claimed } = attempt
     const { queue, keys, handler, options } = this.#definition
     const span = (): SpanDescriptor => messageSpan('process', queue, job, claimed.name)
-    warnOfShortRetries(this.#definition, options, claimed)
     if (job.key === undefined) warnOfMissingKey(this.#context, this.#where, keys, job)
     if (typeof handler !== 'function') {
       // Without the runtime, a test clock does not wait for a job whose batch is filling.

@@ -98,10 +98,7 @@ export function failureCompletion(
   const decision = jobPolicy.decide(
     action,
     { ...claimed, counted: claimed.begun },
-    rules.hasInvalidData
-      ? 'invalid-data'
-      : (isLast) => recordFailure?.(claimed, error, isLast) === true || isStoreFull,
-    rules.startedAtMs,
+    { startedAtMs: rules.startedAtMs ?? nowMs },
   )
   const { counted: begun, spared, failedAt } = decision.counts
   const counted = {

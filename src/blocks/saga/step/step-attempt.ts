@@ -10,9 +10,9 @@ import { callAround } from '../../core/around.ts'
 import { unwatchedSignal } from '../../core/claim/claim.ts'
 import {
   CRASHES_MAX,
-  DEFAULT_ATTEMPTS,
   type FailureAction,
   FailurePolicy,
+  SAGA_STUCK_AFTER_FAILURES,
 } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
@@ -85,7 +85,7 @@ export async function attemptAndStore(
   const { context, journal } = scheduler
   const { claimed } = journal
   const { name, frame } = call
-  const { attempts = DEFAULT_ATTEMPTS } = given.options
+  const { attempts = SAGA_STUCK_AFTER_FAILURES } = given.options
   const timeline = scheduler.timelines.of(call)
   const { lagMs } = scheduler.lagOf(call)
   // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
@@ -302,14 +302,18 @@ function afterFailure(
   const crashes = (before?.crashes ?? 0) + Number(attempt.wasLost)
   const isCrashLoop = options.attempts === undefined && crashes >= CRASHES_MAX
   const action = isCrashLoop || (listedAs !== undefined && requested === 'retry') ? 'fail' : requested
-  const decision = policy.decide(action, { counted: number, failedAt: before?.sinceMs })
+  const decision = policy.decide(
+    action,
+    { counted: number, failedAt: before?.sinceMs },
+    { startedAtMs: scheduler.nowMs() },
+  )
   const counted = { keyUsedAt: keys.usedAtMs(), failures: decision.counts.counted }
   if (decision.action !== 'retry') {
     const retryAt =
       typeof requested === 'object' && 'retryInMs' in requested
         ? scheduler.nowMs() + requested.retryInMs
         : undefined
-    const isGivenUp = isCrashLoop || ('isOutOfTime' in decision && decision.isOutOfTime)
+    const isGivenUp = isCrashLoop || ('limit' in decision && decision.limit === 'time')
     const isFinal = requested === 'fail' || policy.attempts === 1 || isGivenUp || undefined
     const failure = logFailure(attempt, error, { listedAs, isFinal, retryAt })
     return asFailed(record, { ...counted, failure }, scheduler.nowMs())

@@ -1,6 +1,5 @@
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 import type { Residency } from '../execution/execution-options.ts'
 import type { Suspension } from '../execution/in-flight.ts'
 import type { Inbox } from '../storage/inbox.ts'
@@ -11,7 +10,7 @@ import type { SagaDefinition } from './saga-definition.ts'
 import { failingStep } from './stuck-sagas.ts'
 
 /** The longest wait in memory. It covers the longest default backoff. */
-const WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
+const WAIT_MS_MAX = 60_000 + 1
 /** A journal with this many steps is costly to replay, so its run also spends the beginning of a longer wait in memory. */
 const LONG_JOURNAL_STEPS = 50
 /** No other worker can take a run that waits in memory, so their number is proportional to the worker's concurrency. */

@@ -2,7 +2,7 @@ import { errorDetails, errorFromDetails } from '../../../foundation/error-detail
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
+import { RETRY_FOR_MS, retryDelayMs, SAGA_STUCK_AFTER_FAILURES } from '../../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../../core/monitor.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
 import type { Journal } from '../storage/journal.ts'
@@ -44,7 +44,7 @@ export class StuckSagas {
     const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
     const count = (run.replayFailures?.count ?? 0) + 1
     const isExhausted =
-      originOf(error) === 'transient' ? nowMs - sinceMs >= SAGA_STUCK_AFTER_MS : count >= DEFAULT_ATTEMPTS
+      originOf(error) === 'transient' ? nowMs - sinceMs >= RETRY_FOR_MS : count >= SAGA_STUCK_AFTER_FAILURES
     if (isExhausted || run.replayFailures?.isStuck) return this.awaitCode(journal, reason, error)
     if (Number.isInteger(Math.log2(count))) {
       const where = `saga ${claimed.saga}/${claimed.id}`
@@ -165,7 +165,7 @@ export function asStuck(
 export const failingStep = ({ steps }: Journal, waiting: readonly string[]): string | undefined =>
   waiting.find((name) => {
     const { retrying, failures = 0, end } = steps.get(name) ?? {}
-    return retrying !== undefined && end === undefined && failures >= DEFAULT_ATTEMPTS
+    return retrying !== undefined && end === undefined && failures >= SAGA_STUCK_AFTER_FAILURES
   })
 
 function describeRetries({ steps }: Journal, step: string): string {

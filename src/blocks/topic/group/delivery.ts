@@ -19,8 +19,13 @@ import { awaitDecoding, type Interruptible } from '../../core/await-decoding.ts'
 import { claimOf, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { AttemptCounts, BackoffMs, FailureAction, RecordFailure } from '../../core/failure-policy.ts'
-import { type FailurePolicy, HANDLER_BACKOFF } from '../../core/failure-policy.ts'
+import type {
+  AttemptCounts,
+  BackoffMs,
+  FailureAction,
+  FailurePolicy,
+  RecordFailure,
+} from '../../core/failure-policy.ts'
 import { DEFAULT_GRACE_MS, type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
@@ -325,7 +330,7 @@ export class Delivery<Data> {
     if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
     this.#options.health.block(this.#entry, error)
     this.#repeatUncounted()
-    return HANDLER_BACKOFF.maxMs
+    return 60_000
   }
 
   get #isReplayed(): boolean {
@@ -525,7 +530,7 @@ export class Delivery<Data> {
     const slot = this.#slot
     const attempts = this.#attempts
     const { rows, policy, retryForMs } = this.#options
-    const decision = policy.decide(requested, attempts.counts, recordFailure, attempts.startedAtMs)
+    const decision = policy.decide(requested, attempts.counts, { startedAtMs: attempts.startedAtMs })
     attempts.counts = decision.counts
     const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
     if (!isSnoozed) attempts.firstError ||= errorText(error)

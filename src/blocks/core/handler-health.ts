@@ -1,0 +1,115 @@
+import type { BackgroundTask, HandlerProblem } from './background-task.ts'
+import type { BlockContext } from './block-context.ts'
+import { BACKOFF_MS_MAX, LONG_FAILURE_MS } from './failure-policy.ts'
+import type { EntryFields } from './log.ts'
+import { logOf, reportTrouble } from './monitor.ts'
+import type { OnTrouble } from './trouble.ts'
+
+/** Bounds the memory of an outage. One failing job is enough to keep its worker `degraded`. */
+const FAILING_MAX = 1_000
+/** How long failing work is remembered at least, after its retry was due. Another worker may have finished it. */
+const REMEMBERED_MS_MIN = 5_000
+const LOG_WINDOW_MS = 60_000
+const LOG_ENTRIES_PER_WINDOW = 20
+
+interface HealthOptions {
+  readonly where: string
+  /** The worker's entry in `dure.health()`. */
+  readonly task: BackgroundTask
+  /** Whether the block tells `onTrouble` of a long failure in its own way, as a saga does with `stuck`. */
+  readonly reportsItself?: boolean
+  readonly onTrouble?: OnTrouble | undefined
+}
+
+export interface FailedAttemptReport {
+  /** Identifies the job, event or step among those of its worker. */
+  readonly id: string
+  /** How messages name it, such as `job 7`. */
+  readonly work: string
+  readonly error: unknown
+  /** The `failedAt` of its `AttemptCounts`. */
+  readonly failedAt: number
+  /** The time until its retry. */
+  readonly delayMs: number
+  readonly fields?: Partial<EntryFields>
+}
+
+/**
+ * Makes the failing and the hanging handlers of one worker visible: in `dure.health()` at once, in the log without
+ * flooding it, and to `onTrouble` once for each outage.
+ */
+export class HandlerHealth {
+  readonly #context: BlockContext
+  readonly #options: HealthOptions
+  /** In the order of their latest failures. */
+  readonly #failing = new Map<string, HandlerProblem & { readonly untilMs: number }>()
+  readonly #hanging = new Set<HandlerProblem>()
+  /** When the outage that `onTrouble` knows of is over, unless a long failure recurs. */
+  #reportedUntilMs = Number.NEGATIVE_INFINITY
+  #window = { startMs: Number.NEGATIVE_INFINITY, entries: 0 }
+  #unlogged = 0
+
+  constructor(context: BlockContext, options: HealthOptions) {
+    this.#context = context
+    this.#options = options
+    options.task.includeHandlers(() => this.#problem())
+  }
+
+  /** Records an attempt that has failed, and will be retried. */
+  failed({ id, work, error, failedAt, delayMs, fields }: FailedAttemptReport): void {
+    const { where, onTrouble, reportsItself } = this.#options
+    const nowMs = this.#context.runtime.clock.wallMs()
+    const failingMs = nowMs - failedAt
+    const untilMs = nowMs + delayMs + Math.min(Math.max(failingMs, REMEMBERED_MS_MIN), BACKOFF_MS_MAX)
+    this.#failing.delete(id)
+    this.#failing.set(id, { error, sinceMs: failedAt, untilMs })
+    if (this.#failing.size > FAILING_MAX) this.#failing.delete(this.#failing.keys().next().value!)
+    if (reportsItself || failingMs < LONG_FAILURE_MS) return
+    if (nowMs > this.#reportedUntilMs) {
+      const summary = `${work} keeps failing, and is still being retried`
+      reportTrouble(this.#context, onTrouble, { kind: 'failing', where, error, summary, fields })
+    }
+    this.#reportedUntilMs = Math.max(this.#reportedUntilMs, untilMs + BACKOFF_MS_MAX)
+  }
+
+  /** Records that some work no longer fails here: it has succeeded, snoozed, ended or moved to another worker. */
+  ended(id: string): void {
+    if (this.#failing.size > 0) this.#failing.delete(id)
+  }
+
+  /** Logs a failed attempt if its number is 1, 2, 4, 8 and so on, and the worker has not logged too many this minute. */
+  logRetry(fields: EntryFields & { readonly attempt: number }, message: string): void {
+    if (Number.isInteger(Math.log2(fields.attempt))) this.log(fields, message)
+  }
+
+  /** Logs a failure, unless the worker has logged too many this minute. The next entry counts those. */
+  log(fields: EntryFields, message: string): void {
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    if (nowMs - this.#window.startMs >= LOG_WINDOW_MS) this.#window = { startMs: nowMs, entries: 0 }
+    if (++this.#window.entries > LOG_ENTRIES_PER_WINDOW) return void this.#unlogged++
+    const unlogged = this.#unlogged
+    this.#unlogged = 0
+    const log = logOf(this.#context)
+    if (unlogged === 0) log.warn(fields, message)
+    else log.warn({ ...fields, unlogged }, `${message} (${unlogged} earlier failures were not logged)`)
+  }
+
+  /** Makes the worker `degraded` because of a handler that hangs, until the result is disposed. */
+  hangs(error: Error): Disposable {
+    const problem = { error, sinceMs: this.#context.runtime.clock.wallMs() }
+    this.#hanging.add(problem)
+    return { [Symbol.dispose]: () => void this.#hanging.delete(problem) }
+  }
+
+  /** The latest error, and the start of the oldest problem. */
+  #problem(): HandlerProblem | undefined {
+    const nowMs = this.#context.runtime.clock.wallMs()
+    for (const [id, { untilMs }] of this.#failing) if (untilMs < nowMs) this.#failing.delete(id)
+    const problems = [...this.#failing.values(), ...this.#hanging]
+    if (problems.length === 0) return undefined
+    return {
+      error: problems.at(-1)!.error,
+      sinceMs: problems.reduce((earliest, { sinceMs }) => Math.min(earliest, sinceMs), nowMs),
+    }
+  }
+}
