@@ -187,7 +187,7 @@ describe.runIf(requireChromium())('the Queues pages of adminApp', { timeout: 60_
     const [taken, scan, done] = jobs.map(({ id }) => id)
     const worker = await media.work(
       ({ name }) => (name === 'resize' ? undefined : Promise.reject(new Error('down'))),
-      { attempts: 1, outageMs: 0, onTrouble() {} },
+      { attempts: 1, onTrouble() {} },
     )
     await Promise.allSettled(jobs.map((job) => job.result()))
     await worker.close()

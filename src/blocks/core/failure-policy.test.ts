@@ -26,17 +26,34 @@ test('a job whose data cannot be read is retried, because a newer worker may rea
 
 test('retries back off until the attempts are used up', () => {
   const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3 })
-  expect([1, 2, 3].map((counted) => policy.decide('retry', { counted }))).toMatchObject([
+  expect(
+    [1, 2, 3].map((counted) => policy.decide('retry', { counted }, { startedAtMs: NOW_MS })),
+  ).toMatchObject([
     { action: 'retry', delayMs: 500 },
     { action: 'retry', delayMs: 1_000 },
     { action: 'fail' },
   ])
 })
 
-test('failures during an outage count as attempts only after outageMs, and the job keeps its last attempt', () => {
-  const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3, outageMs: 1_000 })
-  const decide = (failedAt: number) => policy.decide('retry', { counted: 1, spared: 4, failedAt }, () => true)
-  expect(decide(NOW_MS - 999)).toMatchObject({ action: 'retry', counts: { counted: 0, spared: 5 } })
-  expect(decide(NOW_MS - 1_000)).toMatchObject({ action: 'retry', counts: { counted: 2, spared: 0 } })
-  expect(policy.decide('retry', { counted: 3, failedAt: NOW_MS }, () => true).action).toBe('fail')
+const HOUR = 3_600_000
+const policyOf = (options = {}) => new FailurePolicy(context, { kind: 'job', where: 'here' }, options)
+
+test.for([
+  [HOUR / 2, 150_000],
+  [10 * HOUR, HOUR / 2],
+  [23 * HOUR - 7, 7],
+])('after failing for %d ms, the shortest backoff is %d ms', ([failingMs, delayMs]) => {
+  const counts = { counted: 50, failedAt: NOW_MS - failingMs! }
+  expect(policyOf().decide('retry', counts, { startedAtMs: NOW_MS })).toMatchObject({ delayMs })
+})
+
+test('attempts replace the limit of time, unless retryForMs is set too', () => {
+  const counts = { counted: 2, failedAt: NOW_MS - 30 * HOUR }
+  const options = [{}, { attempts: 3 }, { attempts: 3, retryForMs: HOUR }]
+  expect(options.map((each) => policyOf(each).isLast(counts, NOW_MS))).toEqual([true, false, true])
+})
+
+test('only a long wait for a worker is excluded from the time of the retries', () => {
+  const afterWait = (waitedMs: number) => policyOf().afterWait({ failedAt: 0 }, 1_000, 1_000 + waitedMs)
+  expect([afterWait(60_000), afterWait(HOUR)]).toEqual([{ failedAt: 0 }, { failedAt: HOUR }])
 })

@@ -1,16 +1,15 @@
 import type { BackgroundTask, HandlerProblem } from './background-task.ts'
 import type { BlockContext } from './block-context.ts'
+import { FailureLog } from './failure-log.ts'
 import { BACKOFF_MS_MAX, LONG_FAILURE_MS } from './failure-policy.ts'
 import type { EntryFields } from './log.ts'
-import { logOf, reportTrouble } from './monitor.ts'
+import { reportTrouble } from './monitor.ts'
 import type { OnTrouble } from './trouble.ts'
 
 /** Bounds the memory of an outage. One failing job is enough to keep its worker `degraded`. */
 const FAILING_MAX = 1_000
 /** How long failing work is remembered at least, after its retry was due. Another worker may have finished it. */
 const REMEMBERED_MS_MIN = 5_000
-const LOG_WINDOW_MS = 60_000
-const LOG_ENTRIES_PER_WINDOW = 20
 
 interface HealthOptions {
   readonly where: string
@@ -38,7 +37,7 @@ export interface FailedAttemptReport {
  * Makes the failing and the hanging handlers of one worker visible: in `dure.health()` at once, in the log without
  * flooding it, and to `onTrouble` once for each outage.
  */
-export class HandlerHealth {
+export class HandlerHealth extends FailureLog {
   readonly #context: BlockContext
   readonly #options: HealthOptions
   /** In the order of their latest failures. */
@@ -46,10 +45,9 @@ export class HandlerHealth {
   readonly #hanging = new Set<HandlerProblem>()
   /** When the outage that `onTrouble` knows of is over, unless a long failure recurs. */
   #reportedUntilMs = Number.NEGATIVE_INFINITY
-  #window = { startMs: Number.NEGATIVE_INFINITY, entries: 0 }
-  #unlogged = 0
 
   constructor(context: BlockContext, options: HealthOptions) {
+    super(context)
     this.#context = context
     this.#options = options
     options.task.includeHandlers(() => this.#problem())
@@ -75,23 +73,6 @@ export class HandlerHealth {
   /** Records that some work no longer fails here: it has succeeded, snoozed, ended or moved to another worker. */
   ended(id: string): void {
     if (this.#failing.size > 0) this.#failing.delete(id)
-  }
-
-  /** Logs a failed attempt if its number is 1, 2, 4, 8 and so on, and the worker has not logged too many this minute. */
-  logRetry(fields: EntryFields & { readonly attempt: number }, message: string): void {
-    if (Number.isInteger(Math.log2(fields.attempt))) this.log(fields, message)
-  }
-
-  /** Logs a failure, unless the worker has logged too many this minute. The next entry counts those. */
-  log(fields: EntryFields, message: string): void {
-    const nowMs = this.#context.runtime.clock.monotonicMs()
-    if (nowMs - this.#window.startMs >= LOG_WINDOW_MS) this.#window = { startMs: nowMs, entries: 0 }
-    if (++this.#window.entries > LOG_ENTRIES_PER_WINDOW) return void this.#unlogged++
-    const unlogged = this.#unlogged
-    this.#unlogged = 0
-    const log = logOf(this.#context)
-    if (unlogged === 0) log.warn(fields, message)
-    else log.warn({ ...fields, unlogged }, `${message} (${unlogged} earlier failures were not logged)`)
   }
 
   /** Makes the worker `degraded` because of a handler that hangs, until the result is disposed. */

@@ -47,11 +47,6 @@ export class QuotaTurn {
     return Math.max(this.#fitsInMs(cost), behindOther, this.#behindMs(this.#reserved?.cost ?? 0, cost))
   }
 
-  /** How long it takes until half of the quota is unused, if nothing more is taken. */
-  get halfUnusedInMs(): number {
-    return this.#fitsInMs(Math.ceil(this.#quota.rate.count / 2))
-  }
-
   /** Like `waitMs`, for a rate gate. Waiters pass it in order, or the one with the most latency would lose every race. */
   gateWaitMs(gate: string): number {
     const first = this.#waiters.find((each) => each.worker === this.#worker || each.gate === gate)

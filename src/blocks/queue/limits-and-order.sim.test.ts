@@ -116,7 +116,6 @@ test('a high priority starts before the due retries of its key', () =>
     await queue.addMany(numbers(30), { priority: -5 })
     const failing = await queue.work(() => Promise.reject(new Error('busy')), {
       backoffMs: 5_000,
-      outageMs: 0,
     })
     await sleep(1_000)
     await failing.close()

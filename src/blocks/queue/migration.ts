@@ -187,7 +187,7 @@ function repairOf(queue: string, stored: StoredRow, needsLocator: boolean): Requ
     const repaired = {
       ...job,
       // Unlike a recovery, this adds no attempt, because such a claim has counted it.
-      ...(isClaimed && { isLost: true }),
+      ...(isClaimed && { losses: 1 }),
       ...(isMarked && { isMoved: true, identity: identityOf(job) }),
     }
     const label = stored.value.subarray(0, stored.value.length - row.value.length)

@@ -63,7 +63,6 @@ export const foreignQueueOptions: Advice = {
     'perSecond',
     'retryForMs',
     'crashes',
-    'outageMs',
     'onError',
     'onTrouble',
   ),

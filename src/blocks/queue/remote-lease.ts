@@ -7,7 +7,7 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
  */
 export interface RemoteLease {
   readonly leaseMs: number
-  readonly attempts: number
+  readonly attempts?: number | undefined
   readonly backoffMs?: number | undefined
   readonly retryForMs?: number | undefined
   readonly crashes?: number | undefined

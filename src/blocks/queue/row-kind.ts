@@ -5,7 +5,6 @@ export type RowKind =
   | 'archive'
   | 'archive-part'
   | 'blocked'
-  | 'breaker'
   | 'callback'
   | 'cancel'
   | 'checkpoint'

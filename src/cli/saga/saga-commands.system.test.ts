@@ -90,7 +90,6 @@ test('the events of several topics are shown by key', async () => {
   await topic('rooms').publish('alice has\na room')
   await using _bank = await topic('rooms').subscribe('bank', () => Promise.reject(new Error('no money')), {
     attempts: 1,
-    outageMs: 0,
   })
   await expect
     .poll(async () => (await run('saga', 'events', 'trips,rooms')).stdout)

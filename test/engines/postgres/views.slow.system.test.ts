@@ -118,7 +118,6 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       )
       const worker = await queue.work((job) => (job.data === 'hang' ? hang(job) : fail()), {
         concurrency: 4,
-        outageMs: 0,
         backoffMs: HOUR_MS,
         onError: (_, { data }) => data as 'retry',
       })

@@ -112,7 +112,6 @@ export function limiterSuite(clients: () => readonly [Dure, Dure]): void {
       limiter,
       cost: (data) => data!.tokens!,
       attempts: 1,
-      outageMs: 0,
     })
     expect(await Promise.all(jobs.map((job) => job.result().catch(String)))).toEqual(
       ['is 11, which can never fit', 'is -1', 'is 0.5', 'is undefined', 'TypeError', 'ran'].map((part) =>

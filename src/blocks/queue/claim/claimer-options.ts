@@ -1,4 +1,3 @@
-import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import type { IfDisconnected } from '../../core/claim/hold.ts'
 import type { Batches } from '../job-handler.ts'
@@ -29,10 +28,7 @@ export interface ClaimerOptions extends QueueRef {
   readonly claimsMax?: () => number | undefined
   /** Set if the store may claim jobs for the worker, which then has no rate limit, quota or batches. */
   readonly offers?: OfferedJobs | undefined
-  readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
-  /** Whether a retry that the open circuit breaker delays may start now, as a probe. */
-  readonly mayProbe: () => boolean
   /** Receives the rows that cannot be decoded as jobs. The claimer skips them. */
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /**

@@ -43,9 +43,8 @@ export class JobOffers implements OfferTaker {
   }
 
   get isReady(): boolean {
-    const { slots, breaker, session, finder, claimer, offers } = this.#dependencies
-    if (slots.free === 0 || breaker.isOpen || offers.closing.aborted || session.current === undefined)
-      return false
+    const { slots, session, finder, claimer, offers } = this.#dependencies
+    if (slots.free === 0 || offers.closing.aborted || session.current === undefined) return false
     return finder.isEmpty && !finder.hasDueJob && !claimer.hasKeysToQueue
   }
 

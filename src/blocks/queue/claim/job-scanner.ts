@@ -1,7 +1,6 @@
 import { compareBytes, prefixEnd } from '../../../foundation/bytes.ts'
 import type { KeyRange, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { type CircuitBreaker, HELD_BACK_CHECK_MS } from '../../core/circuit-breaker.ts'
 import {
   decodeJobOrError,
   encodePosition,
@@ -43,11 +42,6 @@ export interface ScanResult {
   isFull: boolean
   /** The delay after which to scan again, even if nothing has changed. */
   rescanInMs: number
-  /**
-   * The best job to run as the circuit breaker's probe, among the retries that the open breaker delays. Set only by a
-   * scan of the whole queue.
-   */
-  probe?: StoredJob
   /** The delay until the first row that is not due yet. */
   dueInMs: number
   /** Whether the next turn of a key waits only for that key's rate limit. */
@@ -75,20 +69,14 @@ export class JobScanner {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #kind: 'job' | 'next'
-  readonly #breaker: CircuitBreaker | undefined
   /** For each known priority, the row key at which its waiting rows start. */
   readonly #heads = new Map<number, Uint8Array>()
   #fullScanAtMs = Number.NEGATIVE_INFINITY
 
-  /**
-   * With `breaker`, the scanner skips the retries that the circuit breaker holds back, and later scans begin after
-   * them.
-   */
-  constructor(context: BlockContext, queue: string, kind: 'job' | 'next', breaker?: CircuitBreaker) {
+  constructor(context: BlockContext, queue: string, kind: 'job' | 'next') {
     this.#context = context
     this.#queue = queue
     this.#kind = kind
-    this.#breaker = breaker
   }
 
   get priorities(): Iterable<number> {
@@ -152,8 +140,6 @@ export class JobScanner {
         from = await this.#scanRange(from, to, scan)
       const endMs = runtime.clock.monotonicMs()
       this.#fullScanAtMs = endMs + Math.max(FULL_SCAN_INTERVAL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
-      if (result.probe !== undefined)
-        result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - endMs)
       return result
     }
     for (const priority of [...this.#heads.keys()].sort((left, right) => right - left)) {
@@ -163,7 +149,7 @@ export class JobScanner {
       await this.#scanRange(from, this.#afterPriority(priority), scan)
     }
     result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - startMs)
-    return { ...result, probe: undefined }
+    return result
   }
 
   /**
@@ -178,20 +164,10 @@ export class JobScanner {
     const { result } = scan
     const nowMs = this.#context.runtime.clock.wallMs()
     let priority: number | undefined
-    let heldBackPriority: number | undefined
     for await (const row of this.#rows(from, to, scan.limit)) {
       const job = decodeJobOrError(row)
       if (job instanceof Error) {
         if (result.malformed.length < PAGE_ROWS.max) result.malformed.push({ row, error: job })
-        continue
-      }
-      if (job.dueAt <= nowMs && this.#breaker?.holdsBack({ ...job, counted: job.begun })) {
-        const isBetter = result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe)
-        if (isBetter && this.#breaker.canProbe({ ...job, counted: job.begun })) result.probe = job
-        result.rescanInMs = Math.min(result.rescanInMs, HELD_BACK_CHECK_MS)
-        if (job.priority !== priority && job.priority !== heldBackPriority)
-          this.#heads.set(job.priority, this.#recentKey(job.priority))
-        heldBackPriority = job.priority
         continue
       }
       if (job.priority !== priority) this.#heads.set(job.priority, job.key)
@@ -238,10 +214,6 @@ export class JobScanner {
 
   #hasGate(job: StoredJob): boolean {
     return this.#kind === 'next' && job.data.length > 0
-  }
-
-  #probeRank(job: StoredJob): number {
-    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0), job.failedAt)
   }
 
   #afterPriority(priority: number): Uint8Array {

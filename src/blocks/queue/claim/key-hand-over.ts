@@ -80,9 +80,9 @@ export class KeyHandOver {
   /** Whether the key of this job may start another one without waiting for its turn. */
   allows({ tenure, lease }: ClaimedJob): boolean {
     if (tenure === undefined || lease.signal.aborted) return false
-    const { breaker, writer } = this.#dependencies
+    const { writer } = this.#dependencies
     const nowMs = this.#context.runtime.clock.monotonicMs()
-    return nowMs < tenure.untilMs && nowMs >= this.#resumeAtMs && !breaker.isOpen && !writer.isPaused
+    return nowMs < tenure.untilMs && nowMs >= this.#resumeAtMs && !writer.isPaused
   }
 
   /** `isAllowed` is asked once the next job is known, because the worker may have changed meanwhile. Never rejects. */

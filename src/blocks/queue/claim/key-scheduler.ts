@@ -115,11 +115,10 @@ export class KeyScheduler {
    * cannot do that, or if more than a key's one slot decides whether a job starts.
    */
   claimAndStart(request: ClaimRequest, free: number): Promise<KeyStartResult> | undefined {
-    const { queue, perSecond, batches, holdsBack, breaker } = this.#dependencies
+    const { queue, perSecond, batches, holdsBack } = this.#dependencies
     const limitsVersion = this.simpleLimitsVersion
     if (limitsVersion === undefined) return undefined
-    if (perSecond !== undefined || batches !== undefined || holdsBack !== undefined || breaker.isOpen)
-      return undefined
+    if (perSecond !== undefined || batches !== undefined || holdsBack !== undefined) return undefined
     return keyStartsOf(this.#context.store).claimAndStart?.(request, {
       queuePrefix: queuePrefix(queue),
       limitsVersion,
@@ -224,10 +223,9 @@ export class KeyScheduler {
 
   /** Reads the first claimed keys, each under the limits that this worker believes it to have. */
   #readVisits(perKey: PerKey, free: number): Promise<Visit[]> {
-    const { queue, order, batches } = this.#dependencies
+    const { queue, order, batches, holdsBack = () => false } = this.#dependencies
     const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
     const count = batches?.size ?? Math.min(Math.max(1, Math.ceil(free / taken.length)), JOBS_PER_TURN_MAX)
-    const holdsBack = this.#holdsBackAllButProbe()
     return Promise.all(
       taken.map(async ([hash, keys]): Promise<Visit> => {
         const control = this.#controls.get(hash)
@@ -266,22 +264,6 @@ export class KeyScheduler {
         })
         this.#forget(hash, key)
       }
-    }
-  }
-
-  /**
-   * Returns a predicate that says whether a quota or the circuit breaker delays a job, for one scheduling pass. If a probe may
-   * start, it lets the first delayed retry through.
-   */
-  #holdsBackAllButProbe(): (job: StoredJob) => boolean {
-    const { breaker, mayProbe, holdsBack } = this.#dependencies
-    let probe: StoredJob | undefined
-    return (job) => {
-      if (holdsBack?.(job)) return true
-      const retry = { ...job, counted: job.begun }
-      if (!breaker.holdsBack(retry)) return false
-      if (mayProbe() && breaker.canProbe(retry)) probe ??= job
-      return job !== probe
     }
   }
 

@@ -330,8 +330,7 @@ function nextTurn(group: Group, started: number, state: GroupState, now: Moment)
   if (next !== undefined && group.abortedSlots > 0) return at(next.job, now.atMs + ABORTED_POLL_MS)
   if (heldBack !== undefined) {
     const { min, max } = HELD_BACK_POLL_MS
-    const sinceMs = heldBack.failedAt ?? heldBack.dueAt
-    return at(heldBack, now.atMs + Math.min(Math.max((now.atMs - sinceMs) / 4, min), max))
+    return at(heldBack, now.atMs + Math.min(Math.max((now.atMs - heldBack.dueAt) / 4, min), max))
   }
   const isOutranked = next !== undefined && next.job.priority > (state.priority ?? next.job.priority)
   return isOutranked ? at(next.job, now.atMs + PRIORITY_POLL_MS) : undefined

@@ -2,7 +2,15 @@ import { logOf } from '../../core/monitor.ts'
 import { postponedUntil, readDebounced, startDebounced } from '../debounce.ts'
 import { postpone } from '../job-moves.ts'
 import { completionOperations, expiredOutcome } from '../job-outcome.ts'
-import { describeJob, isExpired, logFieldsOf, type QueueRef, rowKey, type StoredJob } from '../job-rows.ts'
+import {
+  describeJob,
+  isExpired,
+  logFieldsOf,
+  mayHaveProgress,
+  type QueueRef,
+  rowKey,
+  type StoredJob,
+} from '../job-rows.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { Completion } from './job-completer.ts'
 import type { Requeue } from './job-recovery.ts'
@@ -40,8 +48,7 @@ export function expiryOf(ref: QueueRef, job: StoredJob): Completion {
 /**
  * Whether a claimed job needs `prepareJob` before it runs: it is debounced, can expire, or may have stored progress.
  */
-export const needsPreparation = ({ debounce, expiresAt, hasProgress, isLost }: ClaimedJob): boolean =>
-  debounce !== undefined || expiresAt !== undefined || hasProgress === true || isLost === true
+export const needsPreparation = (job: ClaimedJob): boolean => mayBeDismissed(job) || mayHaveProgress(job)
 
 /**
  * Applies expiry and debouncing to a claimed job, and reads its progress. Returns the job to pass to the handler. If
@@ -59,6 +66,6 @@ export async function prepareJob(
   const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
   if (started === undefined) return undefined
   if (typeof started === 'number') return { operations: postpone(context.runtime, queue, unstarted, started) }
-  if (!found.hasProgress && !found.isLost) return started
+  if (!mayHaveProgress(found)) return started
   return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
 }

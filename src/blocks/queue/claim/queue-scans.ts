@@ -20,11 +20,6 @@ import { JobScanner, type ScanResult } from './job-scanner.ts'
  * there is a backlog.
  */
 const SCAN_ROWS_MAX = 16
-/**
- * Maximum number of jobs per claim while the circuit breaker is open. Each job is then listed individually as a source
- * of the claim request, which allows at most 128 sources.
- */
-const NAMED_JOBS_MAX = 48
 
 /** A range of rows to claim from. The claimer adds the destination prefix, `into`. */
 export type Source = Omit<ClaimSource, 'into'> & { readonly kind: 'job' | 'next' }
@@ -63,18 +58,15 @@ export class QueueScans {
   readonly #context: BlockContext
   readonly #dependencies: ClaimerOptions
   readonly #jobs: JobScanner
-  /** The scanner used while the circuit breaker is open. It skips the retries that the breaker delays. */
-  readonly #firstAttempts: JobScanner
   readonly #turns: JobScanner
 
   constructor(dependencies: ClaimerOptions) {
-    const { context, queue, where, breaker } = dependencies
+    const { context, queue, where } = dependencies
     this.#context = context
     this.#dependencies = dependencies
     this.recovery = new JobRecovery(context, dependencies.session, { queue, where })
     sweepWhileRenewed(context, dependencies.session, { queue, where })
     this.#jobs = new JobScanner(context, queue, 'job')
-    this.#firstAttempts = new JobScanner(context, queue, 'job', breaker)
     this.#turns = new JobScanner(context, queue, 'next')
   }
 
@@ -83,13 +75,9 @@ export class QueueScans {
   }
 
   async scan(free: number): Promise<Scan> {
-    const { breaker, mayProbe, onMalformed } = this.#dependencies
+    const { onMalformed } = this.#dependencies
     const limit = Math.min(free + 1, SCAN_ROWS_MAX)
-    const [jobs, [turns, hasNotices]] = await Promise.all([
-      breaker.isOpen ? this.#firstAttempts.scan(Math.min(free, NAMED_JOBS_MAX)) : this.#jobs.scan(limit),
-      this.#scanKeys(limit),
-    ])
-    if (jobs.probe !== undefined && mayProbe()) jobs.claimable.push(jobs.probe)
+    const [jobs, [turns, hasNotices]] = await Promise.all([this.#jobs.scan(limit), this.#scanKeys(limit)])
     const malformed = [...jobs.malformed, ...(turns?.malformed ?? [])]
     if (malformed.length > 0) await onMalformed(malformed)
     const found = {
@@ -135,7 +123,7 @@ export class QueueScans {
     scanned: Found | undefined,
     { turnsFirst, hasBacklog }: { readonly turnsFirst: boolean; readonly hasBacklog: boolean },
   ): Source[] {
-    const { queue, breaker } = this.#dependencies
+    const { queue } = this.#dependencies
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
     const kinds = !this.hasKeys
       ? (['job'] as const)
@@ -155,22 +143,20 @@ export class QueueScans {
     // claimer requeues those that are not due.
     const addUnknown = (highest: number, above: number): void => {
       if (highest <= above || !hasBacklog) return
-      for (const kind of kinds)
-        if (kind === 'next' || !breaker.isOpen) add(kind, utf8(rankOf(highest)), rankOf(above))
+      for (const kind of kinds) add(kind, utf8(rankOf(highest)), rankOf(above))
     }
     let highest = PRIORITY_MAX
     for (const priority of [...known].sort((left, right) => right - left)) {
       if (known.size <= SCAN_ROWS_MAX / 2) addUnknown(highest, priority)
       highest = priority - 1
       for (const kind of kinds) {
-        const isNamed = kind === 'job' && breaker.isOpen
         const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
         const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
-        if (!isNamed) add(kind, head.subarray(rowKey(queue, kind).length), end)
+        add(kind, head.subarray(rowKey(queue, kind).length), end)
         // Add a single-row range for each scanned row that the range above does not cover. For example, a job added
         // without a delay is due even if clock skew puts its timestamp in the future.
         for (const row of found[kind]) {
-          if (row.priority !== priority || !(isNamed || row.dueAt > nowMs)) continue
+          if (row.priority !== priority || row.dueAt <= nowMs) continue
           const suffix = row.key.subarray(rowKey(queue, kind).length)
           add(kind, suffix, `${text(suffix)}\0`)
         }
@@ -185,13 +171,13 @@ export class QueueScans {
       // Only the last row of each kind and priority matters.
       if (haveSameStart(key, keys[at + 1], rankEnd)) continue
       if (kindOf(key) === 'next') this.#turns.noticeClaimed(key)
-      else if (!this.#dependencies.breaker.isOpen) this.#jobs.noticeClaimed(key)
+      else this.#jobs.noticeClaimed(key)
     }
   }
 
   noticeWritten(key: Uint8Array): void {
     this.hasKeys ||= kindOf(key) !== 'job'
-    for (const scanner of [this.#jobs, this.#firstAttempts, this.#turns]) scanner.noticeWritten(key)
+    for (const scanner of [this.#jobs, this.#turns]) scanner.noticeWritten(key)
   }
 
   /** With `withinMs`, it only brings forward what would be due within that time, because slow scans must stay rare. */
@@ -201,7 +187,7 @@ export class QueueScans {
   }
 
   requestFullScans(withinMs = Number.POSITIVE_INFINITY): void {
-    for (const scanner of [this.#jobs, this.#firstAttempts, this.#turns])
+    for (const scanner of [this.#jobs, this.#turns])
       if (scanner.fullScanInMs <= withinMs) scanner.requestFullScan()
   }
 }

@@ -71,7 +71,7 @@ export interface Group {
   next?: { readonly job: StoredJob; readonly needsSlot: boolean }
   /** For each priority that was read, the first job that is not due yet. */
   readonly delayed: StoredJob[]
-  /** A due job that a quota or the circuit breaker holds back. */
+  /** A due job that a quota holds back. */
   heldBack?: StoredJob
   /** The write that frees the slot of a waiting retry, which kept it under a limit of 1 that has been raised since. */
   slotRelease?: Requeue | undefined

@@ -176,7 +176,7 @@ test('errors that quote binary data fit beside the largest job data', () =>
       () => {
         throw Object.assign(new Error('\u0001'.repeat(2_000)), { stack: '한'.repeat(4_000) })
       },
-      { attempts: 11, backoffMs: 0, outageMs: 0 },
+      { attempts: 11, backoffMs: 0 },
     )
     const job = await queue.add('x'.repeat(DATA_BYTES_MAX - 2), { key: '\u0001'.repeat(256) })
     await expect(job.result({ waitMs: 10_000 })).rejects.toMatchObject({ code: 'job-failed' })

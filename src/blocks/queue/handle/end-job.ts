@@ -7,7 +7,7 @@ import { readDebounced } from '../debounce.ts'
 import type { JobRows } from '../find-job.ts'
 import { withdraw } from '../job-moves.ts'
 import { cancelledMessage, cancelledOutcome, completionOperations, expiredOutcome } from '../job-outcome.ts'
-import { attemptName, isExpired, type QueueRef, rowKey, withoutLabel } from '../job-rows.ts'
+import { attemptName, isExpired, mayHaveProgress, type QueueRef, rowKey, withoutLabel } from '../job-rows.ts'
 import { decodeLease, REMOTE_WORKER } from '../remote-lease.ts'
 import { decodeLive, startOfAttempt } from './job-state.ts'
 
@@ -50,7 +50,7 @@ export async function cancellationOf(
   const hasExpired = isExpired(job, runtime.clock.wallMs())
   // The handler may store progress between our read and this cancellation, so the progress row is deleted even if the
   // read did not find it.
-  const hasProgress = job.hasProgress || job.isLost || session !== undefined
+  const hasProgress = mayHaveProgress(job) || session !== undefined
   const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
   // Pass `slot: undefined`, because `withdraw` below frees the job's per-key concurrency slot.
   const operations = completionOperations(ref, { ...job, hasProgress, slot: undefined }, outcome)

@@ -19,9 +19,9 @@ export const Section = { state: 'a', slots: 'b', retriesWithSlot: 'c', retries: 
 export const JOB_SECTIONS = [Section.retriesWithSlot, Section.retries, Section.waiting] as const
 type JobSection = (typeof JOB_SECTIONS)[number]
 
-export function sectionOf({ slot, begun, spared = 0 }: JobMetadata): JobSection {
+export function sectionOf({ slot, begun }: JobMetadata): JobSection {
   if (slot !== undefined) return Section.retriesWithSlot
-  return begun + spared > 0 ? Section.retries : Section.waiting
+  return begun > 0 ? Section.retries : Section.waiting
 }
 
 /** Hashes a job key for use in row keys and job ids. The hash has 12 characters (62 bits), however long the key is. */

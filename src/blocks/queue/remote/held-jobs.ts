@@ -2,6 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Comparison, Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { afterCrashes } from '../claim/crashed-jobs.ts'
 import { readDebounced } from '../debounce.ts'
 import { decodeLocator } from '../find-job.ts'
 import { locationInId } from '../job-id.ts'
@@ -17,6 +18,7 @@ import {
   withoutLabel,
 } from '../job-rows.ts'
 import { decodeLease, REMOTE_WORKER, type StoredLease } from '../remote-lease.ts'
+import { remoteRules } from './remote-failures.ts'
 import type { JobTicket, TicketResult } from './remote-types.ts'
 
 /** Maximum number of job rows per read. It is limited because a row may hold a megabyte of job data. */
@@ -56,8 +58,9 @@ export async function readHeld(
       const job = stored.debounce ? (await readDebounced(context, queue, stored, call)).job : stored
       const lease = decodeLease(session.value)
       const startedAt = Math.floor(lease.claimedAt)
+      const running = { ...job, begun: job.begun + 1, progress: checkpoints[at]!.value, startedAt }
       return {
-        job: { ...job, begun: job.begun + 1, progress: checkpoints[at]!.value, startedAt },
+        job: afterCrashes(running, remoteRules(source, lease).policy),
         checkpoint: { key: checkpointKeys[at]!, version: checkpoints[at]!.version },
         session: { key: utf8(found.holder.session), version: session.version },
         lease,

@@ -4,7 +4,6 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { aborted, type BlockContext } from '../../core/block-context.ts'
 import { checkWriteAccess } from '../../core/check-write-access.ts'
-import { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import { ClaimSession } from '../../core/claim/claim-session.ts'
 import { isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -13,7 +12,7 @@ import { logOf } from '../../core/monitor.ts'
 import { runSchedules } from '../../schedule/stored/schedule-runner.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { ConcurrencySlots } from '../claim/concurrency-slots.ts'
-import { isSuspect, withFreeCrashes } from '../claim/crashed-jobs.ts'
+import { afterCrashes, isSuspect } from '../claim/crashed-jobs.ts'
 import { JobClaimer } from '../claim/job-claimer.ts'
 import { deadLetterMalformed } from '../dead-letter/dead-letter-rows.ts'
 import { rowKey } from '../job-rows.ts'
@@ -131,9 +130,6 @@ class JobDispatcher {
       perSecond,
       perKey: 'stored',
       slots: this.#slots,
-      // It never opens; see `remoteRules`.
-      breaker: new CircuitBreaker(context.runtime.clock, { attempts: 1 }),
-      mayProbe: () => false,
       onMalformed: (rows) => deadLetterMalformed({ context, queue }, rows),
       start: (job) => this.#claimed.push(job),
       beginCheck: () => this.#beginCheck(),
@@ -281,11 +277,9 @@ class JobDispatcher {
       poll.isServed = true
       // A job that may crash its worker is handed over alone.
       const { policy } = remoteRules(poll.reader, poll.lease)
-      const suspectAt = jobs.findIndex((job) => isSuspect(withFreeCrashes(job, policy), policy))
+      const suspectAt = jobs.findIndex((job) => isSuspect(job, policy))
       const share = suspectAt === -1 ? poll.max : Math.min(poll.max, Math.max(1, suspectAt))
-      const offers = Promise.all(
-        jobs.splice(0, share).map((job) => this.#handover.prepare(withFreeCrashes(job, policy), poll)),
-      )
+      const offers = Promise.all(jobs.splice(0, share).map((job) => this.#handover.prepare(job, poll)))
       preparing.push(offers)
       this.#track(
         offers.then((all) =>
@@ -313,7 +307,7 @@ class JobDispatcher {
       return poll.end(
         handed.map(({ job, claimed }) => ({
           ...job,
-          isLastAttempt: isLastAttempt(claimed, policy, claimedAt),
+          isLastAttempt: isLastAttempt(afterCrashes(claimed, policy), policy, claimedAt),
           token: claimed.version,
         })),
       )

@@ -7,7 +7,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { sessionKey } from '../../core/claim/session-rows.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
 import type { ClaimedJob } from '../claim/claim-writer.ts'
-import { AttemptsUsed, refuseIfExhausted } from '../claim/crashed-jobs.ts'
+import { afterCrashes, exhaustionOf } from '../claim/crashed-jobs.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
 import { needsPreparation, prepareJob } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
@@ -63,6 +63,11 @@ export class JobHandover {
       : found
     if (prepared === undefined) return undefined
     if (!('key' in prepared)) return this.#store(found, prepared)
+    const rules = remoteRules(reader, lease)
+    const attempted = afterCrashes(prepared, rules.policy)
+    const exhaustion = exhaustionOf(prepared, rules.policy)
+    if (exhaustion !== undefined)
+      return this.#store(found, failureCompletion(rules, attempted, exhaustion, 'retry'))
     const {
       id,
       name = reader.queue,
@@ -70,18 +75,15 @@ export class JobHandover {
       begun: attempt,
       addedAt: addedAtMs,
       trace: traceparent,
-    } = prepared
-    const rules = remoteRules(reader, lease)
+    } = attempted
     try {
-      refuseIfExhausted(prepared, rules.policy)
       const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
       const data = await reader.read(prepared.data)
       const job = { id, name, data, key, attempt, addedAtMs, progress, traceparent }
       const { handlerTimeoutMs } = prepared
       return { claimed: prepared, job: { ...job, ...(handlerTimeoutMs && { handlerTimeoutMs }) } }
     } catch (error) {
-      const job = error instanceof AttemptsUsed ? prepared : withoutRun(prepared)
-      return this.#store(found, failureCompletion(rules, job, error, 'retry'))
+      return this.#store(found, failureCompletion(rules, withoutRun(attempted), error, 'retry'))
     }
   }
 

@@ -4,14 +4,11 @@ import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { wasStarved } from '../../core/claim/event-loop-watch.ts'
-import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { FailurePolicy } from '../../core/failure-policy.ts'
 import { type HandlerPace, paceOf } from '../../core/handler-pace.ts'
 import type { Awareness } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Slot } from '../claim/claim-loop.ts'
-import { refuseIfExhausted } from '../claim/crashed-jobs.ts'
 import type { QueueReader } from '../handle/job-state.ts'
 import type { Job, JobHandler, WorkOptions } from '../job-handler.ts'
 import {
@@ -34,9 +31,8 @@ export interface CallerDefinition<Data, Result> extends QueueReader<Data> {
   readonly options: WorkOptions<Data>
 }
 
-interface CallerOptions<Data> {
+interface CallerOptions {
   readonly where: string
-  readonly policy: FailurePolicy<Job<Data>>
   /** Fires when the worker stops claiming jobs. */
   readonly closing: AbortSignal
 }
@@ -49,15 +45,13 @@ export class HandlerCaller<Data, Result> {
   readonly #context: BlockContext
   readonly #definition: CallerDefinition<Data, Result>
   readonly #where: string
-  readonly #policy: FailurePolicy<Job<Data>>
   readonly #closing: AbortSignal
   readonly #pace: HandlerPace
 
-  constructor(definition: CallerDefinition<Data, Result>, { where, policy, closing }: CallerOptions<Data>) {
+  constructor(definition: CallerDefinition<Data, Result>, { where, closing }: CallerOptions) {
     this.#context = definition.context
     this.#definition = definition
     this.#where = where
-    this.#policy = policy
     this.#closing = closing
     this.#pace = paceOf(definition.context)
   }
@@ -68,18 +62,16 @@ export class HandlerCaller<Data, Result> {
     job: Job<Data> & { data: Data; progress: unknown },
     slot: Slot,
   ): Promise<EncodedOutcome> {
-    const { claimed, run, refusal } = attempt
+    const { claimed, run, refusal, exhaustion } = attempt
     const { read, handler } = this.#definition
     try {
       if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
       job.data = await read(claimed.data, (validating) => awaitSchema(this.#definition, attempt, validating))
     } catch (error) {
-      attempt.hasInvalidData = hasCode(error, 'corrupt')
-      throw error
-    } finally {
-      // `onError` needs the data of a job whose last attempt has crashed.
-      refuseIfExhausted(claimed, this.#policy)
+      throw exhaustion ?? error
     }
+    // Only now, because `onError` needs the data of a job whose last attempt has crashed.
+    if (exhaustion !== undefined) throw exhaustion
     const call = (isLate = false): Promise<EncodedOutcome> => {
       // The attempt may have been cancelled or released while its data was read, or while it waited for its turn.
       if (run.interruption !== undefined) throw run.interruption
@@ -95,7 +87,7 @@ export class HandlerCaller<Data, Result> {
 
   #callHandler(attempt: Attempt, job: Job<Data>, { member }: Slot): Promise<EncodedOutcome> {
     const { claimed } = attempt
-    const { queue, keys, handler, options } = this.#definition
+    const { queue, keys, handler } = this.#definition
     const span = (): SpanDescriptor => messageSpan('process', queue, job, claimed.name)
     if (job.key === undefined) warnOfMissingKey(this.#context, this.#where, keys, job)
     if (typeof handler !== 'function') {

@@ -4,7 +4,7 @@ import type { ClaimState, Confirmation } from '../../core/claim/claim.ts'
 import { checkDelay, type FailurePolicy } from '../../core/failure-policy.ts'
 import type { HandlerRun } from '../../core/handler-run.ts'
 import { type ClaimedJob, claimRowOf } from '../claim/claim-writer.ts'
-import { isExhausted } from '../claim/crashed-jobs.ts'
+import type { AttemptsUsed } from '../claim/crashed-jobs.ts'
 import { endingOf } from '../history/record-rows.ts'
 import type { Job } from '../job-handler.ts'
 import type { Moment } from '../job-id.ts'
@@ -33,8 +33,8 @@ export interface Attempt {
   readonly claimed: ClaimedJob
   readonly startedAtMs: number
   readonly refusal: Refusal | undefined
-  /** Whether the job's data is not JSON, or the worker's schema has rejected it. */
-  hasInvalidData?: boolean
+  /** Set if the job has no attempt left. Only `onError` is then called. */
+  readonly exhaustion: AttemptsUsed | undefined
   /** The writes of the latest `tx.confirm`, which may not have committed. */
   offered?: {
     readonly operations: readonly Operation[]
@@ -116,6 +116,7 @@ function report({ attempt, settings: { ref, isBatched } }: JobClaim, progress: u
       (attempt.run.confirmed ?? (await readConfirmed(ref, attempt.claimed))) !== undefined,
   })
   if (attempt.hasEnded) attempt.progress.end()
+  attempt.run.progressReported()
   return attempt.progress.report(progress)
 }
 
@@ -140,7 +141,7 @@ export function handlerJob<Data>(
   attempt: Attempt,
   settings: WorkerSettings,
 ): Job<Data> & { data: Data; progress: unknown } {
-  const { claimed } = attempt
+  const { claimed, exhaustion } = attempt
   const claim = new JobClaim(attempt, settings)
   const job: Omit<Job<Data>, 'signal'> = {
     token: claimed.version,
@@ -148,8 +149,8 @@ export function handlerJob<Data>(
     name: claimed.name ?? settings.ref.queue,
     key: claimed.group,
     addedAtMs: claimed.addedAt,
-    attempt: isExhausted(claimed, settings.policy) ? claimed.begun - 1 : claimed.begun,
-    isLastAttempt: isLastAttempt(claimed, settings.policy, attempt.startedAtMs),
+    attempt: exhaustion ? claimed.begun - 1 : claimed.begun,
+    isLastAttempt: exhaustion !== undefined || isLastAttempt(claimed, settings.policy, attempt.startedAtMs),
     data: undefined as Data,
     progress: undefined,
     report: (progress) => report(claim, progress),

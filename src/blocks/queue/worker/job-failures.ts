@@ -1,13 +1,13 @@
 import { errorDetails } from '../../../foundation/error-details.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
-import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { type FailureAction, type FailurePolicy, retryDelayMs } from '../../core/failure-policy.ts'
+import type { FailureLog } from '../../core/failure-log.ts'
+import type { AttemptCounts, FailureAction, FailurePolicy } from '../../core/failure-policy.ts'
+import type { HandlerHealth } from '../../core/handler-health.ts'
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
-import { logOf, reportTrouble, type TroubleReport } from '../../core/monitor.ts'
+import { reportTrouble, type TroubleReport } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
-import type { ClaimedJob } from '../claim/claim-writer.ts'
-import { AttemptsUsed, isExhausted } from '../claim/crashed-jobs.ts'
+import { AttemptsUsed } from '../claim/crashed-jobs.ts'
 import type { Completion } from '../claim/job-completer.ts'
 import { deadLetterOf, displaceDeadLetter, letterTtlMs } from '../dead-letter/dead-letter-rows.ts'
 import { endingOf } from '../history/record-rows.ts'
@@ -54,18 +54,27 @@ export class Unclaim extends Snooze {}
 
 export interface FailureRules extends QueueRef {
   readonly policy: FailurePolicy<never>
-  /** Reports the failure to the worker's circuit breaker, if it has one, and returns whether that is open. */
-  readonly recordFailure?: (job: StoredJob, error: unknown, isLast: boolean) => boolean
-  readonly onRetry?: (job: StoredJob, error: unknown, delayMs: number) => void
+  readonly log: FailureLog
+  /** A remote worker has none. */
+  readonly health?: HandlerHealth
   /** When the attempt started, which decides whether it is the last (default: now). */
   readonly startedAtMs?: number
-  readonly hasInvalidData?: boolean | undefined
+  readonly isOverdue?: boolean
   readonly onTrouble?: OnTrouble | undefined
 }
 
-export const isLastAttempt = (job: ClaimedJob, policy: FailurePolicy<never>, startedAtMs: number): boolean =>
-  isExhausted(job, policy) ||
-  policy.overriddenBy(job).isLast({ counted: job.begun, failedAt: job.failedAt }, startedAtMs)
+/** The counts of a claimed job, for the attempt that starts at this time. */
+const countsOf = (job: StoredJob, policy: FailurePolicy<never>, startedAtMs: number): AttemptCounts =>
+  policy.afterWait({ counted: job.begun, failedAt: job.failedAt, hangs: job.hangs }, job.dueAt, startedAtMs)
+
+export function isLastAttempt(
+  job: StoredJob,
+  workerPolicy: FailurePolicy<never>,
+  startedAtMs: number,
+): boolean {
+  const policy = workerPolicy.overriddenBy(job)
+  return policy.isLast(countsOf(job, policy, startedAtMs), startedAtMs)
+}
 
 /**
  * Returns the writes that turn a failed attempt into a retry, a snooze, a dead letter or a skipped job. The attempt count
@@ -88,27 +97,17 @@ export function failureCompletion(
   const isAnswer = listedAs !== undefined && requested === 'retry'
   const action = isAnswer ? 'skip' : hasNoAttempt && requested !== 'skip' ? 'fail' : requested
   const claimed = { ...found, expiresAt: undefined, begun: hasNoAttempt ? found.begun - 1 : found.begun }
-  const { context, queue, policy, recordFailure } = rules
+  const { context, queue, log, health, isOverdue } = rules
   const where = `queue ${queue}`
   const { runtime } = context
   const nowMs = runtime.clock.wallMs()
-  // A full store is an outage, even if too few jobs fail to open the circuit breaker.
-  const isStoreFull = withCauses(error).some((each) => hasCode(each, 'disk'))
-  const jobPolicy = policy.overriddenBy(claimed)
-  const decision = jobPolicy.decide(
-    action,
-    { ...claimed, counted: claimed.begun },
-    { startedAtMs: rules.startedAtMs ?? nowMs },
-  )
-  const { counted: begun, spared, failedAt } = decision.counts
-  const counted = {
-    ...withAttempts(claimed, begun),
-    spared,
-    failedAt,
-    isLost: false,
-    losses: 0,
-    isRecovering: false,
-  }
+  const { startedAtMs = nowMs } = rules
+  const policy = rules.policy.overriddenBy(claimed)
+  const decision = policy.decide(action, countsOf(claimed, policy, startedAtMs), { startedAtMs, isOverdue })
+  const { counted: begun, failedAt, hangs } = decision.counts
+  const counted = { ...withAttempts(claimed, begun), failedAt, hangs, isRecovering: false }
+  const isStillFailing = decision.action === 'retry' && !decision.isSnoozed
+  if (!isStillFailing) health?.ended(claimed.id)
   const retry = (job: StoredJob, delayMs: number): Operation[] =>
     job.isUnordered ? postpone(runtime, queue, job, nowMs + delayMs) : reschedule(queue, job, nowMs + delayMs)
   if (decision.action === 'retry' && decision.isSnoozed)
@@ -130,32 +129,42 @@ export function failureCompletion(
     attempt: claimed.begun,
     err: error,
   }
-  const warn = (then: string) => () =>
-    logOf(context).warn(
-      fields,
-      `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`,
-    )
+  const message = (then: string): string =>
+    `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`
   if (decision.action === 'retry') {
-    rules.onRetry?.(job, error, decision.delayMs)
-    // The backoff grows only with counted attempts, and no breaker may be open to hold these retries back.
-    const delayMsMin = isStoreFull ? retryDelayMs(runtime, begun + (spared ?? 0)) : 0
-    return {
-      operations: retry(job, Math.max(decision.delayMs, delayMsMin)),
-      report: warn('and will be retried'),
+    const { delayMs } = decision
+    const report = (): void => {
+      log.logRetry(fields, message('and will be retried'))
+      health?.failed({
+        id: job.id,
+        work: describeJob(job),
+        error,
+        failedAt: failedAt!,
+        delayMs,
+        fields: logFieldsOf(job),
+      })
     }
+    return { operations: retry(job, delayMs), report }
   }
   const isFinal =
-    requested === 'fail' || requested === 'skip' || jobPolicy.attempts === 1 || 'isOutOfTime' in decision
+    requested === 'fail' ||
+    requested === 'skip' ||
+    policy.attempts === 1 ||
+    ('limit' in decision && decision.limit !== 'attempts')
   const outcome = failureOf(last, details, { listedAs, ...(isFinal && job.callback && { isFinal }) })
   const ended = { ...job, ending: endingOf(rules, job) }
   if (decision.action === 'skip')
     return {
       operations: completionOperations(rules, ended, outcome),
-      report: warn(
-        isAnswer
-          ? "and is not retried, because its saga's undoOn lists the error"
-          : 'and onError skipped the job',
-      ),
+      report: () =>
+        log.log(
+          fields,
+          message(
+            isAnswer
+              ? "and is not retried, because its saga's undoOn lists the error"
+              : 'and onError skipped the job',
+          ),
+        ),
     }
   return {
     // The outcome and the idempotency key expire with the dead letter.

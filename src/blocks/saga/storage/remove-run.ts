@@ -95,7 +95,7 @@ export async function markRemoving(
   unchanged: Comparison,
   call?: CallOptions,
 ): Promise<Comparison | undefined> {
-  const value = encodeJob({ id, addedAt: 0, begun: 0, isLost: true }, utf8(''))
+  const value = encodeJob({ id, addedAt: 0, begun: 0, losses: 1 }, utf8(''))
   const marked = await store.commit(
     { comparisons: [unchanged], operations: [{ kind: 'put', key, value }] },
     call,

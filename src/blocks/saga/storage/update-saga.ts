@@ -140,7 +140,7 @@ export async function attemptUpdate<Value>(
   const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
   const inbox = readInbox(saga, id, storedInbox!)
   const { job: waiting, session } = decodeLive(queueRow)
-  const isClaimed = session !== undefined || waiting.isLost === true
+  const isClaimed = session !== undefined || waiting.losses !== undefined
   const runRow = { key: runKey, version: stored.version }
   const inboxRow = { key: inbox.key, version: inbox.version }
   const [update, value] = await decide({ run, runRow, inbox: inbox.inbox, inboxRow, isClaimed, session })

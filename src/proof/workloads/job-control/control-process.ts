@@ -39,7 +39,7 @@ const DEBOUNCED_OPTIONS = { keepMs: 0 } as const
 /**
  * Worker options with so many attempts that no job is dead-lettered, so every debounced add ends in a completed run.
  */
-const WORK_OPTIONS = { timeoutMs: TIMEOUT_MS, attempts: 1_000, backoffMs: 20, outageMs: 0 } as const
+const WORK_OPTIONS = { timeoutMs: TIMEOUT_MS, attempts: 1_000, backoffMs: 20 } as const
 
 /** Returns the debounce key for an added value. The handlers' log for that key has the same name. */
 export const debounceKeyOf = (value: number): string =>

@@ -5,15 +5,15 @@ import { Queue } from '../../../blocks/queue/queue.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { WorkerContext } from '../workload.ts'
 
-/** The number of jobs that one `fail` operation adds: enough to open the circuit breaker of a worker. */
+/** The number of jobs that one `fail` operation adds. */
 export const FAILING_JOBS = 8
 /** The name prefix of the log that has the fencing token of each last attempt of a job. */
 export const LAST_ATTEMPT_LOG = 'last '
 
-const WORK_OPTIONS = { concurrency: FAILING_JOBS, backoffMs: 50, outageMs: 500 } as const
+const WORK_OPTIONS = { concurrency: FAILING_JOBS, backoffMs: 50 } as const
 const TRANSACTION_MS = 2_000
 
-/** A queue in which every job fails, so that jobs reach their last attempt while circuit breakers are open. */
+/** A queue in which every job fails, so that jobs reach their last attempt. */
 export class FailingJobs {
   readonly #queue: Queue<number, void>
   readonly #transactions: Transactions

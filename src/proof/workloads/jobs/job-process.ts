@@ -14,17 +14,10 @@ import { probeFairness } from './probe-fairness.ts'
 
 /** One job in this many never succeeds. */
 const HOPELESS_ONE_IN = 20
-/**
- * The probability that `onError` dead-letters an always-failing job after an attempt. Without this, such jobs could
- * retry forever: when no other jobs are left, the circuit breaker opens, and failures stop counting towards the attempt
- * limit.
- */
+/** The probability that `onError` dead-letters an always-failing job after an attempt. */
 const DEAD_LETTER_RATE = 0.5
-/**
- * The workers' `outageMs` option, which bounds how long the circuit breaker delays a retry. It is well below the stall
- * timeout, so that a delayed retry is not reported as a starved job.
- */
-const OUTAGE_MS = 10_000
+/** The `retryForMs` of some workers. */
+const RETRY_FOR_MS = 10_000
 /**
  * The fractions of job attempts that fail before applying their effect (`FAILS_BEFORE`) and after applying it
  * (`FAILS_AFTER`).
@@ -232,7 +225,7 @@ export class JobProcess {
     return queue.work((job) => this.#handle(job), {
       concurrency,
       attempts: 4,
-      ...(random.next() < 0.3 ? { retryForMs: OUTAGE_MS, crashes: 1 } : { outageMs: OUTAGE_MS }),
+      ...(random.next() < 0.3 && { retryForMs: RETRY_FOR_MS, crashes: 1 }),
       onError: (_, { data }) =>
         isHopeless(data.value - OVERWRITTEN) && random.next() < DEAD_LETTER_RATE ? 'dead-letter' : 'retry',
     })

@@ -38,7 +38,7 @@ export class TenantProcess {
     this.#seen = seen
     this.#session = new ClaimSession(context)
     this.#queue = new Queue(context, this.#session, `${place}tenants`, { keepMs: 0 })
-    const options = { concurrency: 4, attempts: 1_000, backoffMs: 100, outageMs: 0 }
+    const options = { concurrency: 4, attempts: 1_000, backoffMs: 100 }
     this.#workers = new WorkerGroup(context.runtime, [
       () => this.#queue.work((job) => this.#handle(job), options),
     ])

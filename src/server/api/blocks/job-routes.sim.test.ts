@@ -62,7 +62,6 @@ test('dead letters show their stack, and are retried and discarded singly or in 
   const added = await mails.addMany(['a', 'b', 'c', 'd'], { idempotencyKey: String })
   const worker = await mails.work(() => Promise.reject(new Error('refused', { cause: new Error('full') })), {
     attempts: 1,
-    outageMs: 0,
     onTrouble() {},
   })
   await Promise.allSettled(added.map((job) => job.result()))

@@ -55,13 +55,15 @@ const claimBody = z.strictObject({
     .describe(`How long the claims last without a heartbeat (default ${leaseMsDefault}).`),
   retry_for_ms: delayMs
     .optional()
-    .describe('Retries a job for this long after its first failure, and then makes one last attempt.'),
+    .describe(
+      'How long a job is retried, from the start of its first failed attempt (default 23 hours, or unlimited with `attempts`). It then gets one last attempt.',
+    ),
   crashes: z
     .int()
     .min(0)
     .optional()
     .describe(
-      "How often a job's lease may end without using an attempt (default 0). With `retry_for_ms`, one more dead-letters the job; by default the fifth does.",
+      "How often a job's lease may end without using an attempt (default 0). If it is retried by time, one more dead-letters it; by default the fifth does.",
     ),
   attempts: z
     .int()
@@ -69,7 +71,7 @@ const claimBody = z.strictObject({
     .max(10_000)
     .optional()
     .describe(
-      "Attempts before a job is dead-lettered (default 5, or unlimited with `retry_for_ms`). A job's own `attempts` replaces it.",
+      "Attempts before a job is dead-lettered (no limit by default). A job's own `attempts` replaces it.",
     ),
   backoff_ms: delayMs
     .optional()

@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { BlockContext } from '../../../../src/blocks/core/block-context.ts'
-import { CircuitBreaker } from '../../../../src/blocks/core/circuit-breaker.ts'
 import { ClaimSession } from '../../../../src/blocks/core/claim/claim-session.ts'
 import type { ClaimedJob } from '../../../../src/blocks/queue/claim/claim-writer.ts'
 import { ConcurrencySlots } from '../../../../src/blocks/queue/claim/concurrency-slots.ts'
@@ -73,8 +72,6 @@ describe.runIf(requirePostgres())('keys that start in a claim on PostgreSQL', { 
     const claimer = new JobClaimer({
       ...{ context, session, queue, where: queue, perKey: 'stored' },
       slots: new ConcurrencySlots(free),
-      breaker: new CircuitBreaker(clock, { attempts: 1 }),
-      mayProbe: () => false,
       onMalformed: async (rows) => void (await Promise.all(rows.map(({ row }) => store.delete(row.key)))),
       start: (job) => started.push(job),
     })
