@@ -4,11 +4,13 @@ import { described } from '../foundation/text/described.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 import { validateCloseOptions } from '../ports/key-value/validation.ts'
 
-/** How long `close` waits for running work by default. It equals the default timeout of the store's `close`. */
-export const CLOSE_TIMEOUT_MS = 2_000
+/** How long `close` waits for running work by default. Most platforms kill a process 30 seconds after SIGTERM. */
+export const CLOSE_TIMEOUT_MS = 25_000
+/** The time for a step of `close` that awaits only the store, or the last handlers of `whenIdle`. */
+export const CLOSE_STEP_MS = 2_000
 
 export interface DureCloseOptions {
-  /** The time limit of the whole call. The default is 2,000, which with `whenIdle` starts once the workers are idle. */
+  /** The time limit of the whole call. The default is 25,000, which with `whenIdle` starts once the workers are idle. */
   readonly timeoutMs?: number | undefined
   /**
    * Lets the workers first finish all that is due: jobs, schedules, sagas, events and projections, including the work that

@@ -4,6 +4,7 @@ import { awaitIdle } from '../blocks/core/await-idle.ts'
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { isTransient } from '../blocks/core/classify-error.ts'
+import { awaitOwnShutdown, isInHandlerOf } from '../blocks/core/graceful-close.ts'
 import { logOf, monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/stream-writer.ts'
 import { TakeBatcher } from '../blocks/limiter/take-batcher.ts'
@@ -24,10 +25,12 @@ import { fingerprintOf } from '../runtime/node/network/fingerprint.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
 import { apiMismatch } from '../tracing/api-mismatch.ts'
 import { flushSpans } from '../tracing/flush-spans.ts'
-import { CLOSE_TIMEOUT_MS, checkCloseOptions, type DureCloseOptions } from './close-options.ts'
+import { CLOSE_STEP_MS, CLOSE_TIMEOUT_MS, checkCloseOptions, type DureCloseOptions } from './close-options.ts'
 
 /** The time that the outbox has to drain, even if handlers and calls have used up the timeout. */
 const OUTBOX_MS_MIN = 500
+/** How long a request may still wait for a result from another process, once the workers of this one have stopped. */
+const REQUEST_WAIT_MS = 2_000
 
 type ExternalLog = EventLog & AsyncDisposable
 
@@ -69,6 +72,7 @@ export class Components {
     this.log = this.#outbox?.log ?? new StoredEventLog(context.store)
     this.transactions = new Transactions(context, currentCall)
     this.locks = new Locks(context, this.session, currentCall)
+    monitorOf(context).calls.isInRequest = () => currentCall() !== undefined && !this.locks.isHeldByCaller
     this.takes = new TakeBatcher(context)
     this.databases = new DatabaseFactory(context, this.session, {
       loadPackage: loadDriverPackage,
@@ -140,19 +144,26 @@ export class Components {
     return new IncomingRequests(this.context, this.session, fingerprintOf)
   }
 
+  /** Whether the caller is a handler or a lock's function for which `close` would wait. */
+  get isCallerAwaited(): boolean {
+    return isInHandlerOf(this.context) || this.locks.isHeldByCaller
+  }
+
   async close(options: DureCloseOptions | undefined): Promise<void> {
     checkCloseOptions(options)
     const { timeoutMs, whenIdle } = options ?? {}
+    if (!whenIdle && timeoutMs === undefined && this.isCallerAwaited)
+      return awaitOwnShutdown(this.context, this.#shutDown(undefined), () => this.isCallerAwaited)
     if (!whenIdle) return this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs })
     const { clock } = this.context.runtime
     const limitMs = timeoutMs ?? Number.POSITIVE_INFINITY
     const endMs = clock.monotonicMs() + limitMs
     // Stop claiming work before the time is up, so that the last handlers can finish.
-    const lastMs = Math.min(CLOSE_TIMEOUT_MS, limitMs / 2)
+    const lastMs = Math.min(CLOSE_STEP_MS, limitMs / 2)
     const isIdle = await awaitIdle(this.context, limitMs - lastMs)
     // Work that is left over is normal, but a call that could not reach the store must not look successful.
     const [check] = await Promise.allSettled(
-      isIdle ? [] : [this.context.store.cursor({ timeoutMs: CLOSE_TIMEOUT_MS })],
+      isIdle ? [] : [this.context.store.cursor({ timeoutMs: CLOSE_STEP_MS })],
     )
     const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
     await this.#shutDown(timeoutMs === undefined ? undefined : { timeoutMs: leftMs })
@@ -172,15 +183,15 @@ export class Components {
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
     // This follows the workers, whose handlers may start calls.
-    await this.#awaitCalls(startMs + timeoutMs - clock.monotonicMs(), timeoutMs)
+    await this.awaitCalls(startMs + timeoutMs - clock.monotonicMs(), timeoutMs)
     if (this.caches.size > 0) await Promise.all([...this.caches.values()].map((cache) => cache.close()))
     // Give the store a minimum time to close, even if closing the workers has used up `timeoutMs`. The store needs that
     // time to release this process's lease.
-    const leftMs = (minMs = CLOSE_TIMEOUT_MS): number =>
+    const leftMs = (minMs = CLOSE_STEP_MS): number =>
       Math.max(Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)), Math.min(timeoutMs, minMs))
     // The next two steps write to the store, so they must finish before the store is closed.
     await this.#outbox?.stopRelay(leftMs(OUTBOX_MS_MIN))
-    if (timeoutMs > 0) await this.databases.flush(leftMs())
+    if (timeoutMs > 0) await this.databases.flush(options === undefined ? CLOSE_STEP_MS : leftMs())
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs() })
     // Closing the reservations stops the timers of their background worker. It is not awaited: the store is closed, so
     // the worker has lost its claims and its running steps cannot commit.
@@ -189,11 +200,15 @@ export class Components {
     await flushSpans(this.context.runtime, options?.timeoutMs)
   }
 
-  async #awaitCalls(leftMs: number, timeoutMs: number): Promise<void> {
+  /** The step of `close` that waits for the calls in flight, for the `leftMs` that remain of `timeoutMs`. */
+  async awaitCalls(leftMs: number, timeoutMs: number): Promise<void> {
     const { calls, log } = monitorOf(this.context)
     if (calls.state === 'closed') return
     calls.state = 'draining'
-    const left = await calls.drain(this.context.runtime, leftMs)
+    const { runtime } = this.context
+    const waitsEnd = runtime.timer(REQUEST_WAIT_MS, () => calls.endWaits())
+    const left = await calls.drain(runtime, leftMs)
+    waitsEnd.cancel()
     calls.state = 'closed'
     if (left.length === 0 || timeoutMs === 0) return
     const names = left.map(([name, count]) => `${count} of ${name}`).join(', ')

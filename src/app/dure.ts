@@ -565,9 +565,12 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Graceful shutdown: closes the workers, and then the store. Running handlers and calls in flight get `timeoutMs`
-   * (default 2,000) to finish. After that the handlers' signals are aborted, and their work is released to other
-   * workers. The interrupted attempts do not count toward the retry limit.
+   * Graceful shutdown: closes the workers, and then the store. Running handlers, functions under a lock and other calls in
+   * flight get `timeoutMs` (default 25,000) to finish. After that their signals are aborted, a warning is logged, and their
+   * work is released to other workers. The interrupted attempts do not count toward the retry limit. Calls that only wait,
+   * such as `job.result()`, reject with `closed`.
+   *
+   * Called without `timeoutMs` by a handler, it resolves after a second if that handler is still running.
    *
    * ```ts
    * await dure.close({ whenIdle: true, timeoutMs: 50_000 }) // first runs all that is due, as a cron job does

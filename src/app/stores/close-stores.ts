@@ -5,7 +5,7 @@ import type { StoreDirectory } from '../../engines/postgres/stores/store-directo
 import type { StoreAccess } from '../../engines/postgres/stores/store-transaction.ts'
 import { internal } from '../../foundation/internal.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { CLOSE_TIMEOUT_MS, type DureCloseOptions } from '../close-options.ts'
+import { CLOSE_STEP_MS, CLOSE_TIMEOUT_MS, type DureCloseOptions } from '../close-options.ts'
 import type { Store } from './store.ts'
 
 /** A store needs this time to release its lease, even if the workers have used up the timeout. */
@@ -28,21 +28,23 @@ export async function closeStores(
   const startMs = clock.monotonicMs()
   const contexts = members.map(({ store }) => store.dure[internal].context)
   const idleMs =
-    timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs - Math.min(CLOSE_TIMEOUT_MS, timeoutMs / 2)
+    timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs - Math.min(CLOSE_STEP_MS, timeoutMs / 2)
   const areIdle = whenIdle ? await Promise.all(contexts.map((context) => awaitIdle(context, idleMs))) : []
 
   const endMs = timeoutMs === undefined ? clock.monotonicMs() + CLOSE_TIMEOUT_MS : startMs + timeoutMs
   const leftMs = (): number => Math.max(0, Math.ceil(endMs - clock.monotonicMs()))
   const workers = timeoutMs === 0 ? [] : contexts.flatMap((context) => [...monitorOf(context).closables])
   await within(leftMs(), Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() }))))
+  await Promise.all(
+    members.map(({ store }) => store.dure[internal].awaitCalls(leftMs(), timeoutMs ?? CLOSE_TIMEOUT_MS)),
+  )
   await Promise.all(members.map(({ access }) => access.calls.close(leftMs())))
 
-  const lastMs = Math.max(leftMs(), Math.min(timeoutMs ?? RELEASE_MS, RELEASE_MS))
+  const lastMs = timeoutMs === undefined ? CLOSE_STEP_MS : Math.max(leftMs(), Math.min(timeoutMs, RELEASE_MS))
   const closed = await Promise.allSettled(
     members.map(async ({ store: { dure } }, number) => {
       // Work that is left over is normal, but a call that could not reach a store must not look successful.
-      const check =
-        areIdle[number] === false ? dure.cursor({ timeoutMs: CLOSE_TIMEOUT_MS }) : Promise.resolve()
+      const check = areIdle[number] === false ? dure.cursor({ timeoutMs: CLOSE_STEP_MS }) : Promise.resolve()
       await check.finally(() => within(lastMs, dure.close({ timeoutMs: lastMs })))
     }),
   )

@@ -1,4 +1,5 @@
 import type { Client, PoolClient } from 'pg'
+import { awaitOwnShutdown } from '../../blocks/core/graceful-close.ts'
 import type { Health } from '../../blocks/core/health.ts'
 import { Call } from '../../engines/core/call.ts'
 import { movesToBalance } from '../../engines/postgres/stores/balance.ts'
@@ -243,7 +244,11 @@ export class Stores<Blocks> implements AsyncDisposable {
   async close(options?: DureCloseOptions): Promise<void> {
     checkCloseOptions(options)
     this.#closing ??= closeStores(this.#parts.members, this.#parts.directory, options)
-    return this.#closing
+    const caller = this.#parts.members
+      .map(({ store }) => store.dure[internal])
+      .find((each) => each.isCallerAwaited)
+    if (caller === undefined || options?.timeoutMs !== undefined) return this.#closing
+    return awaitOwnShutdown(caller.context, this.#closing, () => caller.isCallerAwaited)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -43,6 +43,26 @@ export function asHandler<Result>(
 /** Whether the caller is a handler that is running. */
 export const isInHandler = (): boolean => handlerCalls.getStore()?.isRunning === true
 
+/** Whether the caller is a running handler for which `dure.close` of this client waits. */
+export function isInHandlerOf(context: BlockContext): boolean {
+  const call = handlerCalls.getStore()
+  return (
+    call?.isRunning === true && call.owner !== undefined && monitorOf(context).handlerOwners.has(call.owner)
+  )
+}
+
+/** Awaits a shutdown that itself waits for the caller. It gives up after a second if the caller is still running. */
+export async function awaitOwnShutdown(
+  { runtime }: BlockContext,
+  shutdown: Promise<void>,
+  isCallerRunning: () => boolean,
+): Promise<void> {
+  const ended = new AbortController()
+  // Do not return at once: after `close().then(exit)` the handler ends, and the shutdown must still be awaited.
+  await Promise.race([shutdown, pause(runtime, CALLER_WAIT_MS, ended.signal)]).finally(() => ended.abort())
+  if (!isCallerRunning()) await shutdown
+}
+
 export interface CloseOptions {
   /** How long running handlers may take to finish. By default there is no limit. */
   readonly timeoutMs?: number | undefined
@@ -51,7 +71,7 @@ export interface CloseOptions {
 /** A worker that runs until it is closed. `await using` closes it without a timeout. */
 export interface Closable extends AsyncDisposable {
   /**
-   * Graceful shutdown: stops claiming work, and waits for the running handlers. After `timeoutMs` it aborts their
+   * Graceful shutdown: stops claiming work, and waits for the running handlers. After `timeoutMs` it logs a warning, aborts their
    * signals, and releases their work to other workers. The interrupted attempts do not count toward the retry limit.
    * Called without `timeoutMs` by one of those handlers, it resolves after a second if that handler is still running.
    */
@@ -71,7 +91,7 @@ export interface Shutdown extends Partial<Pick<IdleProbe, 'ifIdle'>> {
 /** Builds the `close` method of a worker, and registers the worker with `dure.close`. */
 export function closable(context: BlockContext, where: string, shutdown: Shutdown): Closable {
   const { runtime } = context
-  const { closables, idleProbes } = monitorOf(context)
+  const { closables, handlerOwners, idleProbes } = monitorOf(context)
   const probe = shutdown.ifIdle && { where, ifIdle: shutdown.ifIdle.bind(shutdown) }
   const stopped = new AbortController()
   let stopping: Promise<void> | undefined
@@ -101,14 +121,18 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
         }
         return stopping
       }
-      // Do not return at once: after `close().then(exit)` the handler ends, and the shutdown must still be awaited.
-      await Promise.race([stopping, pause(runtime, CALLER_WAIT_MS, stopped.signal)])
-      return caller.isRunning ? undefined : stopping
+      return awaitOwnShutdown(context, stopping, () => caller.isRunning)
     }
     await Promise.race([stopping, pause(runtime, options.timeoutMs, stopped.signal)])
     if (stopped.signal.aborted) return stopping
-    if (!isReleased)
+    if (!isReleased) {
+      if (shutdown.owner !== undefined && options.timeoutMs > 0)
+        logOf(context).warn(
+          { event: 'close-timed-out', where },
+          `${where}: close stopped waiting after ${options.timeoutMs} ms. Handlers that still run are aborted, and their work is left to other processes. If they need more time, pass a longer timeoutMs`,
+        )
       shutdown.release(new DureError('closed', `${where}: the worker was closed before the handler finished`))
+    }
     isReleased = true
     // Wait only briefly for the release. If the store is unreachable, other workers get the work when this process's
     // lease ends.
@@ -116,6 +140,7 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
   }
   const worker: Closable = { close, [Symbol.asyncDispose]: () => close() }
   closables.add(worker)
+  if (shutdown.owner !== undefined) handlerOwners.add(shutdown.owner)
   if (probe !== undefined) idleProbes.add(probe)
   return worker
 }

@@ -27,6 +27,8 @@ export class Monitor {
   }>()
   /** The workers that `dure.close` shuts down. */
   readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
+  /** The owners of the `HandlerCall`s of those workers. */
+  readonly handlerOwners = new WeakSet<object>()
   readonly idleProbes = new Set<IdleProbe>()
   /** The latest time at which work that is due, but waits for a predecessor, is looked at again. */
   recheckAtMs = 0

@@ -141,6 +141,12 @@ export class Locks {
     this.remote = new RemoteHolders(context)
   }
 
+  /** Whether the caller is a function that runs under a lock of this client. */
+  get isHeldByCaller(): boolean {
+    const enclosing = outer.getStore()
+    return enclosing?.store === this.#context.store && !enclosing.hasEnded
+  }
+
   async run<Result>(
     nameOrNames: string | readonly string[],
     body: (lock: Claim) => Result | Promise<Result>,
@@ -213,9 +219,9 @@ export class Locks {
     onAcquired: () => void,
   ): Promise<Result> {
     const enclosing = outer.getStore()
-    const isNested = enclosing?.store === this.#context.store && !enclosing.hasEnded
+    const isNested = this.isHeldByCaller
     const id = this.#context.runtime.random.id().toString(36)
-    const owner = isNested ? `${enclosing.owner}/${id}` : id
+    const owner = isNested ? `${enclosing!.owner}/${id}` : id
     const { clock } = this.#context.runtime
     const requestedMs = clock.monotonicMs()
     const acquired = await this.#acquire(names, { permits: options.permits ?? 1, owner, isNested }, options)

@@ -53,7 +53,7 @@ function startOnConsole(
 ): Pick<ProgramGroup, 'exited' | 'stop' | 'kill'> {
   const stopping = new AbortController()
   let kill = (): void => {}
-  const exited = runProgram(program, variables, [stopping.signal], (child) => {
+  const exited = runProgram(program, variables, { urgent: stopping.signal }, (child) => {
     kill = () => killProgram(child)
   })
   return {

@@ -50,7 +50,7 @@ async function runLocked(
       name,
       async ({ signal, token }) => {
         const variables = { DURE_LOCK: name, DURE_TOKEN: String(token) }
-        context.exitCode = await runProgram(argv, variables, [signal, interrupted])
+        context.exitCode = await runProgram(argv, variables, { graceful: interrupted, urgent: signal })
       },
       { permits, signal: interrupted, ...(waitMs !== undefined && { waitMs }) },
     )

@@ -54,7 +54,11 @@ async function runPostgres(
     }
     note(`PostgreSQL ${version} is running, with its data in ${options.data}.`)
     if (argv.length > 0) {
-      context.exitCode = await runProgram(argv, { DATABASE_URL: url }, [interrupted, exited])
+      context.exitCode = await runProgram(
+        argv,
+        { DATABASE_URL: url },
+        { urgent: AbortSignal.any([interrupted, exited]) },
+      )
     } else {
       await (options.json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
       note('Set DATABASE_URL to this URL. Press Ctrl-C to stop.')

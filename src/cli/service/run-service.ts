@@ -57,7 +57,7 @@ export async function runService(
       const program = runProgram(
         argv,
         { DURE_SERVICE: name },
-        [stopping.signal, hung.signal, listing.failed],
+        { graceful: stopping.signal, urgent: AbortSignal.any([hung.signal, listing.failed]) },
         (child) => {
           if (agent !== undefined) agent.child = child
         },

@@ -150,7 +150,7 @@ async function keepRunning(
 ): Promise<void> {
   const signal = AbortSignal.any([...signals])
   while (!signal.aborted) {
-    const ending = await runProgram(argv, given, [signal]).then(
+    const ending = await runProgram(argv, given, { graceful: signal }).then(
       (code) => `a process of ${name} ended with ${code}`,
       // Treat a failure to start like an exit, because the program file may be missing briefly during a deployment.
       (error: Error) => error.message,

@@ -1,4 +1,4 @@
-import type { DureCloseOptions } from '../../app/close-options.ts'
+import { CLOSE_TIMEOUT_MS, type DureCloseOptions } from '../../app/close-options.ts'
 import { Dure } from '../../app/dure.ts'
 import type { Claim } from '../../blocks/core/claim/claim.ts'
 import type { LockOptions } from '../../blocks/lock/lock.ts'
@@ -6,6 +6,7 @@ import type { Queue } from '../../blocks/queue/queue.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import type { Logger } from '../../foundation/logger.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { stderrLogger } from '../../runtime/node/stderr-logger.ts'
@@ -15,8 +16,6 @@ import { TestDatabase } from './sql/test-database.ts'
 import { TestProcess } from './test-process.ts'
 import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.ts'
 
-/** How long, in virtual time, closing waits by default for handlers before it aborts them. */
-const CLOSE_TIMEOUT_MS = 30_000
 const IDLE_TIMEOUT_MS = 60 * 60_000
 /** How much virtual time `close` waits for shutdown to finish after its own timeout has passed. */
 const CLOSE_MS_MAX = 60_000
@@ -150,9 +149,10 @@ export class TestDure extends Dure {
     return events
   }
 
-  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time (default 30 s, or an hour with `whenIdle`). */
+  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time (default 25 s, or an hour with `whenIdle`). */
   override async close(options?: DureCloseOptions): Promise<void> {
-    if (!this.#ownsClock) return super.close(options)
+    // A handler cannot run the clock that it runs on.
+    if (!this.#ownsClock || this[internal].isCallerAwaited) return super.close(options)
     const timeoutMs = options?.timeoutMs ?? (options?.whenIdle ? IDLE_TIMEOUT_MS : CLOSE_TIMEOUT_MS)
     const closing = super.close({ ...options, timeoutMs })
     this.#isClosed = true

@@ -15,6 +15,7 @@ import {
   unlessAborted,
 } from '../block-context.ts'
 import { isTransient } from '../classify-error.ts'
+import { monitorOf } from '../monitor.ts'
 import { retry } from '../retry.ts'
 import type { Listener } from './shared-watch.ts'
 import { waitForChange } from './wait-for-change.ts'
@@ -139,7 +140,7 @@ export async function awaitRange<Value>(
       else await unlessAborted(listener.waitForChange(next.waitMs, next.dueInMs), signal)
     }
   }
-  return await retry(runtime, wait, {
+  const waiting = retry(runtime, wait, {
     signal,
     onFailure(error) {
       if (signal.aborted) throw aborted(signal)
@@ -147,6 +148,7 @@ export async function awaitRange<Value>(
       return waitTask(context).failed(error)
     },
   })
+  return await monitorOf(context).calls.waitFor(waiting)
 }
 
 const waitTasks = new WeakMap<object, BackgroundTask>()
