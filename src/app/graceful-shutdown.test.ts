@@ -33,7 +33,7 @@ test.each(['subscription', 'dure'])(
       await sleep(100)
       expect(seen).toEqual(['hangs1', 'waits1'])
       expect(onError).not.toHaveBeenCalled()
-      expect(logger.events()).toEqual([])
+      expect(logger.events()).toEqual(['close-timed-out'])
     }),
 )
 

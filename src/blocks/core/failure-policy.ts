@@ -73,7 +73,7 @@ export type FailureDecision =
       readonly action: 'fail'
       readonly counts: AttemptCounts
       /** The limit that has ended the retries, unless the application has. */
-      readonly limit?: 'attempts' | 'time' | 'hangs'
+      readonly limit?: 'attempts' | 'time' | 'hangs' | 'occurrence'
     }
   | { readonly action: 'skip'; readonly counts: AttemptCounts }
 
@@ -81,6 +81,8 @@ export type FailureDecision =
 interface FailureOptions<Item> {
   readonly attempts?: number | undefined
   readonly retryForMs?: number | undefined
+  /** The next occurrence of the work's schedule, in milliseconds since 1970. Without `attempts`, no retry is due from then on. */
+  readonly nextOccurrenceAt?: number | undefined
   /** How many crashes use no attempt. If the work is retried by time, one more ends it. */
   readonly crashes?: number | undefined
   readonly backoffMs?: BackoffMs | undefined
@@ -88,7 +90,7 @@ interface FailureOptions<Item> {
 }
 
 interface Handler {
-  readonly kind: 'job' | 'event' | 'step'
+  readonly kind: 'job' | 'event' | 'step' | 'scheduled-run'
   /**
    * The kind and name of the block that runs the handler, as shown in log and error messages, such as `queue mails`.
    */
@@ -162,9 +164,11 @@ export class FailurePolicy<Item> {
   overriddenBy({
     attempts,
     backoffMs,
-  }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs'>): FailurePolicy<Item> {
-    if (attempts === undefined && backoffMs === undefined) return this
+    nextOccurrenceAt,
+  }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs' | 'nextOccurrenceAt'>): FailurePolicy<Item> {
+    if (attempts === undefined && backoffMs === undefined && nextOccurrenceAt === undefined) return this
     const own = {
+      nextOccurrenceAt,
       attempts: attempts ?? this.#options.attempts,
       backoffMs: backoffMs ?? this.#options.backoffMs,
     }
@@ -180,13 +184,14 @@ export class FailurePolicy<Item> {
     const verdict = await callHook(this.#context, { hook: 'onError', where }, () =>
       this.#options.onError?.(error, item),
     )
-    if (verdict === 'skip' && kind !== 'step') return 'skip'
+    const hasDeadLetters = kind === 'job' || kind === 'event'
+    if (verdict === 'skip' && hasDeadLetters) return 'skip'
     for (const name of ['snoozeMs', 'retryInMs'] as const) {
       const delayMs: unknown = (verdict as Partial<Record<typeof name, unknown>> | null | undefined)?.[name]
       if (delayMs !== undefined && this.#isDelay(delayMs, `${name} from onError`))
         return { [name]: delayMs } as RetryLater
     }
-    if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
+    if (!hasDeadLetters) return verdict === 'fail' ? 'fail' : 'retry'
     return verdict === 'dead-letter' ? 'fail' : 'retry'
   }
 
@@ -207,12 +212,18 @@ export class FailurePolicy<Item> {
       return { action: 'fail', counts, limit: counted < this.attempts ? 'time' : 'attempts' }
     if (this.attempts === Infinity && (hangs ?? 0) >= HANGS_MAX)
       return { action: 'fail', counts, limit: 'hangs' }
-    if (requested !== 'retry') return { action: 'retry', counts, delayMs: requested.retryInMs }
-    const { runtime } = this.#context
-    const failingMs = runtime.clock.wallMs() - failedAt
-    const delayMs = this.#backoffMs(counted) ?? retryDelayMs(runtime, counted, failingMs)
+    const nowMs = this.#context.runtime.clock.wallMs()
+    const delayMs = requested === 'retry' ? this.#delayMs(counted, nowMs - failedAt) : requested.retryInMs
+    const { attempts, nextOccurrenceAt = Infinity } = this.#options
+    if (attempts === undefined && nowMs + delayMs >= nextOccurrenceAt)
+      return { action: 'fail', counts, limit: 'occurrence' }
+    return { action: 'retry', counts, delayMs }
+  }
+
+  #delayMs(attempt: number, failingMs: number): number {
+    const delayMs = this.#backoffMs(attempt) ?? retryDelayMs(this.#context.runtime, attempt, failingMs)
     // The last attempt is made when the time is up, so that every shorter outage is survived.
-    return { action: 'retry', counts, delayMs: Math.min(delayMs, Math.max(0, this.retryForMs - failingMs)) }
+    return Math.min(delayMs, Math.max(0, this.retryForMs - failingMs))
   }
 
   /**

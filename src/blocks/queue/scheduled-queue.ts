@@ -14,10 +14,11 @@ export const scheduledQueue = (
 ): ScheduledQueue => ({
   name,
   rowKey: (kind, rest) => rowKey(name, kind, rest),
-  newJob({ data, key, isExclusive, ...options }) {
+  newJob({ data, key, isExclusive, occurrence, ...options }) {
     const { runtime } = context
     const queue = { queue: name, history, keepMs: history && keepMs }
-    return newJob(runtime, queue, { data, moment: nextMoment(runtime), group: key, isExclusive }, options)
+    const captured = { data, moment: nextMoment(runtime), group: key, isExclusive, ...occurrence }
+    return newJob(runtime, queue, captured, options)
   },
   async isActive(id) {
     const { live } = await findJob(context, name, id)

@@ -29,9 +29,9 @@ export async function* scheduleNames(
 
 export interface ScheduleCheck {
   readonly name: string
-  /** How long the schedule has been due. It is 0 during a run, unless no process declares the schedule any more. */
+  /** How long a run or its retry has been due. It is 0 during a run, unless no process declares the schedule any more. */
   readonly overdueMs: number
-  /** Whether the last finished run has failed, or a row of the schedule is malformed. */
+  /** Whether the last finished run has failed, the current one is being retried, or a row of the schedule is malformed. */
   readonly hasFailed: boolean
 }
 
@@ -45,13 +45,14 @@ export function checkSchedules(
   return readConcurrently(scheduleNames(store, options), async (name) => {
     try {
       const nowMs = runtime.clock.wallMs()
-      const { dueAt = nowMs, count = 0, begunAt } = (await readSchedule(store, name, options)) ?? {}
+      const state = await readSchedule(store, name, options)
+      const { dueAt = nowMs, retryAt = dueAt, count = 0, begunAt, attempts } = state ?? {}
       const last = count === 0 ? undefined : (await readRun(store, name, count - 1, options)).record
       const isRunning = begunAt !== undefined && (await hasCandidate(name))
       return {
         name,
-        overdueMs: isRunning ? 0 : Math.max(0, nowMs - dueAt),
-        hasFailed: last?.error !== undefined,
+        overdueMs: isRunning ? 0 : Math.max(0, nowMs - retryAt),
+        hasFailed: (attempts?.error ?? last?.error) !== undefined,
       }
     } catch (error) {
       if (hasCode(error, 'corrupt')) return { name, overdueMs: 0, hasFailed: true }

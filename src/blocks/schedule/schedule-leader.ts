@@ -17,13 +17,13 @@ import { Hold } from '../core/claim/hold.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { type Ending, endingOf, HandlerRun } from '../core/handler-run.ts'
-import { logOf, reportTrouble } from '../core/monitor.ts'
+import { logOf } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { waitForChange } from '../core/rows/wait-for-change.ts'
-import type { OnTrouble } from '../core/trouble.ts'
 import { type DueTimes, dateOf, type Timing } from './due-times.ts'
 import { NEVER, Occurrences, occurrenceId, type Progress, type Timetable } from './occurrences.ts'
+import { type RunRetries, refunded } from './run-retries.ts'
 import {
   type RunRecord,
   readRun,
@@ -47,8 +47,6 @@ const WAIT_MS_MAX = 30_000
 const UNWATCHED_MS = 1_000
 const RETRY_DELAY_MS = 1_000
 const RESULT_CHARACTERS_MAX = 2_000
-/** How often a process may lose one run to a blocked event loop. After the first loss the others wait, unless that cannot help. */
-const BLOCKED_LOSSES_MAX = 2
 
 interface LeaderOptions {
   readonly times: DueTimes
@@ -58,8 +56,7 @@ interface LeaderOptions {
   readonly graceMs: number | undefined
   readonly task: BackgroundTask
   readonly session: ClaimSession
-  readonly onError: (error: unknown) => void
-  readonly onTrouble: OnTrouble | undefined
+  readonly retries: RunRetries
   readonly onRemoved: () => void
 }
 
@@ -97,8 +94,8 @@ export class ScheduleLeader {
   /** Set while a handler runs. */
   #handler: HandlerRun | undefined
   #hold: Hold | undefined
-  /** The latest run during which a blocked event loop ended this process's lease, and how often it did. */
-  #blocked: { readonly id: string; readonly count: number } | undefined
+  /** The latest attempt that this process has tried to record as started, until it calls the handler. */
+  #uncalled: Pick<ScheduleState, 'begunAt' | 'by'> | undefined
 
   constructor(context: BlockContext, name: string, options: LeaderOptions) {
     this.#context = context
@@ -135,13 +132,16 @@ export class ScheduleLeader {
     return this.#handler?.isRunning === true && callingRun.getStore() === this.#handler
   }
 
-  /** See `IdleProbe`. The schedule is idle once a leader has stored this definition, and its next run is not due. */
+  /** See `IdleProbe`. The schedule is idle once a leader has stored this definition, and neither a run nor a retry is due. */
   async ifIdle(): Promise<string | undefined> {
     const { store, runtime } = this.#context
     const { record } = await readScheduleRow(store, this.#name)
-    const isIdle = record?.when === this.#options.timing.when && record.dueAt > runtime.clock.wallMs()
+    if (record === undefined) return undefined
+    const { when, dueAt, count, retryAt } = record
+    const isCurrent = when === this.#options.timing.when || retryAt !== undefined
+    const isIdle = isCurrent && (retryAt ?? dueAt) > runtime.clock.wallMs()
     // A handler may still run after it has confirmed its run.
-    return isIdle && this.#handler === undefined ? String(record.count) : undefined
+    return isIdle && this.#handler === undefined ? String(count) : undefined
   }
 
   /** Stops starting new runs. Resolves once the current run has been recorded or abandoned. */
@@ -181,24 +181,34 @@ export class ScheduleLeader {
     const timetable = await this.#timetable(record)
     const nowMs = runtime.clock.wallMs()
     const current = this.#occurrences.current(timetable, record)
-    // A run that has started was not missed, so it is restarted however late it is.
-    const hasStarted = record?.begunAt !== undefined
-    if (hasStarted && row.version !== this.#startedVersion) {
+    if (record?.begunAt !== undefined && row.version !== this.#startedVersion) {
       // After an outage of the store, the previous leader is probably alive, and about to record its run.
       const graceMs = this.#options.session.outageGraceMs
       if (graceMs > 0) return pause(runtime, Math.ceil(Math.min(graceMs, RETRY_DELAY_MS)), lead.signal)
       if (await this.#busy.isAwaited(String(row.version))) return pause(runtime, RETRY_DELAY_MS, lead.signal)
     }
+    // A run that has started was not missed, so it is restarted or retried however late it is.
+    const hasStarted = record?.attempts !== undefined
     const progress = hasStarted ? current : this.#occurrences.catchUp(timetable, current, nowMs)
-    const next = stateOf(progress, record?.count ?? 0)
-    const isStored = next.when === record?.when && next.dueAt === record.dueAt
-    const isDue = record !== undefined && next.dueAt <= nowMs
+    const planned = stateOf(progress, record?.count ?? 0)
+    const isStored = planned.when === record?.when && planned.dueAt === record.dueAt
+    const next = isStored ? this.#withoutUncalled(record) : planned
+    const dueInMs = (next.retryAt ?? next.dueAt) - nowMs
+    const isDue = record !== undefined && dueInMs <= 0
     if (isDue && !this.#isDraining)
       await (this.#inFlight = this.#run(timetable, next, row, lead).finally(() => this.#awaitHandler()))
     // The write is conditional on the schedule's removal marker (`tombstone`) as well as on its row. Otherwise the
     // write could recreate the row of a schedule that has just been removed.
     else if (!isStored) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
-    else if (!isDue) await this.#wait(next.dueAt - nowMs, tombstone, lead.signal)
+    else if (!isDue) await this.#wait(dueInMs, tombstone, lead.signal)
+  }
+
+  /** An attempt whose start was stored, but whose handler this process never called, is not a crash. */
+  #withoutUncalled(state: ScheduleState): ScheduleState {
+    const { begunAt, by, attempts, count } = state
+    if (attempts === undefined || begunAt === undefined) return state
+    const isUncalled = begunAt === this.#uncalled?.begunAt && by === this.#uncalled.by
+    return isUncalled ? { ...stateOf(state, count), attempts: refunded(attempts) } : state
   }
 
   /** Waits for a handler that has timed out, so that it does not overlap with the next run. */
@@ -244,23 +254,40 @@ export class ScheduleLeader {
       return this.#occurrences.start(times, timing, runtime.clock.wallMs())
     // The change follows the last run that started, even if this clock is behind that of the previous leader.
     const last =
-      stored.begunAt === undefined ? (await readRun(store, this.#name, stored.count - 1)).record : stored
+      stored.attempts === undefined ? (await readRun(store, this.#name, stored.count - 1)).record : stored
     const changedAt = Math.max(this.#leadingSinceMs, last?.dueAt ?? 0)
     const timetable = this.#occurrences.start(times, timing, changedAt)
     const before = { settings: { ...timing, when: stored.when }, firstAt: stored.dueAt }
     return this.#occurrences.inherit(timetable, before, stored, changedAt)
   }
 
-  async #run(timetable: Timetable, next: ScheduleState, row: Comparison, lead: Claim): Promise<void> {
+  async #run(timetable: Timetable, state: ScheduleState, row: Comparison, lead: Claim): Promise<void> {
     const { store, runtime } = this.#context
     const { name: by = 'a process', clock } = runtime
+    const { retries } = this.#options
     lead.signal.throwIfAborted()
     const begunAt = clock.wallMs()
     const startMs = clock.monotonicMs()
-    const started = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
+    const next = stateOf(state, state.count)
+    const id = occurrenceId(this.#name, next.dueAt)
+    const { attempts, crashError } = retries.next(state, begunAt)
+    if (!crashError) this.#uncalled = { begunAt, by }
+    const started = await this.#write(
+      lead,
+      [row],
+      [scheduleRow(this.#name, { ...next, begunAt, by, attempts })],
+    )
     this.#startedVersion = started?.version
+    if (started === undefined) return
+    const release = async (): Promise<void> =>
+      void (await this.#write(
+        lead,
+        [started],
+        [scheduleRow(this.#name, { ...next, attempts: refunded(attempts) })],
+      ))
     const lease = this.#options.session.current?.lease
-    if (started === undefined || lease === undefined || lead.signal.aborted) return
+    if (lease === undefined || lead.signal.aborted) return crashError ? undefined : release()
+    this.#uncalled = undefined
     const writes = HandlerWrites.start(store)
     const startedRow = dependingOn(started, writes)
     const recordRun = (outcome: RunOutcome): Operation =>
@@ -269,15 +296,14 @@ export class ScheduleLeader {
         begunAt,
         durationMs: clock.monotonicMs() - startMs,
         by,
+        ...(attempts.counted > 1 && { attempts: attempts.counted }),
         ...outcome,
       })
-    const finishOperations = (outcome: RunOutcome): Operation[] => [
-      scheduleRow(
-        this.#name,
-        stateOf(this.#occurrences.afterRun(timetable, next.dueAt, clock.wallMs()), next.count + 1),
-      ),
-      recordRun(outcome),
-    ]
+    const finishOperations = (outcome: RunOutcome): Operation[] => {
+      // A run that is retried does not stand for the occurrences that have come due since its first failure.
+      const progress = this.#occurrences.afterRun(timetable, next.dueAt, attempts.failedAt ?? clock.wallMs())
+      return [scheduleRow(this.#name, stateOf(progress, next.count + 1)), recordRun(outcome)]
+    }
     const renew = (): Promise<boolean> => this.#busy.renew(String(startedRow.version), startedRow)
     const hold = (this.#hold = new Hold({ context: this.#context }, { lease, signal: lead.signal, renew }))
     const handler = new HandlerRun(this.#context, {
@@ -285,6 +311,7 @@ export class ScheduleLeader {
       lease: lead.signal,
       hold,
       writes,
+      overdue: { health: retries.health, work: () => `run ${id}` },
     })
     const rows = [...comparisonsOf(lead, store), startedRow]
     // A leader that restarts the run rewrites `startedRow`, so that row alone is a fence.
@@ -296,11 +323,8 @@ export class ScheduleLeader {
       beforeCommit: () => handler.beforeLeasedCommit(),
     })
     watchSignal(claim, () => handler.signalRead())
-    const id = occurrenceId(this.#name, next.dueAt)
-    const ending = await endingOf(
-      this.#call(handler, Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })),
-    )
-    if (hold.outlastsLease) this.#blocked = { id, count: this.#blockedCountOf(id) + 1 }
+    const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt), attempt: attempts.counted })
+    const ending = crashError ? { error: crashError } : await endingOf(this.#call(handler, run))
     const attempt = await handler.conclude(ending, async () => {
       const { version } = await this.#options.task.retry(lead.signal, () => store.get(startedRow.key))
       return version !== startedRow.version || undefined
@@ -308,32 +332,44 @@ export class ScheduleLeader {
     let outcome: RunOutcome
     switch (attempt.kind) {
       case 'confirmed':
-        outcome = this.#report(id, ending)
+        // The run is done, so an error of its handler is only reported.
+        if ('error' in ending) void retries.callOnError(ending.error, run)
+        outcome = this.#report(run, ending)
         break
       case 'finished':
-        outcome = this.#report(id, attempt)
+        outcome = this.#report(run, attempt)
         if (await this.#recordFinished(lead, startedRow, finishOperations(outcome))) return
         break
       case 'stopped-early':
-        // `close()` aborts the signal too, but promises that a run which returns is done.
-        if (!hasCode(lead.signal.reason, 'closed')) return handler.logStoppedEarly(`run ${id}`, { id })
-        outcome = this.#report(id, attempt)
-        if (await this.#write(lead, [startedRow], finishOperations(outcome))) return
-        break
+        if (!hasCode(lead.signal.reason, 'closed')) handler.logStoppedEarly(`run ${id}`, { id })
+        return
+      case 'released':
+        return release()
       case 'failed':
-      case 'cancelled':
-      case 'released': {
+      case 'cancelled': {
         const isHeld = hold.outlastsLease && !handler.isLost && !this.#isDraining
         // A run that was interrupted by the loss of the leadership is restarted by the next leader.
         if (lead.signal.aborted && !isHeld) return
-        outcome = this.#report(id, attempt)
-        const operations = finishOperations(outcome)
-        if (
-          await (isHeld
-            ? this.#recordFinished(lead, startedRow, operations)
-            : this.#write(lead, [startedRow], operations))
+        const { error } = attempt
+        const { dueAt: nextOccurrenceAt } = this.#occurrences.skipTo(
+          timetable,
+          Math.max(next.dueAt, attempts.failedAt ?? begunAt),
         )
-          return
+        const failed = {
+          run,
+          error,
+          attempts,
+          nextOccurrenceAt,
+          startedAtMs: begunAt,
+          isOverdue: handler.isOverdue,
+        }
+        if (crashError) void retries.callOnError(error, run)
+        const retry = crashError ? undefined : await retries.decide(failed)
+        outcome = retry ? {} : this.#report(run, attempt)
+        const operations = retry
+          ? [scheduleRow(this.#name, { ...next, ...retry })]
+          : finishOperations(outcome)
+        if (await this.#recordFinished(lead, startedRow, operations)) return
         break
       }
       default:
@@ -346,33 +382,22 @@ export class ScheduleLeader {
     if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }
 
-  #blockedCountOf(id: string): number {
-    return this.#blocked?.id === id ? this.#blocked.count : 0
-  }
-
   #call(handler: HandlerRun, run: ScheduledRun): Promise<unknown> {
-    const { id } = run
+    const { id, attempt } = run
     const descriptor = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
-    const call = async (): Promise<unknown> => {
-      // Otherwise the processes would take the run from each other without end.
-      if (this.#blockedCountOf(id) >= BLOCKED_LOSSES_MAX)
-        throw new DureError(
-          'lease-lost',
-          `this process lost the run ${BLOCKED_LOSSES_MAX} times while its event loop was blocked, so the run is not restarted again: move CPU-bound work to a worker thread, or raise livenessTimeoutMs in open()`,
-        )
-      return callAround(
+    const call = async (): Promise<unknown> =>
+      callAround(
         this.#context,
-        { kind: 'schedule', name: this.#name, id, key: undefined, attempt: 1 },
+        { kind: 'schedule', name: this.#name, id, key: undefined, attempt },
         { run: () => callingRun.run(handler, this.#options.run, run), claims: [run] },
       )
-    }
     this.#handler = handler
     // A run has no caller, so each one starts a new trace.
     return inSpanOf(this.#context, undefined, descriptor, () => handler.start(call, this.#options.timeoutMs))
   }
 
   /**
-   * Records a run whose handler has returned, even if the leadership has ended meanwhile. A leader that restarts the run
+   * Records an attempt whose handler has returned or thrown, even if the leadership has ended meanwhile. A leader that restarts the run
    * rewrites `startedRow`, which fences this off. Only a process that is closing gives up when its leadership ends.
    */
   async #recordFinished(
@@ -391,19 +416,15 @@ export class ScheduleLeader {
     }
   }
 
-  /** Reports a failure, and returns what the record of the run says. */
-  #report(id: string, ending: Ending<unknown>): RunOutcome {
-    if ('result' in ending) return ending.result === undefined ? {} : { result: formatResult(ending.result) }
+  /** Reports how a run has ended, and returns what its record says. */
+  #report(run: ScheduledRun, ending: Ending<unknown>): RunOutcome {
+    const { retries } = this.#options
+    if ('result' in ending) {
+      retries.ended()
+      return ending.result === undefined ? {} : { result: formatResult(ending.result) }
+    }
     const { error } = ending
-    const { onError, onTrouble } = this.#options
-    const where = `schedule ${this.#name}`
-    reportTrouble(this.#context, onTrouble, {
-      kind: 'handler-error',
-      where,
-      error,
-      summary: `run ${id} failed`,
-    })
-    onError(error)
+    retries.failedPermanently(run, error)
     return { error: errorText(error), errorDetails: errorDetails(error, this.#context.runtime) }
   }
 

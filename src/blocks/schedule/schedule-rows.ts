@@ -8,29 +8,43 @@ import type {
   Operation,
 } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { AttemptCounts } from '../core/failure-policy.ts'
 
 /** The number of runs in the history of each schedule. */
 export const RUNS_KEPT = 50
+
+/** The attempts of a run that has started and has not finished. `counted` includes the attempt in flight. */
+export interface RunAttempts extends AttemptCounts {
+  /** The number of attempts whose process lost the leadership. */
+  readonly crashes?: number | undefined
+  /** The error of the latest failed attempt. */
+  readonly error?: string | undefined
+}
 
 /** The stored state of a schedule. All times are in milliseconds since the Unix epoch. */
 export interface ScheduleState {
   /** The human-readable definition. */
   readonly when: string
-  /** The due time of the run in flight, or else of the next run; `Number.MAX_SAFE_INTEGER` if there is none. */
+  /** The due time of the unfinished run, or else of the next run; `Number.MAX_SAFE_INTEGER` if there is none. */
   readonly dueAt: number
   /** The number of finished runs. */
   readonly count: number
-  /** When the run in flight started, if there is one. */
+  /** When the attempt in flight started, if there is one. */
   readonly begunAt?: number
   readonly by?: string
+  readonly attempts?: RunAttempts
+  /** When the next attempt is due, after one that has failed or was snoozed. */
+  readonly retryAt?: number
 }
 
-/** The stored record of a finished run. */
+/** The stored record of a finished run. Its start, duration and process are those of the last attempt. */
 export interface RunRecord {
   readonly dueAt: number
   readonly begunAt: number
   readonly durationMs: number
   readonly by: string
+  /** The number of attempts, if there were several. */
+  readonly attempts?: number
   /** The return value of the handler as a string, if it returned one. */
   readonly result?: string
   readonly error?: string
@@ -59,8 +73,12 @@ export async function readScheduleRow(
 ): Promise<{ readonly record: ScheduleState | undefined; readonly row: Comparison }> {
   const key = rowKey(name, 'next')
   const { value, version } = await store.get(key, options)
-  return { record: value && decode<ScheduleState>(name, value), row: { key, version } }
+  return { record: value && upgradeState(decode<ScheduleState>(name, value)), row: { key, version } }
 }
+
+/** Releases up to 0.8.0 did not count the attempts of a run. */
+const upgradeState = (state: ScheduleState): ScheduleState =>
+  state.begunAt === undefined ? state : { attempts: { counted: 1 }, ...state }
 
 /**
  * Reads the record of run number `count`. The history is a ring buffer, so a later run may have overwritten it; that

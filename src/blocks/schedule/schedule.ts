@@ -7,11 +7,11 @@ import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import { checkDelay, checkFailureOptions } from '../core/failure-policy.ts'
+import { checkDelay, checkFailureOptions, checkRetryLimits } from '../core/failure-policy.ts'
 import { type CloseOptions, closable } from '../core/graceful-close.ts'
+import { checkPositiveInteger } from '../core/job-settings.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import { refuseFilters } from '../core/refuse-filters.ts'
-import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import { removeSchedule } from './admin.ts'
@@ -23,33 +23,27 @@ import {
   timingOf,
   type When,
 } from './due-times.ts'
+import { RunRetries, type RunRetryOptions } from './run-retries.ts'
 import { ScheduleLeader } from './schedule-leader.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
-export interface ScheduleOptions extends TimingOptions {
+export interface ScheduleOptions extends TimingOptions, RunRetryOptions {
   /**
-   * The time limit of a run. When it passes, `run.signal` is aborted and the run is recorded as failed, which fences
-   * off its later writes with `tx.confirm(run)` or `{ holding: run }`. By default there is no limit, and a handler that
-   * never returns blocks all later runs.
+   * The time limit of an attempt, or `Infinity`. When it passes, `run.signal` is aborted and the attempt fails, which fences
+   * off its later writes with `tx.confirm(run)` or `{ holding: run }`. By default the schedule is `degraded` after 15 minutes,
+   * and the signal aborts after an hour, but the next attempt or run starts only once the handler has returned.
    */
   readonly timeoutMs?: number | undefined
-  /** How long the next run waits for a handler that has timed out and has not returned (default 30,000). */
+  /** How long the next attempt or run waits for a handler that has exceeded `timeoutMs` and has not returned (default 30,000). */
   readonly graceMs?: number | undefined
-  /**
-   * Called with errors that the handler throws, and with permanent errors of the schedule itself. A failed run is
-   * recorded, and is not retried.
-   */
-  readonly onError?: (error: unknown) => void
-  /** Called for the same errors as `onError`. Pass `webhook(url)` to notify an operator. */
-  readonly onTrouble?: OnTrouble
 }
 
 /** A schedule that this process runs as the leader, or for which it is a standby. */
 export interface Schedule extends AsyncDisposable {
   /**
-   * Stops the schedule in this process only. By default it aborts `run.signal` at once, and waits for the handler. With
-   * `timeoutMs`, a run in flight gets that long to finish; then its signal is aborted, and another process restarts it.
-   * Called by the handler itself, it returns without waiting.
+   * Stops the schedule in this process only, and waits for the run in flight. After `timeoutMs`, the run's signal is aborted,
+   * and another process restarts it; that attempt does not count. A pending retry is left to the next leader. Called by
+   * the handler itself, it returns without waiting.
    */
   close(options?: CloseOptions): Promise<void>
   /**
@@ -62,18 +56,16 @@ export interface Schedule extends AsyncDisposable {
 
 const optionNames: Names<ScheduleOptions> = {
   ...timingNames,
+  attempts: true,
+  retryForMs: true,
+  crashes: true,
+  backoffMs: true,
   timeoutMs: true,
   graceMs: true,
   onError: true,
   onTrouble: true,
 }
-const NO_RETRIES = 'a run is not retried; use queue.schedules, whose jobs are'
-const foreign = {
-  ...belongInWhen,
-  attempts: NO_RETRIES,
-  retryLimit: NO_RETRIES,
-  backoffMs: NO_RETRIES,
-}
+const foreign = { ...belongInWhen, retryLimit: 'use attempts, which includes the first attempt' }
 
 /** See `Dure.schedule`. */
 export function schedule(
@@ -86,10 +78,12 @@ export function schedule(
 ): Schedule {
   checkLockName('schedule', name)
   checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
-  const { timeoutMs, graceMs, onError, onTrouble } = options
+  const { attempts, timeoutMs, graceMs, onError, onTrouble } = options
   if (typeof run !== 'function')
     throw new DureError('invalid', `handler must be a function; got ${described(run)}`)
-  checkFailureOptions({ onError, onTrouble, timeoutMs })
+  checkFailureOptions(options)
+  checkRetryLimits(options)
+  if (attempts !== undefined && attempts !== Infinity) checkPositiveInteger('attempts', attempts)
   if (graceMs !== undefined) checkDelay('graceMs', graceMs)
   const times = dueTimesOf(context, when)
   const timing = timingOf(times, options)
@@ -119,8 +113,7 @@ export function schedule(
     graceMs,
     task,
     session,
-    onError: notifyError,
-    onTrouble,
+    retries: new RunRetries(context, where, task, options),
     onRemoved,
   })
   const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
@@ -131,16 +124,15 @@ export function schedule(
   }
   const unwatchBlocks = leader.reportBlocks()
   const graceful = closable(context, where, {
+    owner: task,
     ifIdle: () => leader.ifIdle(),
     async stop() {
       await leader.drain()
       await Promise.all([resign(), candidate.ended])
     },
     release(reason) {
-      // Give up the leadership before interrupting the handler, so that the run is left to the next leader instead of
-      // being recorded as failed.
-      void resign()
       leader.interrupt(reason)
+      void resign()
     },
   })
   void candidate.ended.finally(() => {
@@ -151,7 +143,6 @@ export function schedule(
   const close = async (closeOptions?: CloseOptions): Promise<void> => {
     validateCloseOptions(closeOptions)
     const { isCalledByHandler } = leader
-    if (closeOptions?.timeoutMs === undefined) void resign()
     const closed = graceful.close(closeOptions)
     if (!isCalledByHandler) await closed
   }

@@ -11,7 +11,7 @@ test('a run that exceeds timeoutMs is aborted, recorded and fenced, and the next
     const { dure, store } = start()
     const runs: ScheduledRun[] = []
     const run = (each: ScheduledRun) => (runs.push(each) === 1 ? never() : 'done')
-    await using _schedule = dure.schedule('report', EVERY_MINUTE, run, { timeoutMs: 1_000 })
+    await using _schedule = dure.schedule('report', EVERY_MINUTE, run, { timeoutMs: 1_000, attempts: 1 })
     while (runs.length < 2) await sleep(1_000)
     await sleep(1_000)
     expect(runs[0]!.signal.reason).toMatchObject({ code: 'timeout' })
@@ -22,7 +22,7 @@ test('a run that exceeds timeoutMs is aborted, recorded and fenced, and the next
     ])
   }))
 
-test('close with timeoutMs lets a run finish without aborting it', () =>
+test.for([undefined, { timeoutMs: 10_000 }])('close(%o) lets a run finish without aborting it', (options) =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure, store } = start()
     let hasStarted = false
@@ -32,10 +32,11 @@ test('close with timeoutMs lets a run finish without aborting it', () =>
       return { wasAborted: signal.aborted }
     })
     while (!hasStarted) await sleep(100)
-    await schedule.close({ timeoutMs: 10_000 })
+    await schedule.close(options)
     await sleep(10_000)
     expect(await readRuns(store, 'report')).toMatchObject([{ result: '{"wasAborted":false}' }])
-  }))
+  }),
+)
 
 test.for(['schedule', 'dure'])(
   'closing the %s hands a run that does not finish to another process',

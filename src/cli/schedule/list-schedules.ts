@@ -37,6 +37,12 @@ export async function listSchedules(
     for (const shown of all) await writeJson(context, toJson(shown))
     return
   }
+  for (const { name, dueAt, attempts } of all)
+    if (attempts?.error !== undefined)
+      say(
+        context,
+        `the run of ${printable(name)} for ${formatTime(dueAt)} has failed, and is being retried: ${printable(attempts.error)}`,
+      )
   if (all.length === 0 && queues.length > 0) return
   if (all.length === 0)
     return say(context, only === undefined ? 'nothing is scheduled' : `there is no schedule ${only}`)
@@ -60,16 +66,21 @@ async function queuesWithSchedules(store: KeyValueStore, timeoutMs: number | und
 const ALL = ['SCHEDULE', 'WHEN', 'NEXT', 'LAST', 'TOOK', '']
 const ONE = ['DUE', 'STARTED', 'TOOK', 'BY', '']
 
-function scheduleRow({ name, when, dueAt, begunAt, by, runs: [last] }: ScheduleSummary): Cell[] {
-  const next: Cell =
-    begunAt === undefined
-      ? { text: formatTime(dueAt) }
-      : { text: `runs on ${printable(by ?? '')}`, tone: 'good' }
+function nextCell({ dueAt, begunAt, by, retryAt }: ScheduleSummary): Cell {
+  if (begunAt !== undefined) return { text: `runs on ${printable(by ?? '')}`, tone: 'good' }
+  return retryAt === undefined
+    ? { text: formatTime(dueAt) }
+    : { text: `retry at ${formatTime(retryAt)}`, tone: 'warn' }
+}
+
+function scheduleRow(schedule: ScheduleSummary): Cell[] {
+  const { name, when } = schedule
+  const [last] = schedule.runs
   const ended =
     last === undefined
       ? []
       : [{ text: formatTime(last.begunAt) }, { text: formatRunDuration(last) }, resultCell(last)]
-  return [{ text: printable(name) }, { text: printable(when) }, next, ...ended]
+  return [{ text: printable(name) }, { text: printable(when) }, nextCell(schedule), ...ended]
 }
 
 const runRow = (run: Run): Cell[] => [
@@ -88,11 +99,14 @@ function resultCell({ error, result = '' }: Run): Cell {
   return error === undefined ? { text: shown } : { text: shown === '' ? 'failed' : shown, tone: 'bad' }
 }
 
-const toJson = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
+const toJson = ({ name, when, dueAt, by, attempts, retryAt, runs }: ScheduleSummary) => ({
   name,
   when,
   nextAt: toIso(dueAt),
   runsOn: by ?? null,
+  attempts: attempts?.counted,
+  error: attempts?.error,
+  retryAt: retryAt === undefined ? undefined : toIso(retryAt),
   runs: runs.map(({ dueAt, begunAt, ...run }) => ({ dueAt: toIso(dueAt), begunAt: toIso(begunAt), ...run })),
 })
 

@@ -72,6 +72,7 @@ export function deadLetterOf(
     uncounted: runsOf(job) - begun || undefined,
     uniqueKey: job.uniqueKey,
     keepFailedMs: ttlMs,
+    scheduledFor: job.scheduledFor,
     callback: job.callback,
     isReplayable: job.isReplayable,
     ...(job.ending && {

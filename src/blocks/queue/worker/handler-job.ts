@@ -149,6 +149,7 @@ export function handlerJob<Data>(
     name: claimed.name ?? settings.ref.queue,
     key: claimed.group,
     addedAtMs: claimed.addedAt,
+    scheduledFor: claimed.scheduledFor === undefined ? undefined : new Date(claimed.scheduledFor),
     attempt: exhaustion ? claimed.begun - 1 : claimed.begun,
     isLastAttempt: exhaustion !== undefined || isLastAttempt(claimed, settings.policy, attempt.startedAtMs),
     data: undefined as Data,

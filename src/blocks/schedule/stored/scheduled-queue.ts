@@ -1,6 +1,13 @@
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { JobSettings } from '../../core/job-settings.ts'
 
+/** The occurrence that a job stands for. The times are in milliseconds since 1970. */
+export interface JobOccurrence {
+  readonly scheduledFor: number
+  /** When the schedule adds its next job. This one is not retried beyond that, unless it has `attempts`. */
+  readonly nextOccurrenceAt: number
+}
+
 export interface JobRequest extends JobSettings {
   readonly data: Uint8Array
   readonly key: string | undefined
@@ -9,6 +16,7 @@ export interface JobRequest extends JobSettings {
   readonly idempotencyKey: string | undefined
   /** Whether `isActive` must also see a handler that still runs after the job has ended. */
   readonly isExclusive: boolean
+  readonly occurrence: JobOccurrence | undefined
 }
 
 export interface JobRows {

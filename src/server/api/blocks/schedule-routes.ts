@@ -98,6 +98,12 @@ const declaredSchedule = z.object({
   when: z.string().meta({ description: 'Such as `0 9 * * * UTC` or `every 60000 ms`.' }),
   next_at_ms: z.number().optional(),
   running_on: z.string().optional().meta({ description: 'The process that runs it now.' }),
+  attempts: z
+    .number()
+    .optional()
+    .meta({ description: 'The attempts so far of a run that has not finished.' }),
+  error: z.string().optional().meta({ description: 'The latest error of a run that is being retried.' }),
+  retry_at_ms: z.number().optional().meta({ description: 'When the next attempt of that run is due.' }),
   runs: z
     .array(
       z.object({
@@ -105,6 +111,7 @@ const declaredSchedule = z.object({
         began_at_ms: z.number(),
         duration_ms: z.number(),
         by: z.string(),
+        attempts: z.number().optional().meta({ description: 'Present if the run had several attempts.' }),
         result: z.string().optional(),
         error: z.string().optional(),
         error_details: errorDetails.optional(),
@@ -247,6 +254,9 @@ export const scheduleRoutes: readonly Route[] = [
           when: schedule.when,
           next_at_ms: schedule.dueAt > DATE_MS_MAX ? undefined : schedule.dueAt,
           running_on: schedule.by,
+          attempts: schedule.attempts?.counted,
+          error: schedule.attempts?.error,
+          retry_at_ms: schedule.retryAt,
           runs,
         })
       }

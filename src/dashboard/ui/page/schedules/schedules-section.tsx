@@ -93,6 +93,12 @@ function stateOf(schedule: Schedule) {
   if ('queue' in schedule && schedule.paused) return <Badge tone="warn">{text.value.paused}</Badge>
   if ('runs' in schedule && schedule.running_on !== undefined)
     return <Badge tone="busy">{text.value.runsOn(schedule.running_on)}</Badge>
+  if ('runs' in schedule && schedule.retry_at_ms !== undefined)
+    return (
+      <>
+        <Badge tone="warn">{text.value.retrying}</Badge> <Next ms={schedule.retry_at_ms} />
+      </>
+    )
   return <Next ms={schedule.next_at_ms} />
 }
 
@@ -161,14 +167,16 @@ function Actions({ queue, id, paused }: ScheduleSummary) {
   )
 }
 
-function RecentRuns({ runs }: DeclaredSchedule) {
+function RecentRuns({ runs, error }: DeclaredSchedule) {
   const [last] = runs
-  if (last === undefined) return null
+  const retried = error !== undefined && <ErrorReport message={error} details={undefined} />
+  if (last === undefined) return <>{retried}</>
   return (
     <>
       <Outcomes runs={runs} /> <Time ms={last.began_at_ms} />{' '}
       <span class="quiet">· {duration(last.duration_ms)}</span>
-      {last.error !== undefined && <ErrorReport message={last.error} details={last.error_details} />}
+      {retried ||
+        (last.error !== undefined && <ErrorReport message={last.error} details={last.error_details} />)}
     </>
   )
 }
