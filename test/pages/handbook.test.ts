@@ -1,26 +1,30 @@
 import { describe, expect, test } from 'vitest'
 import type { JobState, SagaState } from '../../src/entries/index.ts'
-import { codeBlocks, isScript, readPage } from '../support/pages/page.ts'
+import { codeBlocks, isScript, listPages, readPage } from '../support/pages/page.ts'
 import { chapters } from './handbook.ts'
 
-/** Starts a worker or a subscription with a handler. The `work` of a saga takes none. */
-const STARTS_HANDLER = /\.(work|workMany|subscribe)\((?![){])/
-/** Both must be in one object, because `close` has a `timeoutMs` too. */
-const HAS_LIMITS = /retryForMs: [^}]*timeoutMs: |timeoutMs: [^}]*retryForMs: /
+/** The options that decide how long work is retried, and how long a handler or a shutdown may take. */
+const LIMITS = /\b(retryForMs|attempts|crashes|backoffMs|timeoutMs|handlerTimeoutMs|graceMs)\b/g
+const RESTATED_DEFAULTS = /retryForMs: 23 \*|close\(\{ timeoutMs: 25_000|undoOn: \[\]/g
 
-const nextjs = { path: 'docs/guides/nextjs.md', text: await readPage('docs/guides/nextjs.md') }
+const scriptsOf = (page: string): string[] =>
+  codeBlocks(page)
+    .filter(isScript)
+    .map(({ code }) => code)
 
-test.for([...chapters, nextjs])(
-  'each worker of $path has the time limits that the handbook advises',
-  ({ text }) => {
-    const unlimited = codeBlocks(text)
-      .filter(isScript)
-      .flatMap(({ code }) => code.split(/\n\n(?=\S)/))
-      .filter((statements) => STARTS_HANDLER.test(statements))
-      .filter((statements) => !HAS_LIMITS.test(statements))
-    expect(unlimited, 'pass retryForMs and timeoutMs').toEqual([])
-  },
-)
+test.for(chapters)('the first example of $path relies on the default retries and timeouts', ({ text }) => {
+  expect(scriptsOf(text)[0]?.match(LIMITS) ?? [], 'remove these options').toEqual([])
+})
+
+test('no example of the handbook or the guides passes a default as an option', async () => {
+  const paths = new Set(['README.md', ...chapters.map(({ path }) => path), ...listPages('docs/guides')])
+  const found: string[] = []
+  for (const path of paths) {
+    const options = scriptsOf(await readPage(path)).flatMap((code) => code.match(RESTATED_DEFAULTS) ?? [])
+    found.push(...options.map((option) => `${path}: ${option}`))
+  }
+  expect(found, 'remove these options').toEqual([])
+})
 
 // A new state does not compile until it is listed here.
 const jobStates: Record<JobState<unknown>['state'], true> = {
