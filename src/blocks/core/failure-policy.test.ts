@@ -53,7 +53,7 @@ test('attempts replace the limit of time, unless retryForMs is set too', () => {
   expect(options.map((each) => policyOf(each).isLast(counts, NOW_MS))).toEqual([true, false, true])
 })
 
-test('only a long wait for a worker is excluded from the time of the retries', () => {
+test('a wait for a worker uses at most five minutes of the time of the retries', () => {
   const afterWait = (waitedMs: number) => policyOf().afterWait({ failedAt: 0 }, 1_000, 1_000 + waitedMs)
-  expect([afterWait(60_000), afterWait(HOUR)]).toEqual([{ failedAt: 0 }, { failedAt: HOUR }])
+  expect([afterWait(60_000), afterWait(HOUR)]).toEqual([{ failedAt: 0 }, { failedAt: HOUR - 300_000 }])
 })

@@ -141,18 +141,18 @@ export class FailurePolicy<Item> {
   }
 
   /**
-   * Excludes a pause from the time of the retries. Call it before an attempt starts. Any long wait past the retry's due time
-   * counts as one, because the work could not be tried, whether an operator, a lack of workers or a backlog held it.
+   * Excludes a pause from the time of the retries. Call it before an attempt starts. A wait past the retry's due time counts
+   * for at most five minutes, or a tenth of `retryForMs`, whether an operator, a lack of workers or a backlog caused it. If
+   * it did not count at all, the retries of a worker that is always late might never end.
    */
   afterWait<Counts extends Pick<AttemptCounts, 'failedAt'>>(
     counts: Counts,
     dueAtMs: number,
     startedAtMs: number,
   ): Counts {
-    const waitedMs = Math.floor(startedAtMs - dueAtMs)
-    if (counts.failedAt === undefined || waitedMs <= Math.min(BACKOFF_MS_MAX, this.retryForMs / 10))
-      return counts
-    return { ...counts, failedAt: counts.failedAt + waitedMs }
+    const pausedMs = Math.floor(startedAtMs - dueAtMs - Math.min(BACKOFF_MS_MAX, this.retryForMs / 10))
+    if (counts.failedAt === undefined || pausedMs <= 0) return counts
+    return { ...counts, failedAt: counts.failedAt + pausedMs }
   }
 
   /** Whether an attempt that starts at this time is the last. `counts` includes that attempt. */
