@@ -88,6 +88,6 @@ export async function openTraining(
         return version
       })
     },
-    { undoOn: [Conflict], retryForMs: 23 * 3_600_000 },
+    { undoOn: [Conflict] },
   )
 }

@@ -67,14 +67,12 @@ class Dure:
                 # This must not replace the outcome of the work.
                 log.warning("could not release %s, so it is held until its lease expires: %s", name, error)
 
-    def work(self, queue, handler, lease_ms=30_000, retry_for_ms=3_600_000):
+    def work(self, queue, handler, lease_ms=30_000):
         """Runs `handler(job)` for each job, forever. Its return value is the job's result."""
         has_connected = False
         while True:
             try:
-                claimed = self.post(
-                    f"queues/{queue}/claim", wait_ms=WAIT_MS, lease_ms=lease_ms, retry_for_ms=retry_for_ms
-                )
+                claimed = self.post(f"queues/{queue}/claim", wait_ms=WAIT_MS, lease_ms=lease_ms)
                 has_connected = True
                 for job in claimed["jobs"]:
                     self._run(queue, job, handler, lease_ms)

@@ -1,16 +1,11 @@
 import { env } from './connections.ts'
 
-/** The longest outage of a provider that a job survives. */
-const RETRY_FOR_MS = 6 * 3_600_000
-
 /** The provider has rejected the request itself, such as a declined card, so a retry cannot succeed. */
 export class Declined extends Error {}
 
-/** The options of a worker that calls a provider. */
-export const providerRetries = {
-  retryForMs: RETRY_FOR_MS,
-  onError: (error: unknown): 'dead-letter' | 'retry' => (error instanceof Declined ? 'dead-letter' : 'retry'),
-}
+/** The `onError` of a worker that calls a provider. */
+export const retryUnlessDeclined = (error: unknown): 'dead-letter' | 'retry' =>
+  error instanceof Declined ? 'dead-letter' : 'retry'
 
 /** Calls the mail, storage, search or payment provider. A real application uses their SDKs here. */
 export async function callProvider(

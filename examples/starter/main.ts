@@ -67,10 +67,10 @@ serve({ fetch: admin.fetch, port: Number(CONSOLE_PORT), hostname: '127.0.0.1' },
 
 // Graceful shutdown: requests and then handlers get time to finish, and unfinished work passes to the next process.
 // In development they get little, so that a reload is quick.
-const [requestsMs, handlersMs] = process.argv.includes('--dev') ? [500, 500] : [5_000, 20_000]
+const isDev = process.argv.includes('--dev')
 async function shutDown() {
-  await Promise.race([new Promise((resolve) => server.close(resolve)), sleep(requestsMs)])
-  await dure.close({ timeoutMs: handlersMs })
+  await Promise.race([new Promise((resolve) => server.close(resolve)), sleep(isDev ? 500 : 4_000)])
+  await dure.close(isDev ? { timeoutMs: 500 } : {})
   process.exit()
 }
 // A terminal and npm may each send the signal.

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Dure } from 'dure'
 
-const HOUR = 3_600_000
+const DAY = 86_400_000
 
 export interface Order {
   readonly item: string
@@ -23,7 +23,7 @@ export function defineOrders(dure: Dure, services: Services) {
   const orders = dure.keyspace<Order>('orders')
   const totals = dure.keyspace<number>('totals')
   const confirmations = dure.queue<string>('confirmations')
-  const placed = dure.topic<Order>('orders-placed', { keepMs: 7 * 24 * HOUR })
+  const placed = dure.topic<Order>('orders-placed', { keepMs: 7 * DAY })
   const fulfilment = dure.saga(
     'fulfilment',
     async (steps, order: Order) => {
@@ -32,7 +32,7 @@ export function defineOrders(dure: Dure, services: Services) {
       })
       await steps.step('ship', ({ key }) => services.ship(order.item, key))
     },
-    { undoOn: [OutOfStock], retryForMs: 23 * HOUR },
+    { undoOn: [OutOfStock] },
   )
 
   /** The order, its mail, its event and its saga commit together. A taken id changes nothing. */
@@ -49,21 +49,14 @@ export function defineOrders(dure: Dure, services: Services) {
 
   /** On PostgreSQL, any number of processes can do this. */
   async function work() {
-    await confirmations.work((job) => services.sendMail(job.data, job.id), {
-      concurrency: 10,
-      timeoutMs: 30_000,
-      retryForMs: 23 * HOUR,
-    })
+    await confirmations.work((job) => services.sendMail(job.data, job.id), { concurrency: 10 })
     await fulfilment.work()
-    await placed.subscribe(
-      'sales',
-      (event) =>
-        dure.transact(async (tx) => {
-          const { value = 0 } = await tx.get(totals, 'cents')
-          tx.put(totals, 'cents', value + event.data.cents)
-          tx.confirm(event) // counts the event exactly once
-        }),
-      { timeoutMs: 30_000, retryForMs: HOUR },
+    await placed.subscribe('sales', (event) =>
+      dure.transact(async (tx) => {
+        const { value = 0 } = await tx.get(totals, 'cents')
+        tx.put(totals, 'cents', value + event.data.cents)
+        tx.confirm(event) // counts the event exactly once
+      }),
     )
   }
 

@@ -53,6 +53,6 @@ export function tripOf(dure: Dure): Saga<Trip, string> {
       await book('pay', 'bank')
       return `${room}, ${seat}`
     },
-    { undoOn: [Refused], retryForMs: 23 * 3_600_000 },
+    { undoOn: [Refused] },
   )
 }

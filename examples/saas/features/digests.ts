@@ -18,7 +18,7 @@ export const workOnDigests = () =>
       const mail = { to: email, subject: 'Your daily digest', text: `Documents: ${count}` }
       await mails.add(mail, { idempotencyKey: `digest/${id}` })
     },
-    { concurrency: 10, retryForMs: 23 * 3_600_000 },
+    { concurrency: 10 },
   )
 
 export const digestRoutes = new Hono<Authenticated>()

@@ -6,7 +6,7 @@ import { HTTPException } from 'hono/http-exception'
 import { streamSSE } from 'hono/streaming'
 import { z } from 'zod'
 import { db, dure, logger } from '../connections.ts'
-import { callProvider, providerRetries } from '../providers.ts'
+import { callProvider, retryUnlessDeclined } from '../providers.ts'
 import { type Authenticated, documents } from '../schema.ts'
 
 const PAGE_SIZE = 100
@@ -41,7 +41,7 @@ export const workOnExports = () =>
         await job.report({ done, total, lastId })
       }
     },
-    { concurrency: 4, timeoutMs: 3_600_000, ...providerRetries },
+    { concurrency: 4, onError: retryUnlessDeclined },
   )
 
 export const exportRoutes = new Hono<Authenticated>()

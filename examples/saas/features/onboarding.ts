@@ -6,8 +6,7 @@ import { tenants } from '../schema.ts'
 import { mails } from './mails.ts'
 import { removeTenant } from './remove-tenant.ts'
 
-const HOUR_MS = 3_600_000
-const WEEK_MS = 7 * 24 * HOUR_MS
+const WEEK_MS = 7 * 86_400_000
 
 class SignUpExpired extends Error {}
 
@@ -42,5 +41,5 @@ export const onboarding = dure.saga(
     )
   },
   // Only this error removes the tenant. After an outage or a bug, the step is retried.
-  { undoOn: [SignUpExpired], retryForMs: 23 * HOUR_MS },
+  { undoOn: [SignUpExpired] },
 )

@@ -1,7 +1,7 @@
 /** Keeps the search index up to date. documents.ts adds these jobs with `debounce`. */
 import { and, eq } from 'drizzle-orm'
 import { db, dure } from '../connections.ts'
-import { callProvider, providerRetries } from '../providers.ts'
+import { callProvider, retryUnlessDeclined } from '../providers.ts'
 import { documents } from '../schema.ts'
 
 export const reindex = dure.queue<{ tenantId: string; id: string }>('reindex', {
@@ -18,5 +18,5 @@ export const workOnSearch = () =>
         .where(and(eq(documents.tenantId, tenantId), eq(documents.id, id)))
       if (document !== undefined) await callProvider('/search', document, { signal })
     },
-    { concurrency: 10, timeoutMs: 30_000, ...providerRetries },
+    { concurrency: 10, onError: retryUnlessDeclined },
   )

@@ -49,9 +49,7 @@ export const workOnWebhooks = () =>
     },
     {
       concurrency: 50,
-      timeoutMs: 10_000,
-      retryForMs: 8 * HOUR_MS,
-      backoffMs: (attempt) => Math.min(1_000 * 2 ** attempt, HOUR_MS),
+      timeoutMs: 10_000, // a customer's endpoint may never respond
       onError: (error) =>
         error instanceof EndpointError && error.retryAfterMs ? { retryInMs: error.retryAfterMs } : 'retry',
     },

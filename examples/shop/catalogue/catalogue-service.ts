@@ -6,7 +6,7 @@ import { accountEvents, Id, Lines } from '../common/contract.ts'
 import { bodyOf, idOf, newApp } from '../common/http.ts'
 import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
-import { UNTIL_DONE } from '../common/settings.ts'
+import { SUBSCRIBE_OPTIONS } from '../common/settings.ts'
 import { Product, Products, type StoredProduct } from './products.ts'
 import { OrderLine, Stock } from './stock.ts'
 
@@ -89,7 +89,7 @@ export async function catalogueService(dure: Dure): Promise<Service> {
       async ({ data }) => {
         if (data.type === 'erased') await stock.archive(data.customer)
       },
-      UNTIL_DONE,
+      SUBSCRIBE_OPTIONS,
     )
 
   return { app, workers: [restock, followAccounts] }

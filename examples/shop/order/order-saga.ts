@@ -1,6 +1,6 @@
 import type { Dure, Saga, Step } from 'dure'
 import { Refusal } from '../common/refusal.ts'
-import { KEEP_MS, UNTIL_DONE } from '../common/settings.ts'
+import { KEEP_MS, quickBackoffMs } from '../common/settings.ts'
 import type { Fulfilment } from './fulfilment.ts'
 import type { Order, Orders } from './orders.ts'
 
@@ -21,7 +21,7 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
       const step = async (name: OrderProgress['step'], { run, undo }: { run: Action; undo: Action }) => {
         await steps.report({ step: name } satisfies OrderProgress)
         await steps.step(name, recordingRefusal(order, run), {
-          backoffMs: UNTIL_DONE.backoffMs,
+          backoffMs: quickBackoffMs,
           undo: unlessErased(order, undo),
         })
       }
@@ -53,7 +53,7 @@ export function orderSaga(dure: Dure, orders: Orders, fulfilment: Fulfilment): S
       })
     },
     // Only a refusal cancels an order. An outage or a bug delays it, and after 23 hours it waits for an operator.
-    { undoOn: [Refusal], retryForMs: 23 * 3_600_000, keepMs: KEEP_MS },
+    { undoOn: [Refusal], keepMs: KEEP_MS },
   )
 
   function recordingRefusal({ id }: Order, run: Action): Action {

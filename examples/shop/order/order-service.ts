@@ -7,7 +7,7 @@ import { bodyOf, idOf, newApp } from '../common/http.ts'
 import { jsonClient } from '../common/json-client.ts'
 import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
-import { UNTIL_DONE } from '../common/settings.ts'
+import { SUBSCRIBE_OPTIONS } from '../common/settings.ts'
 import { Cities } from './cities.ts'
 import { Fulfilment } from './fulfilment.ts'
 import { type OrderProgress, orderSaga } from './order-saga.ts'
@@ -117,7 +117,7 @@ export async function orderService(dure: Dure): Promise<Service> {
         if (data.type === 'opened') await orders.admitBuyer(data.customer)
         if (data.type === 'closed') await orders.eraseBuyer(data.customer)
       },
-      UNTIL_DONE,
+      SUBSCRIBE_OPTIONS,
     )
 
   // A saga that an operator cancels before its first step runs no compensation, so its order would stay open.

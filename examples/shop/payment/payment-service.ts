@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { accountEvents, Coins } from '../common/contract.ts'
 import { bodyOf, idOf, newApp } from '../common/http.ts'
 import type { Service } from '../common/service.ts'
-import { KEEP_MS, UNTIL_DONE } from '../common/settings.ts'
+import { KEEP_MS, SUBSCRIBE_OPTIONS } from '../common/settings.ts'
 import { noWallet, Wallets } from './wallets.ts'
 
 const Amount = z.object({ coins: Coins })
@@ -41,7 +41,7 @@ export async function paymentService(dure: Dure): Promise<Service> {
         if (data.type === 'opened') await wallets.open(data.customer)
         if (data.type === 'erased') await wallets.erase(data.customer)
       },
-      UNTIL_DONE,
+      SUBSCRIBE_OPTIONS,
     )
 
   // The streams keep their events. This trims their common log, which keeps the demo small. A real shop would keep

@@ -2,7 +2,7 @@ import type { Dure, Queue } from 'dure'
 import { type OrderEvent, orderEvents } from '../common/contract.ts'
 import { Refusal } from '../common/refusal.ts'
 import type { Service } from '../common/service.ts'
-import { KEEP_MS, UNTIL_DONE } from '../common/settings.ts'
+import { KEEP_MS, SUBSCRIBE_OPTIONS } from '../common/settings.ts'
 import type { Customers } from './customers.ts'
 import { MailProvider } from './mail-provider.ts'
 
@@ -19,7 +19,7 @@ export function mailWorkers(dure: Dure, customers: Customers): Service['workers'
           tx.add(mails, event.data)
           tx.confirm(event)
         }),
-      UNTIL_DONE,
+      SUBSCRIBE_OPTIONS,
     )
 
   const send = () =>
@@ -34,7 +34,6 @@ export function mailWorkers(dure: Dure, customers: Customers): Service['workers'
       },
       {
         concurrency: 8,
-        retryForMs: 23 * 3_600_000,
         // A retry cannot help an address that bounces. Its dead letter can be replayed once the address is corrected.
         onError: (error) => (error instanceof Refusal ? 'dead-letter' : 'retry'),
       },
