@@ -57,6 +57,7 @@ test('a failed repair does not block the others, and fails the run', () =>
           mended.push(key)
         },
       },
+      { attempts: 1 },
     )
     const error = '1 of 2 differences could not be repaired: no such product'
     await eventually(async () => (await readRuns(dure.store, 'index'))[0]?.error, error)

@@ -149,10 +149,7 @@ test('a failed run is recorded even if `onError` throws', () =>
     await retry(async () => expect((await readRuns(store, 'report'))[0]?.error).toBe('no paper'))
   }))
 
-test.for([
-  { how: 'returns', ended: 1 },
-  { how: 'throws', ended: 0 },
-])('a run that $how while its schedule closes leaves $ended recorded runs', ({ how, ended }) =>
+test.for(['returns', 'throws'])('a run that %s because close has aborted it is not recorded', (how) =>
   inVirtualTime(async ({ start, retry }) => {
     const [{ dure }, { store }] = [start(), start()]
     let hasBegun = false
@@ -162,7 +159,7 @@ test.for([
       if (how === 'throws') signal.throwIfAborted()
     })
     await retry(() => expect(hasBegun).toBe(true))
-    await schedule[Symbol.asyncDispose]()
-    expect(await readRuns(store, 'report')).toHaveLength(ended)
+    await schedule.close({ timeoutMs: 0 })
+    expect(await readRuns(store, 'report')).toEqual([])
   }),
 )
