@@ -4,6 +4,7 @@ import pg from 'pg'
 import { expect, vi } from 'vitest'
 import { integrationChecks, sendTo } from './integration-checks.ts'
 import type { Environment, Program, Project } from './project.ts'
+import { stopWithOpenRequests, withSlowRoutes } from './shutdown-check.ts'
 
 export interface Context {
   readonly project: Project
@@ -26,13 +27,17 @@ const NEXT_ON_LOOPBACK = '--hostname 127.0.0.1 --port 0'
 export const webServer =
   (framework: string): Scenario =>
   async ({ project, database }) => {
-    for (const file of ['application.ts', `${framework}.ts`])
+    for (const file of ['application.ts', `${framework}.ts`, 'slow-work.cjs'])
       await copyFile(join(import.meta.dirname, 'testdata', file), join(project.directory, file))
     await project.write('tsconfig.json', { compilerOptions: WEB_COMPILER_OPTIONS })
     await project.run(`node ${join(ROOT, 'node_modules/typescript/bin/tsc')}`)
     const server = project.start(project.documented('node server.ts'), { ...(await database()), PORT: '0' })
     await signUpTwice(server, server)
     expect(await server.stop(), server.output()).toBe(0)
+
+    await project.write('slow-server.ts', withSlowRoutes(framework, project.source('server.ts')))
+    const slow = project.start('node slow-server.ts', { ...(await database()), PORT: '0' })
+    expect(await stopWithOpenRequests(slow, await slow.printed(ADDRESS)), slow.output()).toBe(0)
 
     const complete = project.start(`node ${framework}.ts`, await database())
     const send = sendTo(await complete.printed(ADDRESS))
@@ -128,10 +133,8 @@ export const nestServer =
     const withFlag = 'node --experimental-vm-modules node_modules/jest/bin/jest.js'
     project.documented(`npm pkg set scripts.test="${withFlag}"`)
     expect(await project.run(`${withFlag} users`)).toMatch(/Tests: +1 passed/)
-    await copyFile(
-      join(import.meta.dirname, 'testdata/nest-modules.cjs'),
-      join(project.directory, 'modules.cjs'),
-    )
+    for (const file of ['nest-shutdown.cjs', 'slow-work.cjs'])
+      await copyFile(join(import.meta.dirname, 'testdata', file), join(project.directory, file))
     await project.run(project.documented('npx nest build'))
     const env = await database()
     const server = project.start(project.documented('node dist/main'), { ...env, PORT: '0' })
@@ -139,7 +142,10 @@ export const nestServer =
     await server.stop()
     expect(server.output()).toContain('Dure is closed')
     expect(server.output()).not.toContain('ERROR')
-    expect(await project.run('node modules.cjs', await database())).toContain('3 workers stopped together')
+
+    const slow = project.start('node nest-shutdown.cjs', await database())
+    await stopWithOpenRequests(slow, await slow.printed(ADDRESS))
+    expect(slow.output()).toContain('Dure is closed')
   }
 
 /** A response is replayed only to its own user, and only while the guard admits that user. */
