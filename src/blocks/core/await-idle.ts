@@ -24,11 +24,12 @@ export async function awaitIdle(context: BlockContext, timeoutMs: number): Promi
   // The deadline may be further away than a timer can wait.
   const isLimited = timeoutMs < 2 ** 31
   const timer = isLimited ? context.runtime.timer(timeoutMs, () => ended.abort()) : undefined
+  const sinceMs = context.runtime.clock.wallMs()
   let before = new Map<IdleProbe, string | undefined>()
   for (;;) {
     const probes = [...idleProbes]
     const startMs = context.runtime.clock.wallMs()
-    const marks = await Promise.all(probes.map((probe) => pollUntilIdle(context, probe, signal)))
+    const marks = await Promise.all(probes.map((probe) => pollUntilIdle(context, probe, sinceMs, signal)))
     if (signal.aborted) {
       for (const [at, { where }] of probes.entries()) {
         if (marks[at] !== undefined) continue
@@ -52,12 +53,13 @@ export async function awaitIdle(context: BlockContext, timeoutMs: number): Promi
 async function pollUntilIdle(
   context: BlockContext,
   probe: IdleProbe,
+  sinceMs: number,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const { where } = probe
   for (let polls = 0; !signal.aborted && monitorOf(context).idleProbes.has(probe); polls++) {
     try {
-      const mark = await unlessAborted(probe.ifIdle(), signal)
+      const mark = await unlessAborted(probe.ifIdle(sinceMs), signal)
       if (mark !== undefined) return mark
     } catch (err) {
       if (signal.aborted || hasCode(err, 'closed')) break

@@ -12,9 +12,10 @@ export interface IdleProbe {
   readonly where: string
   /**
    * Resolves to undefined while the worker has work that is due or in flight. Otherwise it resolves to a mark of its
-   * progress, which differs from the previous one if the worker has done anything in between.
+   * progress, which differs from the previous one if the worker has done anything in between. `sinceMs` is when the wait
+   * began, in milliseconds since 1970.
    */
-  ifIdle(): Promise<string | undefined>
+  ifIdle(sinceMs: number): Promise<string | undefined>
 }
 
 /** The log of one client, and the background workers that `dure.health()` lists. */

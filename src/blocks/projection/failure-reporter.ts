@@ -131,6 +131,7 @@ export class FailureReporter {
     const { name, version, source, target, allowTrimmed = false } = this.#options
     const stuck = {
       topic: source.name,
+      atMs: this.#context.runtime.clock.wallMs(),
       error,
       errorDetails: errorDetails(cause, this.#context.runtime),
       refusedWith: isRefusal ? { allowTrimmed } : undefined,

@@ -34,6 +34,7 @@ import { EventFailure, violatesConstraint } from './event-failure.ts'
 import { FailureReporter } from './failure-reporter.ts'
 import type { ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { SeenEvents } from './seen-events.ts'
+import { readStuck, stuckKey } from './stuck-rows.ts'
 import { lastOf, verifyCheckpoint } from './verify-checkpoint.ts'
 
 /** Maximum number of events per transaction. */
@@ -91,6 +92,7 @@ export class Projector<Data, Access> {
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
   readonly #removal: BackgroundTask
+  readonly #startedAtMs: number
   #batchEvents = BATCH_EVENTS
   #timeouts = 0
   /** While the switch to this version keeps failing, applied events are not a recovery. */
@@ -104,6 +106,7 @@ export class Projector<Data, Access> {
     this.#context = context
     this.#task = task
     this.#options = options
+    this.#startedAtMs = context.runtime.clock.wallMs()
     this.#reporter = new FailureReporter(context, task, options)
     this.#seen = new SeenEvents(context, options)
     const { name, onTrouble } = options
@@ -114,11 +117,13 @@ export class Projector<Data, Access> {
     })
   }
 
-  /** See `IdleProbe`. The projection is idle once it is live and has applied every event, or a newer version is live. */
+  /** See `IdleProbe`. The projection is idle once it is live and has applied every event, or is stuck, or a newer version is live. */
   async ifIdle(): Promise<string | undefined> {
     const { source, target, version } = this.#options
     const live = (await target.live()) ?? Number.NEGATIVE_INFINITY
-    if (live !== version) return live > version ? 'replaced' : undefined
+    if (live > version) return 'replaced'
+    if (await this.#isStuck()) return 'stuck'
+    if (live < version) return undefined
     const { end, withheld } = await source.log.extent(source.name, { findWithheld: true })
     if (withheld !== undefined) return undefined
     const { position = [] } = await target.checkpoint(version)
@@ -127,6 +132,18 @@ export class Projector<Data, Access> {
     for await (const events of source.log.read(source.name, { from: position, to: end }))
       if (events.length > 0) return undefined
     return positionToText(end)
+  }
+
+  /** Whether some leader has failed at the current checkpoint since this process started, which may have brought the fix. */
+  async #isStuck(): Promise<boolean> {
+    const { name, version, target } = this.#options
+    const key = stuckKey(name, version)
+    const { value } = await this.#context.store.get(key)
+    if (value === undefined) return false
+    const { atMs = 0, cursor } = readStuck(key, value)
+    if (atMs <= this.#startedAtMs) return false
+    const { position } = await target.checkpoint(version)
+    return cursor === (position && positionToText(position))
   }
 
   /**

@@ -14,6 +14,8 @@ export interface Stuck {
   readonly topic: string
   /** The checkpoint at the time of the failure, as a cursor. Absent if there was none. */
   readonly cursor?: string | undefined
+  /** When the failure was recorded, in milliseconds since 1970. The rows of earlier releases lack it. */
+  readonly atMs?: number | undefined
   readonly error: string
   readonly errorDetails: ErrorDetails
   /** Set if the version cannot start with the options of its leader. */

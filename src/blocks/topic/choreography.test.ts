@@ -24,7 +24,7 @@ test('events with one key are correlated across topics, with their state in each
         if (data.trip === 'bob') throw new Error('no money')
         return payments.publish({ ...data, what: 'paid' })
       },
-      { attempts: 1, outageMs: 0 },
+      { attempts: 1 },
     )
     await trips.publish({ trip: 'bob', what: 'asked' })
 

@@ -7,6 +7,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { hasStreams } from './event-store-topic.ts'
+import { type FailingSummary, summarizeFailing } from './group/storage/failing-events.ts'
 import { GroupRows, partsOf, SLOTS } from './group/storage/group-rows.ts'
 import { type Lag, lagOf } from './group/storage/lag.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
@@ -17,7 +18,7 @@ import { externalMarkerKey, readGroupLocation } from './topic-location.ts'
 export const ACTIVE_MEMBERS_MAX = SLOTS
 
 /** The current state of a consumer group. */
-export interface GroupState extends Lag {
+export interface GroupState extends Lag, FailingSummary {
   readonly name: string
   /** The number of members. */
   readonly members: number
@@ -217,6 +218,7 @@ export async function groupState(
     members: processes.length,
     processes,
     deadLetters,
+    ...(await summarizeFailing(store, rows, readOptions)),
     events,
     oldestAtMs:
       pendingAtMs.length === 0 ? undefined : pendingAtMs.reduce((left, right) => Math.min(left, right)),

@@ -42,7 +42,17 @@ export class TopicCodec<Data> {
       ? this.#validated(this.#codec.decode(bytes))
       : this.#decoded(this.#decode, bytes)
 
-  /** An error is `corrupt`, so that a group retries the event: a decoder may depend on a schema registry. */
+  /** Whether the data is not JSON, and the topic has no `decode` that could read it. */
+  readonly isMalformed = (bytes: Uint8Array): boolean => {
+    if (this.#decode !== undefined) return false
+    try {
+      this.#codec.decode(bytes)
+      return false
+    } catch {
+      return true
+    }
+  }
+
   async #decoded(decode: Decode, bytes: Uint8Array): Promise<Data> {
     let data: unknown
     try {

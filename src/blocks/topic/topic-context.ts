@@ -1,6 +1,5 @@
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import type { GroupLimits } from './group/group-limits.ts'
 
@@ -12,8 +11,6 @@ export interface TopicContext extends BlockContext {
   readonly groupLimits?: GroupLimits | undefined
   /** Set for the group member that acts for remote consumers. */
   readonly remote?: {
-    /** The consumers' circuit breaker, which outlives the member. */
-    readonly breaker: CircuitBreaker
     /** Ends the handlers of a slot that only wait for a poll, so that the slot can move to another member. */
     readonly withdraw: (slot: number) => void
   }

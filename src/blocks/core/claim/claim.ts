@@ -196,27 +196,33 @@ export function comparisonsOf(
 
 /**
  * Calls `onRead` whenever a handler reads the signal of its claim. A handler that has done so, and returns after the claim
- * is lost, may have stopped early, so its work does not count as finished.
+ * is lost, may have stopped early, so its work does not count as finished. Pass a `source` that
+ * creates the signal on demand, to replace the claim's own.
  */
-export function watchSignal(claim: Claim, onRead: () => void): void {
-  Object.defineProperty(claim, WATCHED, { value: { signal: claim.signal, onRead } })
+export function watchSignal(
+  claim: Claim,
+  onRead: () => void,
+  source: SignalSource = { signal: claim.signal },
+): void {
+  Object.defineProperty(claim, WATCHED, { value: { source, onRead } })
   Object.defineProperty(claim, 'signal', WATCHED_SIGNAL)
 }
 
 /** Reads the signal of a claim for Dure itself, without calling the `onRead` of `watchSignal`. */
 export const unwatchedSignal = (claim: Pick<Claim, 'signal'>): AbortSignal =>
-  stateOf(claim)?.signal ?? ((claim as Partial<Watched>)[WATCHED] ?? claim).signal
+  stateOf(claim)?.signal ?? ((claim as Partial<Watched>)[WATCHED]?.source ?? claim).signal
 
 const WATCHED = Symbol('watched signal')
-type Watched = { readonly [WATCHED]: { signal: AbortSignal; readonly onRead: () => void } }
+type SignalSource = Pick<Claim, 'signal'>
+type Watched = { readonly [WATCHED]: { source: SignalSource; readonly onRead: () => void } }
 
 /** All claims share these accessors. V8 would keep a closure, and all that it refers to, until a major collection. */
 const WATCHED_SIGNAL: PropertyDescriptor = {
   get(this: Watched): AbortSignal {
     this[WATCHED].onRead()
-    return this[WATCHED].signal
+    return this[WATCHED].source.signal
   },
   set(this: Watched, replacement: AbortSignal): void {
-    this[WATCHED].signal = replacement
+    this[WATCHED].source = { signal: replacement }
   },
 }

@@ -1,9 +1,6 @@
-import { utf8 } from '../../../foundation/bytes.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
-import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import type { FailurePolicy } from '../../core/failure-policy.ts'
-import { type OnMalformed, parseRow } from '../../core/rows/parse-row.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
 
 // Recording every attempt would cost two commits per event. Attempts are therefore recorded only after a slot's previous
@@ -16,8 +13,6 @@ import { awaitTurn } from '../../queue/claim/suspects.ts'
 const GUARDED_ATTEMPTS = 500
 /** An event may run beside the culprit until both have a record, and therefore take turns. */
 const CRASHES_MIN = 3
-/** A record outlives its event if the process crashes after a confirmation. */
-const RECORD_TTL_MS = 24 * 60 * 60_000
 
 /** Decides which attempts of a slot (virtual partition) are recorded, so that a crash counts against their events. */
 export class CrashGuard {
@@ -54,23 +49,5 @@ export async function awaitSuspectTurn(
     [Symbol.dispose]() {
       for (const turn of turns) turn[Symbol.dispose]()
     },
-  }
-}
-
-export const writeCrashes = (store: KeyValueStore, key: Uint8Array, crashes: number): Promise<unknown> =>
-  store.put(key, utf8(String(crashes)), { ttlMs: RECORD_TTL_MS })
-
-/** Returns the number of consecutive recorded attempts of an event that have not ended. */
-export async function readCrashes(
-  store: KeyValueStore,
-  key: Uint8Array,
-  onMalformed: OnMalformed,
-): Promise<number> {
-  const { value } = await store.get(key)
-  try {
-    return value === undefined ? 0 : parseRow<number>(key, value, Number.isSafeInteger)
-  } catch (error) {
-    onMalformed(error)
-    return 0
   }
 }

@@ -5,11 +5,10 @@ import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { counted } from '../../../foundation/text/counted.ts'
 import { withKeyBytes } from '../../../ports/event-log/event-key.ts'
-import type { LogEvent } from '../../../ports/event-log/event-log.ts'
 import { forwardableHeaders } from '../../../ports/event-log/headers.ts'
 import { after, positionToText } from '../../../ports/event-log/position.ts'
 import { dependingOn, type HandlerWrites } from '../../../ports/key-value/handler-writes.ts'
-import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Comparison, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { stagingOf } from '../../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
@@ -18,21 +17,14 @@ import { callAround } from '../../core/around.ts'
 import { awaitDecoding, type Interruptible } from '../../core/await-decoding.ts'
 import { claimOf, watchSignal } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { readDeadLetterData } from '../../core/dead-letter.ts'
 import { errorText } from '../../core/error-text.ts'
-import type {
-  AttemptCounts,
-  BackoffMs,
-  FailureAction,
-  FailurePolicy,
-  RecordFailure,
-} from '../../core/failure-policy.ts'
+import type { FailureAction, FailurePolicy } from '../../core/failure-policy.ts'
+import type { HandlerHealth } from '../../core/handler-health.ts'
 import { DEFAULT_GRACE_MS, type Ending, endingOf, HandlerRun, type Outcome } from '../../core/handler-run.ts'
-import { logOf } from '../../core/monitor.ts'
-import { logMalformed } from '../../core/rows/parse-row.ts'
 import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
-import { awaitSuspectTurn, hasCrashedTooOften, readCrashes, writeCrashes } from './crash-guard.ts'
-import { isDecoderOutage } from './decoder-outage.ts'
+import { awaitSuspectTurn, hasCrashedTooOften } from './crash-guard.ts'
 import { EventAttempts } from './event-attempts.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
@@ -46,20 +38,29 @@ import {
 import type { Entry } from './lane-entry.ts'
 import { isExpiredDelivery, NotDelivered } from './remote-outcomes.ts'
 import { type MissingEvent, rereadEvent } from './reread-event.ts'
-import type { Slot } from './slot.ts'
+import type { Lane, Slot } from './slot.ts'
+import {
+  actionOf,
+  deleteIfUnchanged,
+  type FailedEvent,
+  type LatestFailure,
+  putFailedEvent,
+} from './storage/failed-events.ts'
 import type { GroupRows } from './storage/group-rows.ts'
-import { putRetry } from './storage/retry-rows.ts'
 import { encodeDeadLetter } from './storage/stored-dead-letter.ts'
+
+/** How often a member tries again to decode an event that only another release can read. */
+const UNREADABLE_RETRY_MS = 60_000
 
 /** The application's handler, and its retry options. */
 export interface HandlerOptions<Data> {
   readonly decode: (bytes: Uint8Array) => Data | Promise<Data>
+  /** Whether Dure itself cannot parse this data, before any code of the application has seen it. */
+  readonly isMalformed: (bytes: Uint8Array) => boolean
   readonly handler: (event: Event<Data>) => unknown
   readonly ifExpired: 'stop' | 'continue'
-  readonly retryForMs: number | undefined
   readonly timeoutMs: number | undefined
   readonly graceMs: number | undefined
-  readonly backoffMs: BackoffMs | undefined
   readonly policy: FailurePolicy<Event<Data>>
 }
 
@@ -67,12 +68,6 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly rows: GroupRows
   readonly health: GroupHealth
   readonly kept: KeptOutcomes
-  readonly succeeded: () => void
-  /**
-   * Records a failed attempt, and returns whether the group's circuit breaker is open. An open breaker suggests an
-   * outage, so the failure may not be this event's fault.
-   */
-  readonly failed: (event: LogEvent, error: unknown, isLast: boolean) => boolean
   /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
   /** The member's running handlers and decoders, which a shutdown interrupts. */
@@ -80,6 +75,8 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   /** Whether the member has stopped starting attempts. */
   readonly hasStopped: () => boolean
   readonly renewOwner: (slot: Slot) => Promise<void>
+  /** Called when the default timeout has aborted the handler of this key. */
+  readonly freeSlot: (lane: Lane) => void
 }
 
 /** One call of the handler. */
@@ -104,6 +101,7 @@ export class Delivery<Data> {
   readonly #context: TopicContext
   readonly #options: DeliveryOptions<Data>
   readonly #slot: Slot
+  readonly #lane: Lane
   readonly #entry: Entry
   /**
    * The write that marks this event as done in the store. An ordinary event can be completed without this write, by
@@ -123,6 +121,8 @@ export class Delivery<Data> {
   /** The result of a decoder that returned after its attempt had timed out. The next attempt uses it. */
   #lateDecoded: { readonly data: Data } | undefined
   #isFirstAttempt = true
+  /** Whether the event's row lacks something that its next owner needs. */
+  #isRowOutdated = false
   #isConfirmed = false
   #isDone = false
   /** How many commits the handler has started for this event, over all attempts, whose outcome is still unknown. */
@@ -130,22 +130,21 @@ export class Delivery<Data> {
   /** When the retry is due, while the scheduler does not know it: after a rebalance, or after a replay has gone first. */
   #notBeforeMs: number | undefined
 
-  constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
+  constructor(context: TopicContext, options: DeliveryOptions<Data>, lane: Lane, entry: Entry) {
+    const { slot } = lane
     this.#context = context
     this.#options = options
     this.#slot = slot
+    this.#lane = lane
     this.#entry = entry
     this.#markDone = markDone(options.rows, slot.owned.slot, entry)
     this.#notDone = entry.replay ?? { key: this.#markDone.key, version: absent }
     this.unrecorded = options.kept.take(slot.owned.slot, entry)
     this.#keptFailure = options.kept.takeFailure(slot.owned.slot, entry)
-    if (this.#keptFailure !== undefined) slot.failures.record(entry.event, this.#keptFailure.before)
-    this.#attempts = new EventAttempts(slot.failures, entry)
-    this.#notBeforeMs = this.#attempts.retryAtMs
-  }
-
-  get attemptCounts(): AttemptCounts {
-    return this.#attempts.counts
+    const before = this.#keptFailure?.before ?? slot.failures.get(entry.event)
+    this.#attempts = new EventAttempts(slot.owned.slot, entry, before)
+    // This member may be of the release that can read the event.
+    if (this.#attempts.failure?.wait !== 'unreadable') this.#notBeforeMs = this.#attempts.retryAtMs
   }
 
   /**
@@ -153,38 +152,55 @@ export class Delivery<Data> {
    * done or this member no longer owns its slot (virtual partition).
    */
   async attempt(): Promise<number | undefined> {
-    const delayMs = await this.#attemptOnce()
-    const { rows, retryForMs } = this.#options
-    if (this.#isDone && retryForMs !== undefined && this.#attempts.isRecorded) {
-      const key = rows.retry(this.#slot.owned.slot, this.#entry.event)
-      await this.#retryOrLoseSlot('delete the attempt counts of an event', () =>
-        this.#context.store.delete(key),
-      )
+    const { failures } = this.#slot
+    const { event } = this.#entry
+    const request = failures.requestOf(event)
+    const delayMs = await this.#attemptOnce(request)
+    if (this.#isDone && failures.get(event) !== undefined) await this.#deleteRow()
+    else if (this.#isRowOutdated && !this.#isDone) await this.#writeRow(this.#attempts.row)
+    if (request !== undefined && !this.#slot.signal.aborted) {
+      await this.#retryOrLoseSlot('delete a request', () => deleteIfUnchanged(this.#context.store, request))
+      failures.endRequest(event, request)
     }
-    return delayMs
+    // A request may have arrived during the attempt.
+    return delayMs !== undefined && failures.requestOf(event) !== undefined ? 0 : delayMs
   }
 
-  async #attemptOnce(): Promise<number | undefined> {
+  async #writeRow(row: FailedEvent): Promise<void> {
+    this.#isRowOutdated = false
+    this.#slot.failures.set(row)
+    await this.#write([putFailedEvent(this.#options.rows, row)])
+  }
+
+  async #deleteRow(): Promise<void> {
+    const { event } = this.#entry
+    const key = this.#options.rows.failed(event)
+    await this.#retryOrLoseSlot('delete attempt counts', () => this.#context.store.delete(key))
+    this.#slot.failures.delete(event)
+  }
+
+  async #attemptOnce(request: StoredRow | undefined): Promise<number | undefined> {
     const slot = this.#slot
     // A replay may come from a scan of the group's rows that started before it was handled.
     const mayBeDone =
       this.#isFirstAttempt && (this.#isReplayed || slot.doneRows.mayBeInherited(this.#entry.event))
-    // The scheduler asks the circuit breaker only about the retries that it knows, so an inherited last attempt becomes one.
-    const { number } = this.#attempts
-    const isInheritedLast = this.#isFirstAttempt && number > 0 && number + 1 >= this.#options.policy.attempts
+    const isInherited = this.#isFirstAttempt
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#wasDoneBefore())) return this.#done(false)
     if (this.unrecorded !== undefined) return this.#finish()
-    if (this.#notBeforeMs !== undefined) {
-      const delayMs = this.#notBeforeMs - this.#context.runtime.clock.wallMs()
-      this.#notBeforeMs = undefined
-      if (delayMs > 0) return delayMs
+    const notBeforeMs = this.#notBeforeMs
+    this.#notBeforeMs = undefined
+    if (notBeforeMs !== undefined && request === undefined) {
+      const delayMs = Math.max(0, notBeforeMs - this.#context.runtime.clock.wallMs())
+      if (isInherited) this.#reportInherited(delayMs)
+      // Even a retry that is due goes back to the scheduler, so that it does not take the turn of a first attempt.
+      return delayMs
     }
-    if (isInheritedLast) return 0
     const missing = this.#entry.isUnloaded ? await this.#reload() : undefined
     if (slot.signal.aborted) return undefined
     if (missing !== undefined) return this.#missing(missing)
-    this.#attempts.start(this.#context.runtime.clock.wallMs())
+    if (request !== undefined && actionOf(request) === 'dead-letter') return this.#deadLetterOnRequest()
+    this.#attempts.start(this.#options.policy, this.#context.runtime.clock.wallMs())
     let data: Data
     try {
       data = await this.#decode()
@@ -218,39 +234,33 @@ export class Delivery<Data> {
 
   /** Records the attempt while it runs, and dead-letters an event whose attempts keep ending with their process. */
   async #handleGuarded(data: Data): Promise<number | undefined> {
-    const { store, runtime } = this.#context
-    const { rows, policy } = this.#options
-    const key = rows.running(this.#entry.event)
-    const update = <Result>(operation: () => Promise<Result>): Promise<Result | undefined> =>
-      this.#retryOrLoseSlot('record an attempt', operation)
-    const crashes = await update(() => readCrashes(store, key, logMalformed(this.#context, rows.where)))
-    if (crashes === undefined) return undefined
+    const { policy } = this.#options
+    const attempts = this.#attempts
+    const crashes = attempts.unended
     // The crash that started the recording was probably this event's too.
-    if (crashes > 0) this.#attempts.runs += crashes + 1
-    try {
-      if (hasCrashedTooOften(crashes, policy)) {
-        this.#attempts.counts = { counted: Math.max(1, crashes - policy.freeCrashes) }
-        const message = `the process crashed or lost its lease during ${crashes} consecutive attempts: fix the handler, and replay the event`
-        return await this.#deadLetter(new DureError('lease-lost', message))
-      }
-      const { handlerSignal } = this.#slot
-      using _turn =
-        crashes > 0 ? await awaitSuspectTurn(runtime, this.#options, crashes, handlerSignal) : undefined
-      await update(() => writeCrashes(store, key, crashes + 1))
-      return await this.#handle(data)
-    } finally {
-      await update(() => store.delete(key).then(() => true))
+    const crashedRuns = crashes > 0 ? crashes + 1 : 0
+    if (hasCrashedTooOften(crashes, policy)) {
+      attempts.runs += crashedRuns
+      attempts.counts = { counted: Math.max(1, crashes - policy.freeCrashes) }
+      const message = `the process crashed or lost its lease during ${crashes} consecutive attempts: fix the handler, and replay the event`
+      return this.#deadLetter(new DureError('lease-lost', message))
     }
+    const { handlerSignal } = this.#slot
+    using _turn =
+      crashes > 0
+        ? await awaitSuspectTurn(this.#context.runtime, this.#options, crashes, handlerSignal)
+        : undefined
+    await this.#writeRow({ ...attempts.beforeLatest, unended: crashes + 1 })
+    attempts.runs += crashedRuns
+    attempts.unended = 0
+    this.#isRowOutdated = true
+    return await this.#handle(data)
   }
 
   async #handle(data: Data): Promise<number | undefined> {
     const slot = this.#slot
     if (slot.signal.aborted || slot.handlerSignal.aborted) return this.#repeatUncounted()
-    const run = new HandlerRun(this.#context, {
-      where: this.#options.rows.where,
-      lease: slot.handlerSignal,
-      isRemote: this.#context.remote !== undefined,
-    })
+    const run = this.#createRun()
     this.#writes = run.writes
     const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
     const event = this.#createEvent(data, attempt)
@@ -273,6 +283,26 @@ export class Delivery<Data> {
     }
   }
 
+  #createRun(): HandlerRun {
+    const { rows, health, freeSlot } = this.#options
+    // A remote consumer has a lease instead of a timeout.
+    const isRemote = this.#context.remote !== undefined
+    const overdue = isRemote
+      ? undefined
+      : { health: health.handlers, work: () => this.#work, freeSlot: () => freeSlot(this.#lane) }
+    return new HandlerRun(this.#context, {
+      where: rows.where,
+      lease: this.#slot.handlerSignal,
+      isRemote,
+      overdue,
+    })
+  }
+
+  /** Names the event in messages. */
+  get #work(): string {
+    return `event ${this.#entry.event.id}`
+  }
+
   async #lookUp(): Promise<true | undefined> {
     if (!this.#isConfirmed && (await this.#hasConfirmed())) {
       if (this.#openCommits === 1) this.#openCommits = 0
@@ -289,10 +319,8 @@ export class Delivery<Data> {
     switch (outcome.kind) {
       case 'confirmed':
         if (outcome.handler.kind === 'failed') this.#reportAfterConfirm(outcome.handler.error)
-        this.#options.succeeded()
         return this.#done(true)
       case 'finished':
-        this.#options.succeeded()
         return this.#finish()
       case 'stopped-early':
         // The slot is lost, and its next owner delivers the event again.
@@ -301,6 +329,7 @@ export class Delivery<Data> {
         return this.#failed(outcome.error, event, attempt)
       case 'cancelled':
       case 'released':
+        this.#isRowOutdated = true
         return this.#repeatUncounted()
       default:
         return unreachable(outcome)
@@ -313,24 +342,28 @@ export class Delivery<Data> {
   }
 
   /**
-   * A decoder that hangs or cannot reach a service fails as a handler does. Data that a topic's decoder or schema rejects is
-   * retried, because a newer release may accept it, but the circuit breaker does not learn of it. An event store has validated its
-   * events, so another release can read this one: it waits, and uses no attempt. Data that is not JSON is dead-lettered at
-   * once. So is a replay that an event store's schema rejects (the `cause`), which may be a bad correction.
+   * An error of the application's `decode` or schema is a handler's error. Only data that is not JSON is dead-lettered at once.
+   * An event store has validated its events, so another release can read this one: it waits, and uses no attempt. The exception
+   * is a replay that the event store's schema rejects (the `cause`), which may be a bad correction.
    */
   async #unreadable(error: unknown): Promise<number | undefined> {
+    const { policy, health, isMalformed, hasStopped } = this.#options
+    const { data } = this.#entry.event
     if (this.#slot.signal.aborted) return undefined
-    if (hasCode(error, 'closed') && this.#options.hasStopped()) return this.#repeatUncounted()
-    const isUnknown = error instanceof DureError && error.code === 'unknown-event'
-    if (!isUnknown && isDecoderOutage(error))
-      return this.#afterFailure(error, 'retry', (isLast) =>
-        this.#options.failed(this.#entry.event, error, isLast),
-      )
-    if (hasCode(error, 'corrupt')) return this.#afterFailure(error, 'retry', 'invalid-data')
-    if (!isUnknown || (this.#isReplayed && error.cause !== undefined)) return this.#deadLetter(error)
-    this.#options.health.block(this.#entry, error)
-    this.#repeatUncounted()
-    return 60_000
+    if (hasCode(error, 'closed') && hasStopped()) return this.#repeatUncounted()
+    if (isMalformed(data)) return this.#deadLetter(error)
+    if (!(error instanceof DureError && error.code === 'unknown-event')) {
+      const run = this.#createRun()
+      const unvalidated = await readDeadLetterData<Data>(data, () => Promise.reject(error))
+      const event = this.#createEvent(unvalidated, { run, owner: this.#slot.owned.owner, openCommits: 0 })
+      // As after a handler, the attempt is over when `onError` is called.
+      await run.run(async () => {})
+      return this.#afterFailure(error, await policy.requestedAction(error, event))
+    }
+    if (this.#isReplayed && error.cause !== undefined) return this.#deadLetter(error)
+    health.block(this.#entry, error)
+    this.#attempts.refund()
+    return this.#wait(error, UNREADABLE_RETRY_MS, 'unreadable')
   }
 
   get #isReplayed(): boolean {
@@ -381,21 +414,19 @@ export class Delivery<Data> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event
-    // Without a per-attempt timeout, use the abort signal that all handlers of the slot (virtual partition) share. That
-    // is cheaper than creating one for each event.
-    const signal = this.#options.timeoutMs === undefined ? slot.handlerSignal : attempt.run.signal
     const { hold, used } = slot.owned
     const rows = (): Comparison[] => [
       dependingOn(hold.outlastsLease ? used : attempt.owner, attempt.run.writes),
       this.#notDone,
     ]
-    const claim = claimOf(this.#context.store, rows, signal, {
+    const claim = claimOf(this.#context.store, rows, slot.handlerSignal, {
       operations: [this.#markDone],
       ...attempt.run.confirmation(),
       confirmed: () => (this.#isConfirmed = true),
       beforeCommit: () => this.#beforeCommit(attempt),
     })
-    watchSignal(claim, () => attempt.run.signalRead())
+    // The attempt creates its signal when the handler first reads it.
+    watchSignal(claim, () => attempt.run.signalRead(), attempt.run)
     const delivered = Object.assign(claim, {
       id,
       key,
@@ -429,7 +460,7 @@ export class Delivery<Data> {
     // other data or discard it.
     if (this.#isReplayed) return this.#deadLetter(error)
     if (canSkip || this.#options.ifExpired === 'continue') {
-      this.#logFailure(error, 'and the event is skipped')
+      this.#options.health.handlers.log(...this.#logEntry(error, 'and the event is skipped'))
       return this.#finish()
     }
     this.#options.compacted(error)
@@ -487,19 +518,19 @@ export class Delivery<Data> {
     this.#isDone = true
     if (this.#openCommits > 0) slot.markInDoubt(event)
     if (!this.#isReplayed && (isWritten || this.#openCommits > 0)) slot.doneRows.add(event)
-    slot.failures.delete(event)
   }
 
   async #failed(error: unknown, event: Event<Data>, attempt: Attempt): Promise<number | undefined> {
     const slot = this.#slot
     if (slot.owned.hold.outlastsLease && !attempt.run.isLost) {
       this.#attempts.refund()
-      this.#options.kept.keepFailure(slot.owned.slot, this.#entry, { error, before: this.#attempts.record() })
+      this.#options.kept.keepFailure(slot.owned.slot, this.#entry, { error, before: this.#attempts.row })
     }
     // This member no longer owns the event's slot (virtual partition). The next owner repeats the attempt, and reports
     // the error if it recurs.
     if (slot.signal.aborted) return undefined
     if (NotDelivered.is(error)) this.#attempts.runs--
+    else this.#isRowOutdated = true
     const isLeaseLost = hasCode(error, 'lease-lost') || NotDelivered.mayBeAcked(error)
     const isTimedOut = attempt.run.interruption !== undefined
     if ((isLeaseLost || isTimedOut || this.#openCommits > 0) && (await this.#hasConfirmed())) {
@@ -514,47 +545,79 @@ export class Delivery<Data> {
     // This member fenced off the attempt itself by rewriting the slot's owner row, and still owns the slot. That is not
     // the event's fault, so repeat the attempt without counting it.
     if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
+    // Unlike a snooze, these two do not start the time of the retries again.
+    if (NotDelivered.is(error)) return this.#repeatUncounted() + error.delayMs
     const { policy } = this.#options
-    const afterCrash = isExpiredDelivery(error) ? this.#attempts.crashed(policy) : undefined
-    return this.#afterFailure(error, afterCrash ?? (await policy.requestedAction(error, event)), (isLast) =>
-      this.#options.failed(this.#entry.event, error, isLast),
-    )
+    if (isExpiredDelivery(error)) {
+      const crashes = ++this.#attempts.crashes
+      if (crashes >= policy.crashesMax) return this.#afterFailure(error, 'fail')
+      if (crashes <= policy.freeCrashes) return this.#repeatUncounted()
+    }
+    return this.#afterFailure(error, await policy.requestedAction(error, event), attempt.run.isOverdue)
   }
 
   /** Counts a failed attempt. Resolves to the delay until the retry, or undefined if there is none. */
   async #afterFailure(
     error: unknown,
     requested: FailureAction,
-    recordFailure: RecordFailure,
+    isOverdue = false,
   ): Promise<number | undefined> {
-    const slot = this.#slot
     const attempts = this.#attempts
-    const { rows, policy, retryForMs } = this.#options
-    const decision = policy.decide(requested, attempts.counts, { startedAtMs: attempts.startedAtMs })
+    const { policy, health } = this.#options
+    const decision = policy.decide(requested, attempts.counts, {
+      startedAtMs: attempts.startedAtMs,
+      isOverdue,
+    })
     attempts.counts = decision.counts
-    const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
-    if (!isSnoozed) attempts.firstError ||= errorText(error)
+    if (decision.action === 'retry' && decision.isSnoozed) {
+      health.handlers.ended(this.#entry.event.id)
+      return this.#wait(error, decision.delayMs, 'snoozed')
+    }
+    attempts.firstError ||= errorText(error)
+    if (decision.action === 'fail') return this.#deadLetter(error)
     if (decision.action === 'skip') {
-      this.#logFailure(error, 'and onError skipped the event')
+      health.handlers.log(...this.#logEntry(error, 'and onError skipped the event'))
       return this.#finish()
     }
-    if (decision.action === 'fail') return this.#deadLetter(error)
-    if (!isSnoozed) this.#logFailure(error, 'and will be retried')
-    if (!isSnoozed && retryForMs !== undefined && !slot.signal.aborted)
-      this.#options.health.retriesByTime(this.#entry, error, decision.counts.failedAt!)
-    const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
-    attempts.retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
-    const failure = attempts.record()
-    if (retryForMs !== undefined && !NotDelivered.is(error))
-      await this.#write([putRetry(rows, slot.owned.slot, this.#entry.event, failure, decision.delayMs)])
-    return decision.delayMs
+    health.handlers.logRetry(...this.#logEntry(error, 'and will be retried'))
+    this.#reportFailing(error, decision.delayMs)
+    return this.#wait(error, decision.delayMs)
   }
 
-  #logFailure(err: unknown, outcome: string): void {
+  /** Records why the event waits for another attempt, and returns the delay. */
+  #wait(error: unknown, delayMs: number, reason?: LatestFailure['wait']): number {
+    this.#attempts.waits(errorText(error), this.#context.runtime.clock.wallMs() + delayMs, reason)
+    this.#isRowOutdated = true
+    return delayMs
+  }
+
+  #reportFailing(error: unknown, delayMs: number): void {
+    const { id, key } = this.#entry.event
+    const { failedAt } = this.#attempts.counts
+    if (failedAt === undefined || this.#slot.signal.aborted) return
+    this.#options.health.handlers.failed({
+      id,
+      work: this.#work,
+      error,
+      failedAt,
+      delayMs,
+      fields: { id, key },
+    })
+  }
+
+  /** A restart does not end an outage. A member for remote consumers may last only seconds, and would report it each time. */
+  #reportInherited(delayMs: number): void {
+    const { failure } = this.#attempts
+    if (failure !== undefined && this.#context.remote === undefined)
+      this.#reportFailing(new Error(failure.error), delayMs)
+  }
+
+  #logEntry(err: unknown, outcome: string): Parameters<HandlerHealth['logRetry']> {
     const { id, key } = this.#entry.event
     const { where } = this.#options.rows
-    const message = `${where}: an attempt of event ${id} failed, ${outcome}: ${errorText(err)}`
-    logOf(this.#context).warn({ event: 'event-failed', where, id, key, err }, message)
+    const attempt = this.#attempts.number
+    const message = `${where}: attempt ${attempt} of event ${id} failed, ${outcome}: ${errorText(err)}`
+    return [{ event: 'event-failed', where, id, key, attempt, err }, message]
   }
 
   #reportAfterConfirm(error: unknown): void {
@@ -600,6 +663,13 @@ export class Delivery<Data> {
     if (!(await this.#write([put, this.#markDone]))) return
     this.#done(true)
     report()
+  }
+
+  #deadLetterOnRequest(): Promise<undefined> {
+    const { failure, firstError } = this.#attempts
+    return this.#deadLetter(
+      new DureError('aborted', `an operator ended its retries: ${failure?.error ?? firstError}`),
+    )
   }
 
   #deadLetterOf(error: unknown): NewDeadLetter {

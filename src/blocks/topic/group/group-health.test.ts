@@ -65,7 +65,7 @@ test('the group is degraded while its circuit breaker is open', () =>
 
 test.each([
   [{ attempts: 1 }, 1],
-  [{ attempts: 2, outageMs: 0 }, 2],
+  [{ attempts: 2 }, 2],
 ])('with %o there is no circuit breaker', (options, attempts) =>
   inVirtualTime(async ({ start, sleep }) => {
     const orders = start().dure.topic('orders')

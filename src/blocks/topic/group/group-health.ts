@@ -1,13 +1,14 @@
 import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
-import { LONG_FAILURE_MS } from '../../core/failure-policy.ts'
+import { HandlerHealth } from '../../core/handler-health.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { whenAborted } from '../../core/when-aborted.ts'
 import type { WorkerHealth } from '../../core/worker-health.ts'
 import { LogTask } from '../log-task.ts'
 import type { TopicContext } from '../topic-context.ts'
+import { GROUP_LIMITS } from './group-limits.ts'
 import type { Entry } from './lane-entry.ts'
 import type { GroupRows } from './storage/group-rows.ts'
 
@@ -18,12 +19,11 @@ type Slots = ReadonlyMap<
   { readonly lanes: ReadonlyMap<string, { readonly entries: readonly Entry[] }> }
 >
 
-type Context = BlockContext & Partial<Pick<TopicContext, 'log'>>
+type Context = BlockContext & Partial<Pick<TopicContext, 'log' | 'groupLimits'>>
 
 type State = Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'>
 
 const READ_EVENT = 'decode an event'
-const HANDLE_EVENT = 'handle an event'
 
 /** `dure.health()` warns of an event that is unhandled for this long. The shipped alert has the same threshold. */
 const BEHIND_MS = 600_000
@@ -42,6 +42,7 @@ const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
 export class GroupHealth {
   /** The background task that joins the group and rebalances it. It runs for as long as the member does. */
   readonly membership: BackgroundTask
+  readonly handlers: HandlerHealth
   readonly #context: Context
   readonly #rows: GroupRows
   readonly #onTrouble: OnTrouble | undefined
@@ -52,7 +53,6 @@ export class GroupHealth {
   readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
   readonly #slots: Slots
   readonly #blocked = new Set<Entry>()
-  readonly #failing = new Set<Entry>()
   #fatal: State | undefined
   /** Set from the end of the member's lease until it has rejoined, which may take long without any request failing. */
   #disconnected: State | undefined
@@ -64,6 +64,7 @@ export class GroupHealth {
     this.#rows = rows
     this.#onTrouble = onTrouble
     this.membership = this.acquire('maintain its membership')
+    this.handlers = new HandlerHealth(context, { where: rows.where, task: this.membership, onTrouble })
     monitorOf(context).workers.add(this)
   }
 
@@ -132,17 +133,9 @@ export class GroupHealth {
     this.report({ kind: 'stuck', error, summary, fields: { id, key } })
   }
 
-  /** An event that is retried by time opens no breaker and becomes no dead letter for hours, so only health shows its outage. */
-  retriesByTime(entry: Entry, error: unknown, firstFailedAtMs: number): void {
-    if (this.#context.runtime.clock.wallMs() - firstFailedAtMs < LONG_FAILURE_MS) return
-    const task = this.#tasks.get(HANDLE_EVENT)?.task ?? this.acquire(HANDLE_EVENT)
-    task.degrade(error)
-    this.#failing.add(entry)
-  }
-
   /** Forgets an event that is done, or has passed to another member. */
   unblock(entry: Entry): void {
-    if (this.#failing.delete(entry) && this.#failing.size === 0) this.release(HANDLE_EVENT)
+    this.handlers.ended(entry.event.id)
     if (this.#blocked.delete(entry) && this.#blocked.size === 0) this.release(READ_EVENT)
   }
 
@@ -177,6 +170,11 @@ export class GroupHealth {
   get #lagWarning(): Pick<WorkerHealth, 'warning'> {
     const stall = this.#context.log?.stallOf?.(this.#rows.topic)
     if (stall !== undefined) return { warning: stall }
+    const { keys } = this.#context.groupLimits ?? GROUP_LIMITS
+    if (this.#slots.values().reduce((sum, { lanes }) => sum + lanes.size, 0) >= keys)
+      return {
+        warning: `${keys} keys have unfinished events, so no further events are read until some succeed`,
+      }
     const nowMs = this.#context.runtime.clock.wallMs()
     let ageMs = 0
     for (const { lanes } of this.#slots.values())

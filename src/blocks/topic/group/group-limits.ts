@@ -15,7 +15,10 @@ export interface GroupLimits {
    * event sooner.
    */
   readonly readyKeys: number
-  /** The maximum number of keys with unfinished events, including those that wait for a retry. */
+  /**
+   * The maximum number of keys with unfinished events. Only keys that wait for a retry can reach it, because the others count
+   * toward `bufferBytes`. So many failing keys mean an outage, and further events are better left in the log.
+   */
   readonly keys: number
   /**
    * How many rows that mark single events as done are remembered in memory per slot (virtual partition), for later
@@ -30,6 +33,6 @@ export const GROUP_LIMITS: GroupLimits = {
   bufferBytes: 16 << 20,
   retryBytes: 8 << 20,
   readyKeys: 1_000,
-  keys: 10_000,
+  keys: 50_000,
   doneRows: 128,
 }

@@ -10,15 +10,13 @@ import type { GroupHealth } from './group-health.ts'
 import type { SlotStart } from './slot.ts'
 import { decodeCheckpoint, decodePosition } from './storage/checkpoint.ts'
 import { DoneRows } from './storage/done-rows.ts'
-import { FailedEvents } from './storage/failed-events.ts'
+import { decodeFailedEvent, deleteIfUnchanged, FailedEvents } from './storage/failed-events.ts'
 import { type GroupRows, partsOf } from './storage/group-rows.ts'
-import { decodeRetry } from './storage/retry-rows.ts'
 import { decodeMarks } from './storage/stored-marks.ts'
 
 interface LoadOptions {
   readonly health: GroupHealth
   readonly doneRowsMax: number
-  readonly hasRetryRows: boolean
   readonly hasMarks: boolean
 }
 
@@ -36,20 +34,17 @@ export async function loadSlots(
   store: KeyValueStore,
   rows: GroupRows,
   slots: readonly number[],
-  { health, doneRowsMax, hasRetryRows, hasMarks }: LoadOptions,
+  { health, doneRowsMax, hasMarks }: LoadOptions,
 ): Promise<readonly LoadedSlot[] | undefined> {
   const bySlot = async (range: KeyRange, options?: RangeOptions): Promise<Map<number, StoredRow>> => {
     const found = new Map<number, StoredRow>()
-    for await (const row of store.range(range, options)) {
-      const [section, ...rest] = partsOf(row.key)
-      found.set(Number(section === 'progress' ? rest[1] : rest[0]), row)
-    }
+    for await (const row of store.range(range, options)) found.set(Number(partsOf(row.key)[2]), row)
     return found
   }
   const [positions, checkpoints, failures, anyDone, markRows] = await Promise.all([
     bySlot(rows.positions),
     bySlot(rows.checkpoints),
-    bySlot(rows.allFailures),
+    loadFailures(store, rows, slots, health),
     bySlot(rows.allDone, { limit: 1 }),
     hasMarks ? bySlot(rows.allMarks) : undefined,
   ])
@@ -57,31 +52,8 @@ export async function loadSlots(
   const doneEnds = await Promise.all(
     slots.map((slot) => (anyDone.size > 0 ? DoneRows.end(store, rows, slot) : [])),
   )
-
-  /**
-   * Decodes a row that can be ignored if it is malformed, because losing it only causes redeliveries or extra attempts.
-   */
-  const optional = <Value>(row: StoredRow | undefined, decode: (row: StoredRow) => Value) => {
-    try {
-      return row && decode(row)
-    } catch (error) {
-      health.report({ kind: 'failed', error, summary: 'ignores a malformed row' })
-      return undefined
-    }
-  }
-  const failed = slots.map(
-    (slot) =>
-      optional(failures.get(slot), FailedEvents.decode) ??
-      new FailedEvents(rows.failures(slot), [], failures.has(slot)),
-  )
-  await Promise.all(slots.map((slot, i) => forgetEndedReplays(store, rows, slot, failed[i]!)))
-  for await (const row of hasRetryRows ? store.range(rows.retries) : []) {
-    const own = failed[slots.indexOf(Number(partsOf(row.key)[2]))]
-    const retry = own && optional(row, decodeRetry)
-    if (retry !== undefined) own!.restore(retry.event, retry.failure)
-  }
   const marks = distinctMarks(
-    [...(markRows?.values() ?? [])].flatMap((row) => optional(row, decodeMarks) ?? []),
+    [...(markRows?.values() ?? [])].flatMap((row) => optional(health, row, decodeMarks) ?? []),
   )
   return slots.map((slot, i) => {
     const row = positions.get(slot)!
@@ -96,23 +68,45 @@ export async function loadSlots(
     return {
       position,
       row: { key: row.key, version: row.version },
-      checkpoint: optional(checkpoints.get(slot), decodeCheckpoint) ?? empty,
+      checkpoint: optional(health, checkpoints.get(slot), decodeCheckpoint) ?? empty,
       doneRows: new DoneRows(doneEnds[i]!, doneRowsMax),
-      failures: failed[i]!,
+      failures: failures.get(slot)!,
       marks,
     }
   })
 }
 
-/** An owner that lost the slot just after a replay had ended has left its attempt counts behind. No offset passes them. */
-async function forgetEndedReplays(
+/** Decodes a row that can be ignored if it is malformed, because losing it only causes redeliveries or extra attempts. */
+function optional<Value>(
+  health: GroupHealth,
+  row: StoredRow | undefined,
+  decode: (row: StoredRow) => Value,
+): Value | undefined {
+  try {
+    return row && decode(row)
+  } catch (error) {
+    health.report({ kind: 'failed', error, summary: 'ignores a malformed row' })
+    return undefined
+  }
+}
+
+/** Also deletes the rows that nothing else would: malformed ones, and those of replays that ended just as their owner lost the slot. */
+async function loadFailures(
   store: KeyValueStore,
   rows: GroupRows,
-  slot: number,
-  failures: FailedEvents,
-): Promise<void> {
-  for (const event of failures.replayed) {
-    const { exists } = await store.get(rows.replay(slot, event))
-    if (!exists) failures.delete(event)
+  slots: readonly number[],
+  health: GroupHealth,
+): Promise<ReadonlyMap<number, FailedEvents>> {
+  const bySlot = new Map(slots.map((slot) => [slot, new FailedEvents()]))
+  let replays: ReadonlySet<number> | undefined
+  const readReplays = async (): Promise<ReadonlySet<number>> =>
+    new Set(await Array.fromAsync(store.range(rows.replays, { valueBytesMax: 0 }), ({ version }) => version))
+  for await (const row of store.range(rows.allFailed)) {
+    const failed = optional(health, row, decodeFailedEvent)
+    if (failed !== undefined && !bySlot.has(failed.slot)) continue
+    const hasEnded = failed?.replay !== undefined && !(replays ??= await readReplays()).has(failed.replay)
+    if (failed === undefined || hasEnded) await deleteIfUnchanged(store, row)
+    else bySlot.get(failed.slot)!.set(failed)
   }
+  return bySlot
 }

@@ -24,6 +24,8 @@ const COMMIT_INTERVAL_MS = 1_000
  * other members, which cannot cause a redelivery, and a large group then commits no more often than one of four members.
  */
 const IDLE_SLOT_INTERVAL_MS = 4 * COMMIT_INTERVAL_MS
+/** Checkpoints list every failing key, so the interval grows with their number, which bounds the bytes written per second. */
+const FAILING_KEYS_PER_INTERVAL = 1_000
 /** The number of finished events in one slot after which its checkpoint is written without waiting for the interval. */
 const CHECKPOINT_EVENTS = 500
 const STORE = 'store its position'
@@ -122,7 +124,13 @@ export class OffsetCommitter {
   }
 
   get #intervalMs(): number {
-    for (const { lanes } of this.#slots.values()) if (lanes.size > 0) return COMMIT_INTERVAL_MS
+    let failing = 0
+    let isBusy = false
+    for (const { lanes, failures } of this.#slots.values()) {
+      failing += failures.size
+      isBusy ||= lanes.size > 0
+    }
+    if (isBusy) return COMMIT_INTERVAL_MS * Math.max(1, Math.floor(failing / FAILING_KEYS_PER_INTERVAL))
     return Math.max(COMMIT_INTERVAL_MS, Math.ceil(IDLE_SLOT_INTERVAL_MS / Math.max(1, this.#slots.size)))
   }
 
@@ -192,9 +200,6 @@ export class OffsetCommitter {
     })
     const marks = [...new Set(updates.map(({ slot }) => slot.marks))].flat()
     if (marks.length > 0) operations.push(putMarks(this.#rows, updates[0]!.slot.owned.slot, marks))
-    const recovered = updates.filter(({ slot, done }) => slot.failures.isObsoleteAt(done))
-    for (const { slot } of recovered)
-      operations.push({ kind: 'delete', key: this.#rows.failures(slot.owned.slot) })
     const deleted = updates.map(({ slot, passedRows }) => {
       const events = passedRows.slice(0, limits.commitOperationsMax - operations.length)
       for (const event of events)
@@ -212,8 +217,8 @@ export class OffsetCommitter {
       return false
     }
     const { version } = result
-    for (const { slot } of recovered) slot.failures.dropped()
     for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of updates.entries()) {
+      const hasMoved = !isAtLeast(slot.stored, done)
       slot.stored = done
       slot.row = { ...slot.row, version }
       slot.finished.splice(0, finishedCount)
@@ -224,14 +229,16 @@ export class OffsetCommitter {
         slot.clearInDoubtBefore(done)
       }
       slot.doneRows.deleted(deleted[i]!)
-      if (slot.doneRows.hasUnlistedBefore(done)) this.advanced()
+      if (slot.doneRows.hasUnlistedBefore(done) || (hasMoved && slot.failures.passedBy(done).length > 0))
+        this.advanced()
     }
     return true
   }
 
   /**
    * Deletes obsolete done markers (rows that mark one event as done) below the committed offsets. This sweep scans the
-   * store for the markers that are not tracked in memory; offset commits delete the others.
+   * store for the markers that are not tracked in memory; offset commits delete the others. It also deletes the rows
+   * of failed events that the offsets have passed.
    */
   async #sweep(): Promise<void> {
     this.#isSweeping = true
@@ -245,6 +252,11 @@ export class OffsetCommitter {
         )
       }
       if (isSwept !== undefined && doneRows.hasUnlistedBefore(slot.stored)) this.advanced()
+      for (const event of slot.failures.passedBy(stored)) {
+        const remove = (): Promise<unknown> => store.delete(this.#rows.failed(event))
+        if (!this.#isClosed) await this.#health.retryUntilStopped('delete attempt counts', signal, remove)
+        slot.failures.delete(event)
+      }
     }
     this.#isSweeping = false
   }
@@ -260,8 +272,7 @@ function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined 
   const dropsCheckpoint = checkpointed !== undefined && isAtLeast(done, checkpointed)
   const passedRows = slot.doneRows.listedBefore(done)
   const changesRows = writesCheckpoint || dropsCheckpoint || passedRows.length > 0 || slot.isRenewalDue
-  // A replayed dead letter moves no offset when it succeeds, but may leave its attempt counts behind.
-  if (!changesRows && !slot.failures.isObsoleteAt(done) && isAtLeast(slot.stored, done)) return undefined
+  if (!changesRows && isAtLeast(slot.stored, done)) return undefined
   return {
     slot,
     done,

@@ -2,15 +2,15 @@ import { DureError } from '../../../foundation/errors.ts'
 
 // How the handler of the member that acts for remote consumers ends when no consumer has responded.
 
-/** The event has reached no consumer, so no handler has run. It is offered again after `snoozeMs`. */
+/** The event has reached no consumer, so no handler has run. It is offered again after `delayMs`. */
 export class NotDelivered extends Error {
-  readonly snoozeMs: number
+  readonly delayMs: number
   readonly #mayBeAcked: boolean
 
   /** `mayBeAcked` is set if its delivery row is gone, which may also follow an ack that this member has missed. */
-  constructor(snoozeMs: number, { mayBeAcked = false } = {}) {
+  constructor(delayMs: number, { mayBeAcked = false } = {}) {
     super('the event has reached no remote consumer')
-    this.snoozeMs = snoozeMs
+    this.delayMs = delayMs
     this.#mayBeAcked = mayBeAcked
   }
 

@@ -13,7 +13,7 @@ import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
 const KEYS = 16
 const GROUP = 'group'
-const MEMBER = { attempts: 1_000, backoffMs: 20, outageMs: 0 }
+const MEMBER = { attempts: 1_000, backoffMs: 20 }
 const LEASE_MS = 1_000
 const WAIT_MS = 50
 /**

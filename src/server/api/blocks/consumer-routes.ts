@@ -91,6 +91,11 @@ async function forEach<Item extends { readonly receipt: string }>(
   return { results: await Promise.all(items.map(resultOf)) }
 }
 
+const refuseOutageMs: z.core.$ZodErrorMap = (issue) =>
+  issue.code === 'unrecognized_keys' && issue.keys.includes('outage_ms')
+    ? 'outage_ms is not an option, because consumer groups have no circuit breaker: remove it, and attempts too: an event is then retried for 23 hours, or for retry_for_ms'
+    : undefined
+
 export const consumerRoutes: readonly Route[] = [
   route({
     operationId: 'receiveEvents',
@@ -102,39 +107,44 @@ export const consumerRoutes: readonly Route[] = [
       'Returns at most one event per key. The next event of a key is delivered when this one is acknowledged or dead-lettered. The list is empty if no event was ready within `wait_ms`.',
     access: 'write',
     params,
-    body: z.strictObject({
-      limit: z.int().min(1).max(BATCH_MAX).default(1).meta({ description: 'The maximum number of events.' }),
-      wait_ms: z.int().min(1_000).max(60_000).default(20_000).meta({
-        description: 'How long to wait for the first event. The server may need a second to join the group.',
-      }),
-      lease_ms: leaseMs
-        .default(30_000)
-        .meta({ description: 'An attempt fails if no ack, fail or heartbeat arrives for this long.' }),
-      retry_for_ms: delayMs.optional().meta({
-        description:
-          'Retries an event for this long after its first failure, and then makes one last attempt.',
-      }),
-      attempts: z.int().min(1).optional().meta({
-        description:
-          'Maximum attempts before an event is dead-lettered (default 5, or unlimited with `retry_for_ms`).',
-      }),
-      crashes: z.int().min(0).optional().meta({
-        description:
-          "How often an event's lease may end without using an attempt (default 0). With `retry_for_ms`, one more dead-letters the event; by default the fifth does.",
-      }),
-      backoff_ms: delayMs.optional().meta({
-        description: 'The delay before a retry. The default is exponential backoff with jitter.',
-      }),
-      outage_ms: delayMs.optional().meta({
-        description:
-          'How long failures use no attempts while the circuit breaker is open (default one hour, or 0 with `retry_for_ms`). 0 disables it.',
-      }),
-      from: z.enum(['start', 'now']).default('start').meta({ description: 'Where a new group starts.' }),
-      if_expired: z.enum(['stop', 'continue']).default('stop').meta({
-        description:
-          'If Kafka has deleted unhandled events: `stop` responds with 410, and `continue` logs the loss and delivers the events that are left.',
-      }),
-    }),
+    body: z.strictObject(
+      {
+        limit: z
+          .int()
+          .min(1)
+          .max(BATCH_MAX)
+          .default(1)
+          .meta({ description: 'The maximum number of events.' }),
+        wait_ms: z.int().min(1_000).max(60_000).default(20_000).meta({
+          description:
+            'How long to wait for the first event. The server may need a second to join the group.',
+        }),
+        lease_ms: leaseMs
+          .default(30_000)
+          .meta({ description: 'An attempt fails if no ack, fail or heartbeat arrives for this long.' }),
+        retry_for_ms: delayMs.optional().meta({
+          description:
+            'How long an event is retried, from the start of its first failed attempt (default 23 hours, or unlimited with `attempts`). Time without a consumer does not count.',
+        }),
+        attempts: z.int().min(1).optional().meta({
+          description:
+            'Maximum attempts before an event is dead-lettered. By default only `retry_for_ms` limits them.',
+        }),
+        crashes: z.int().min(0).optional().meta({
+          description:
+            "How often an event's lease may end without using an attempt (default 0). If it is retried by time, one more dead-letters the event; by default the fifth does.",
+        }),
+        backoff_ms: delayMs.optional().meta({
+          description: 'The delay before a retry. The default is exponential backoff with jitter.',
+        }),
+        from: z.enum(['start', 'now']).default('start').meta({ description: 'Where a new group starts.' }),
+        if_expired: z.enum(['stop', 'continue']).default('stop').meta({
+          description:
+            'If Kafka has deleted unhandled events: `stop` responds with 410, and `continue` logs the loss and delivers the events that are left.',
+        }),
+      },
+      { error: refuseOutageMs },
+    ),
     response: z.object({ events: z.array(receivedEvent) }),
     problems: [410],
     async handle({ dure, params, body, call }) {
@@ -146,7 +156,6 @@ export const consumerRoutes: readonly Route[] = [
           attempts: body.attempts,
           crashes: body.crashes,
           backoffMs: body.backoff_ms,
-          outageMs: body.outage_ms,
           from: body.from,
           ifExpired: body.if_expired,
         },

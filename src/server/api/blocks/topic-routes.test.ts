@@ -39,7 +39,7 @@ test('the dead letters of a group are listed, retried with other data, and disca
   const handled: unknown[] = []
   const handle = ({ data }: { data: unknown }) =>
     data === 'good' ? handled.push(data) : Promise.reject(new Error('bad'))
-  await using _bank = await dure.topic('orders').subscribe('bank', handle, { attempts: 1, outageMs: 0 })
+  await using _bank = await dure.topic('orders').subscribe('bank', handle, { attempts: 1 })
   for (const data of [1, 2]) await call(`POST ${ORDERS}/events`, { data })
   await expect
     .poll(async () => (await call(`GET ${ORDERS}`)).body)

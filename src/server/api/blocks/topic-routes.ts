@@ -68,6 +68,10 @@ const groupSummary = z.object({
       'Events that the group has not handled. An estimate in a long backlog, or behind a blocked key.',
   }),
   oldest_at_ms: z.number().optional().meta({ description: 'When the oldest unhandled event was published.' }),
+  failing: z
+    .int()
+    .meta({ description: 'Events that wait for a retry. Each holds back the later events of its key.' }),
+  failing_since_ms: z.number().optional().meta({ description: 'When the first of them began to fail.' }),
   dead_letters: z.int(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because `dead_letters` is exact.' }),
 })
@@ -183,9 +187,11 @@ async function summaryOf(
     name,
     events,
     is_external: isExternal,
-    groups: groups.map(({ events: lag, ...group }) => ({
+    groups: groups.map(({ events: lag, oldestFailing, ...group }) => ({
       ...snakeCased(group),
       lag,
+      // Keys and errors need the access `read`.
+      failing_since_ms: oldestFailing?.sinceMs,
       is_lower_bound: false,
     })),
   }

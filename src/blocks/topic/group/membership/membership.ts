@@ -88,6 +88,8 @@ export interface MembershipEvents {
   revoke(slots: readonly number[], release: (slots: readonly number[]) => Promise<void>): Promise<void>
   /** Called with the replayed dead letters of the slots that this member owns. */
   replay(rows: readonly StoredRow[]): void
+  /** Called with the operators' requests about the failing events of all slots, if there are any. */
+  requested?(rows: readonly StoredRow[]): Promise<void>
 }
 
 interface MembershipOptions {
@@ -290,7 +292,7 @@ export class Membership {
     const session = await this.#session.open()
     for (const [slot, { lease }] of this.#owned) if (lease !== session.lease) this.#owned.delete(slot)
     const cursor = await store.cursor()
-    const { members, owners, inUse, polledReplays, ownerRows } = await readMembership(
+    const { members, owners, inUse, polledReplays, requests, ownerRows } = await readMembership(
       store,
       this.#polledRange,
     )
@@ -329,6 +331,7 @@ export class Membership {
       return undefined
     }
     this.#events.replay(replays().filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
+    if (requests.length > 0) await this.#events.requested?.(requests)
     const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
     const dueInMs = unowned.length > 0 ? graceMs || AWAITED_POLL_MS : Number.POSITIVE_INFINITY
     const isStable = isBalanced && polledReplays.length === 0 && !this.#replayFeed.isFollowing

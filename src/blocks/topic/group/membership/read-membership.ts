@@ -10,6 +10,7 @@ interface MembershipRows {
   readonly ownerRows: Map<number, StoredRow>
   readonly inUse: Map<number, StoredRow>
   readonly polledReplays: StoredRow[]
+  readonly requests: StoredRow[]
 }
 
 export async function readMembership(store: KeyValueStore, range: KeyRange): Promise<MembershipRows> {
@@ -19,6 +20,7 @@ export async function readMembership(store: KeyValueStore, range: KeyRange): Pro
     ownerRows: new Map(),
     inUse: new Map(),
     polledReplays: [],
+    requests: [],
   }
   for await (const row of store.range(range)) {
     const [, kind, name = ''] = partsOf(row.key)
@@ -27,6 +29,7 @@ export async function readMembership(store: KeyValueStore, range: KeyRange): Pro
       found.owners.set(Number(name), text(row.value))
       found.ownerRows.set(Number(name), row)
     } else if (kind === 'again') found.polledReplays.push(row)
+    else if (kind === 'request') found.requests.push(row)
     else if (kind === 'used') found.inUse.set(Number(name), row)
   }
   return found

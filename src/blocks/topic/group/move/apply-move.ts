@@ -1,5 +1,6 @@
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import type { EventPlace } from '../../../../ports/event-log/event-log.ts'
 import { isBefore, positionToText } from '../../../../ports/event-log/position.ts'
 import type { Comparison, Operation, StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../../ports/key-value/limits.ts'
@@ -52,31 +53,38 @@ export async function applyMove(move: Move): Promise<MovePlan> {
   }
 }
 
-function newRows({ rows, to }: Move, plan: MovePlan): readonly Operation[] {
+function newRows({ rows }: Move, plan: MovePlan): readonly Operation[] {
   const isReused = hasReusedOffsets(plan)
   const operations = plan.slots.flatMap(({ position, checkpoint }, slot): Operation[] => [
     { kind: 'put', key: rows.position(slot), value: utf8(positionToText(position)) },
     checkpoint === undefined
       ? remove(rows.checkpoint(slot))
       : { kind: 'put', key: rows.checkpoint(slot), value: encodeCheckpoint(checkpoint) },
-    ...(isReused || typeof to !== 'string' ? [remove(rows.failures(slot))] : []),
     ...(isReused ? [remove(rows.marks(slot))] : []),
   ])
   if (!plan.isReplaced || plan.logId === undefined) return operations
   return [...operations, { kind: 'put', key: rows.logId, value: utf8(plan.logId) }, remove(rows.replaced)]
 }
 
-/** Deletes the done, retry and crash rows of the events that are handled again. */
+/** Deletes the done rows of the events that are handled again, and the attempt counts of those and of the passed events. */
 async function forgetOutcomes(
-  { store, rows, call }: Move,
-  { repeatFrom }: MovePlan,
+  { store, rows, call, to }: Move,
+  plan: MovePlan,
   commit: Commit,
 ): Promise<void> {
+  const isRepeated = (event: EventPlace): boolean => !isBefore(event, plan.repeatFrom)
+  const isMoved = (event: EventPlace): boolean =>
+    typeof to !== 'string' || isRepeated(event) || isBefore(event, plan.extent.start)
   const operations: Operation[] = []
-  for await (const { key } of store.range(rows.progress, call)) {
-    const event = offsetOfKey(key)
-    if (event !== undefined && !isBefore(event, repeatFrom)) operations.push(remove(key))
-    if (operations.length === limits.commitOperationsMax - SLOTS) await commit(operations.splice(0))
+  for (const [range, isObsolete] of [
+    [rows.progress, isRepeated],
+    [rows.allFailed, isMoved],
+  ] as const) {
+    for await (const { key } of store.range(range, call)) {
+      const event = offsetOfKey(key)
+      if (event !== undefined && isObsolete(event)) operations.push(remove(key))
+      if (operations.length === limits.commitOperationsMax - SLOTS) await commit(operations.splice(0))
+    }
   }
   if (operations.length > 0) await commit(operations)
 }
@@ -101,7 +109,7 @@ async function setDeadLettersAside(
     }
   }
   // In this order, because an operator may turn a dead letter into a replay meanwhile.
-  for (const range of [rows.deadLetters, rows.membership]) {
+  for (const range of [rows.deadLetters, rows.replays]) {
     for await (const row of store.range(range, call)) {
       const event = offsetOfKey(row.key)
       if (event === undefined || event.offset >= SET_ASIDE || isBefore(event, reusedFrom)) continue

@@ -1,4 +1,4 @@
-import { utf8 } from '../../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../../foundation/bytes.ts'
 import type { EventPlace, LogPosition } from '../../../../ports/event-log/event-log.ts'
 import { isBefore } from '../../../../ports/event-log/position.ts'
 import type {
@@ -9,112 +9,108 @@ import type {
 } from '../../../../ports/key-value/key-value-store.ts'
 import type { AttemptCounts } from '../../../core/failure-policy.ts'
 import { decodeRow } from './checkpoint.ts'
-import { offsetId } from './group-rows.ts'
+import { type GroupRows, offsetId, offsetOfKey } from './group-rows.ts'
 
-export interface FailedEvent {
-  /** The attempt counts. The field name is part of the stored format. */
-  readonly tries: AttemptCounts
+/** The one row of an event that has needed more than one attempt. It is deleted when the event is done. */
+export interface FailedEvent extends EventPlace {
+  readonly slot: number
+  readonly counts: AttemptCounts
   /** How often the handler has started. */
   readonly runs: number
   /** How many deliveries to remote consumers have expired. */
   readonly crashes?: number | undefined
+  /** How many consecutive attempts were recorded as started, and have not ended; see `crash-guard.ts`. */
+  readonly unended?: number | undefined
   readonly firstError: string
-  /** When the retry is due, in milliseconds since 1970. Only set if the application chose the delay. */
+  /** When the retry is due, in milliseconds since 1970. */
   readonly retryAtMs?: number | undefined
   /** For a replayed dead letter, the version of its row. Each replay has its own attempts. */
   readonly replay?: number | undefined
+  /** Absent until an attempt has failed. */
+  readonly failure?: LatestFailure | undefined
 }
 
-/** The rows of earlier releases lack `runs`. */
-export const upgradeFailure = <Failure extends FailedEvent>(stored: Failure): Failure => ({
-  ...stored,
-  runs: stored.runs ?? stored.tries.counted + (stored.tries.spared ?? 0),
+/** What an operator needs to know of a failing event, without reading the log. */
+export interface LatestFailure {
+  readonly id: string
+  readonly key: string
+  readonly binaryKey?: string | undefined
+  readonly publishedAtMs: number
+  readonly error: string
+  /** When the first failed attempt started. Unlike `counts.failedAt`, neither a pause nor a snooze moves it. */
+  readonly sinceMs: number
+  /** Set if the failure has used no attempt: `onError` has snoozed the event, or only another release can read it. */
+  readonly wait?: 'snoozed' | 'unreadable' | undefined
+}
+
+/** What an operator has asked the owner of a failing event to do now. */
+export type RequestedAction = 'retry' | 'dead-letter'
+
+export const putFailedEvent = (rows: GroupRows, failed: FailedEvent): Operation => ({
+  kind: 'put',
+  key: rows.failed(failed),
+  value: utf8(JSON.stringify({ ...failed, partition: undefined, offset: undefined })),
 })
 
-type StoredFailure = FailedEvent & EventPlace
+/** Throws a `corrupt` error if the row is malformed. */
+export const decodeFailedEvent = (row: Pick<StoredRow, 'key' | 'value'>): FailedEvent =>
+  decodeRow(row, 'a failed event', (value) => {
+    const failed = { ...JSON.parse(value), ...offsetOfKey(row.key) } as FailedEvent
+    const { slot, offset, runs, counts } = failed
+    if (![slot, offset, runs, counts.counted].every(Number.isSafeInteger)) throw new Error('no attempts')
+    return failed
+  })
 
-/**
- * The maximum number of failing events whose attempt counts are passed to the next member in a rebalance. That many fit
- * in one row even with the longest error messages. The counts of further events restart at zero, unless they have retry rows.
- */
-const HANDED_OVER_MAX = 64
+export const actionOf = ({ value }: StoredRow): RequestedAction =>
+  text(value) === 'dead-letter' ? 'dead-letter' : 'retry'
 
-/**
- * The attempt counts of the events in one slot (virtual partition) that wait for a retry. They are stored when a
- * rebalance moves the slot to another member. Otherwise frequent rebalances would let an event that always fails block
- * its key indefinitely.
- */
+export const deleteIfUnchanged = (store: KeyValueStore, { key, version }: Comparison): Promise<unknown> =>
+  store.commit({ comparisons: [{ key, version }], operations: [{ kind: 'delete', key }] })
+
+/** The events of one slot (virtual partition) that have a row, or may have one. */
 export class FailedEvents {
-  readonly #key: Uint8Array
-  readonly #byOffset: Map<string, StoredFailure>
-  #isStored: boolean
+  readonly #byOffset = new Map<string, FailedEvent>()
+  /** The rows of the operators' requests that have not been carried out yet. */
+  readonly #requests = new Map<string, StoredRow>()
 
-  /** Decodes the attempt counts that the previous owner stored. Throws a `corrupt` error if the row is malformed. */
-  static decode(row: StoredRow): FailedEvents {
-    return decodeRow(row, 'a list of failed events', (value) => {
-      const stored = JSON.parse(value) as StoredFailure[]
-      if (!stored.every(({ tries }) => Number.isSafeInteger(tries.counted))) throw new Error('no attempts')
-      return new FailedEvents(row.key, stored.map(upgradeFailure))
-    })
-  }
-
-  constructor(key: Uint8Array, stored: readonly StoredFailure[], isStored = stored.length > 0) {
-    this.#key = key
-    this.#byOffset = new Map(stored.map((failure) => [offsetId(failure), failure]))
-    this.#isStored = isStored
+  get size(): number {
+    return this.#byOffset.size
   }
 
   get(event: EventPlace): FailedEvent | undefined {
     return this.#byOffset.size === 0 ? undefined : this.#byOffset.get(offsetId(event))
   }
 
-  record(event: EventPlace, failure: FailedEvent): void {
-    this.#byOffset.set(offsetId(event), { ...failure, partition: event.partition, offset: event.offset })
-  }
-
-  /** Adds the counts of a retry row, unless the previous owner has handed over later ones. */
-  restore(event: EventPlace, failure: FailedEvent): void {
-    const known = this.get(event)
-    const ahead = (known?.replay ?? 0) - (failure.replay ?? 0) || (known?.runs ?? 0) - failure.runs
-    if (ahead <= 0) this.record(event, failure)
+  set(failed: FailedEvent): void {
+    this.#byOffset.set(offsetId(failed), failed)
   }
 
   delete(event: EventPlace): void {
-    if (this.#byOffset.size > 0) this.#byOffset.delete(offsetId(event))
+    this.#byOffset.delete(offsetId(event))
+    this.#requests.delete(offsetId(event))
   }
 
-  /** The events whose counts belong to a replayed dead letter. */
-  get replayed(): EventPlace[] {
-    return [...this.#byOffset.values()].filter(({ replay }) => replay !== undefined)
+  /** The events before `done`. They have ended without a delivery, for example because the log no longer had them. */
+  passedBy(done: LogPosition): FailedEvent[] {
+    return this.#byOffset
+      .values()
+      .filter((failed) => failed.replay === undefined && isBefore(failed, done))
+      .toArray()
   }
 
-  /** Whether a stored row is of no use once the slot's position is `done`. */
-  isObsoleteAt(done: LogPosition): boolean {
-    return (
-      this.#isStored &&
-      [...this.#byOffset.values()].every((failure) => failure.replay === undefined && isBefore(failure, done))
-    )
+  requestOf(event: EventPlace): StoredRow | undefined {
+    return this.#requests.size === 0 ? undefined : this.#requests.get(offsetId(event))
   }
 
-  /** Records that an offset commit has deleted the stored row. */
-  dropped(): void {
-    this.#isStored = false
+  /** Returns false if the request is known, because every poll finds it until it has been carried out. */
+  addRequest(event: EventPlace, row: StoredRow): boolean {
+    if (this.requestOf(event)?.version === row.version) return false
+    this.#requests.set(offsetId(event), row)
+    return true
   }
 
-  async handOver(
-    store: KeyValueStore,
-    done: LogPosition,
-    owner: Comparison,
-    isReplaying: (event: EventPlace) => boolean,
-  ): Promise<void> {
-    const unfinished = [...this.#byOffset.values()].filter((failure) =>
-      failure.replay === undefined ? !isBefore(failure, done) : isReplaying(failure),
-    )
-    if (unfinished.length === 0 && !this.#isStored) return
-    const key = this.#key
-    const value = utf8(JSON.stringify(unfinished.slice(0, HANDED_OVER_MAX)))
-    const operation: Operation =
-      unfinished.length === 0 ? { kind: 'delete', key } : { kind: 'put', key, value }
-    await store.commit({ comparisons: [owner], operations: [operation] })
+  /** Forgets a request that was carried out, unless a later one has replaced it. */
+  endRequest(event: EventPlace, { version }: StoredRow): void {
+    if (this.requestOf(event)?.version === version) this.#requests.delete(offsetId(event))
   }
 }

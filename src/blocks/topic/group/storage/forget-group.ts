@@ -43,7 +43,7 @@ export async function deleteGroup(
   options: CallOptions,
 ): Promise<boolean> {
   const remaining: StoredRow[] = []
-  for (const range of [rows.membership, rows.progress, rows.allFailures, rows.deliveries()]) {
+  for (const range of [rows.membership, rows.progress, rows.allFailed, rows.deliveries()]) {
     for await (const row of store.range(range, options)) {
       if (partsOf(row.key)[1] === 'member') refuseMembers(rows)
       remaining.push(row)

@@ -70,6 +70,11 @@ export class GroupRows {
     return this.#key('members', 'again', twoDigits(slot), ...offsetParts(event))
   }
 
+  /** The key of an operator's request to retry or dead-letter a failing event. It is in `membership`, which the event's owner watches. */
+  request(slot: number, event: EventPlace): Uint8Array {
+    return this.#key('members', 'request', twoDigits(slot), ...offsetParts(event))
+  }
+
   /**
    * The key of the committed offsets of a slot (virtual partition). All of its events before those offsets are done.
    */
@@ -142,27 +147,13 @@ export class GroupRows {
     return this.#key('progress', 'blocked', name)
   }
 
-  /** The key of the row that exists while an attempt after a crash is running; see `crash-guard.ts`. */
-  running(event: EventPlace): Uint8Array {
-    return this.#key('progress', 'running', ...offsetParts(event))
+  /** The key of the row with the attempt counts and the latest error of an event; see `FailedEvent`. */
+  failed(event: EventPlace): Uint8Array {
+    return this.#key('failed', ...offsetParts(event))
   }
 
-  /** The key of the row in which a member passes the attempt counts of failing events to the slot's next owner. */
-  failures(slot: number): Uint8Array {
-    return this.#key('failures', twoDigits(slot))
-  }
-
-  get allFailures(): KeyRange {
-    return prefixRange(this.#key('failures', ''))
-  }
-
-  /** The key of the row with the attempt counts of one event that is retried by time; see `retry-rows.ts`. */
-  retry(slot: number, event: EventPlace): Uint8Array {
-    return this.#key('progress', 'retry', twoDigits(slot), ...offsetParts(event))
-  }
-
-  get retries(): KeyRange {
-    return prefixRange(this.#key('progress', 'retry', ''))
+  get allFailed(): KeyRange {
+    return prefixRange(this.#key('failed', ''))
   }
 
   /** The row of a dead-lettered event. */

@@ -36,6 +36,21 @@ export class StoredProgress {
     return this.#positions.reduce(earlier)
   }
 
+  /** The position before which every event is done, except those of some keys. */
+  firstExcept(isExcepted: (key: string) => boolean): LogPosition {
+    const firsts = this.#positions.map((position, slot) => {
+      const { next = [], behind = [] } = this.#checkpoints.get(slot) ?? {}
+      let first: LogPosition = next
+      for (const [key, from] of behind) if (!isExcepted(key)) first = earlier(first, from)
+      return later(position, first)
+    })
+    return firsts.reduce(earlier)
+  }
+
+  setCheckpoint(slot: number, checkpoint: Checkpoint): void {
+    this.#checkpoints.set(slot, checkpoint)
+  }
+
   /**
    * The furthest position that any committed offset or checkpoint reaches. A later event is done only if it has its own
    * done marker.
