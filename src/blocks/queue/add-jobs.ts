@@ -15,9 +15,9 @@ import type { Tx } from '../transaction/tx.ts'
 import { addDebounced } from './debounce.ts'
 import type { JobSource } from './job-callback.ts'
 import type { JobOptions } from './job-options.ts'
-import type { QueueRef } from './job-rows.ts'
+import type { JobContent, QueueRef } from './job-rows.ts'
 import type { NewJob } from './new-jobs.ts'
-import { findKeyOwner } from './unique-keys.ts'
+import { duplicateCommits, findKeyOwner } from './unique-keys.ts'
 
 const COMMITS_IN_FLIGHT = 16
 /** Commits in flight together must fit into one request, so that they end together, and within the timeout of each. */
@@ -109,11 +109,18 @@ async function addBatch(
     if (result.committed) return
     const refused = keyed.filter((_, at) => result.found[at] !== absent)
     const owners = await Promise.all(
-      refused.map(({ id, stored: { uniqueKey } }) =>
-        uniqueKey === undefined ? id : findKeyOwner(ref, uniqueKey, call),
-      ),
+      refused.map(({ id, stored }) => (stored.uniqueKey === undefined ? id : addToOwner(ref, stored, call))),
     )
     for (const [at, owner] of owners.entries()) if (owner !== undefined) duplicates.set(refused[at]!, owner)
+  }
+}
+
+/** Passes a duplicate add to the job that has its unique key, and returns that job's id. Returns undefined if the key is free. */
+async function addToOwner(ref: QueueRef, add: JobContent, call: CallOptions): Promise<string | undefined> {
+  for (;;) {
+    const owner = await findKeyOwner(ref, add.uniqueKey!, call)
+    const [commit] = owner === undefined ? [] : duplicateCommits(ref, owner, add)
+    if (commit === undefined || (await ref.context.store.commit(commit, call)).committed) return owner?.id
   }
 }
 
@@ -181,8 +188,8 @@ export async function addJobsInSql(
 ): Promise<void> {
   const staging = stagingOf(ref.context.store)
   if (staging.stage === undefined) return void (await addJobs(ref, jobs, options))
-  for (const batch of batchesOf(jobs)) {
-    await Promise.all(batch.map((job) => freeExpiredKey(ref, job)))
+  for (const unread of batchesOf(jobs)) {
+    const batch = await Promise.all(unread.map((job) => forTransaction(ref, job)))
     // A job that may be a duplicate is a commit of its own, so that only that job is skipped.
     const commits = batch.some(({ unused }) => unused !== undefined)
       ? batch.flatMap(commitsOf)
@@ -192,9 +199,11 @@ export async function addJobsInSql(
 }
 
 /**
- * Prepares an add inside a transaction, which only compares the row of the unique key. An expired job keeps that row until
- * its expiry is stored.
+ * Prepares an add inside a transaction, whose commit only compares rows. It frees the unique key of an expired job, and finds
+ * the job that a duplicate must reach.
  */
-export async function freeExpiredKey(ref: QueueRef, { stored }: NewJob): Promise<void> {
-  if (stored.uniqueKey !== undefined) await findKeyOwner(ref, stored.uniqueKey)
+export async function forTransaction(ref: QueueRef, job: NewJob): Promise<NewJob> {
+  const { stored } = job
+  const owner = stored.uniqueKey === undefined ? undefined : await findKeyOwner(ref, stored.uniqueKey)
+  return owner === undefined ? job : { ...job, ifExists: duplicateCommits(ref, owner, stored) }
 }

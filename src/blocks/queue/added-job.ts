@@ -11,7 +11,7 @@ export interface AddedJob<Result> {
   readonly isDuplicate: boolean
   /**
    * Waits for the handler's return value, which is kept for the queue's `keepMs`.
-   * Rejects with `not-acquired` after `waitMs`, with `job-failed` and the last error if the job failed permanently, and with
+   * Rejects with `not-acquired` after `waitMs`, whose `cause` is the last error of a job that is being retried, with `job-failed` and the last error if the job failed permanently, and with
    * `job-cancelled` or `job-expired`.
    */
   result(options?: AwaitOptions): Promise<Result>

@@ -67,7 +67,7 @@ test('adds in one transaction are merged too', () =>
     expect(runs).toEqual([4])
   }))
 
-test('a retry keeps its data and its successor waits; a cancelled job frees the key', () =>
+test('a retry keeps its data if its successor is cancelled before it is due, which frees the key', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const queue = start().dure.queue<number>('index')
     const runs: number[] = []
@@ -80,6 +80,7 @@ test('a retry keeps its data and its successor waits; a cancelled job frees the 
     await queue.add(1, { debounce })
     await sleep(3_000)
     await queue.get((await queue.add(2, { debounce })).id).cancel()
+    await sleep(10_000)
     await (await queue.add(3, { debounce })).result()
     expect(runs).toEqual([1, 1, 3])
   }))

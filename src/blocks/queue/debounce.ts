@@ -34,7 +34,7 @@ const START_CONFLICTS_MAX = 3
  */
 const PREDECESSOR_POLL_MS = { min: 250, max: 30_000 } as const
 
-/** Merges a burst of `queue.add` calls into one job. After the last call, a job always starts with that call's data. */
+/** Merges a burst of `queue.add` calls into one job. After the last call, a job always starts with that call's data, and an earlier job that has failed is not retried. */
 export interface Debounce {
   /** Adds with the same key are merged, and their jobs never run at the same time. */
   readonly key: string
@@ -212,6 +212,10 @@ export interface DebouncedJob<Job> {
    */
   readonly next: Comparison
   readonly hasPredecessor: boolean
+  /** The other job with this debounce key that has started, and has not ended. */
+  readonly predecessorId: string | undefined
+  /** The job with this debounce key that has not started. */
+  readonly nextId: string | undefined
   /**
    * A commit condition that fails once another `add` replaces the data. Undefined if the job has started and its data
    * is final.
@@ -250,6 +254,8 @@ export async function readDebounced<Job extends StoredJob>(
     hasPredecessor:
       !isStarted &&
       (started !== undefined || (await hasMark(store, abortedKey(queue, debounce.key), options))),
+    predecessorId: isStarted ? undefined : started?.line,
+    nextId: rows[2]!.value && text(rows[2]!.value),
     latest: hasFinalData ? undefined : { key: keys[0]!, version: rows[0]!.version },
   }
 }

@@ -23,7 +23,10 @@ export interface JobOptions extends JobSettings {
   readonly debounce?: Debounce
   /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first, but never interrupt a running job. */
   readonly priority?: number
-  /** Adds no job while another with this key waits, runs or retries. The key is free as soon as that job has ended. */
+  /**
+   * Adds no job while another with this key is pending. If that job waits for a retry, or its running attempt fails, it starts
+   * again with the data and options of this add. The key is free as soon as that job has ended.
+   */
   readonly uniqueKey?: string | undefined
   /**
    * Adds no job until a day after the one with this key has finished. Cancelling that job, or discarding its dead

@@ -13,10 +13,16 @@ export interface Creation {
   readonly unused?: Comparison | undefined
   /** A write that is made even if the item exists already and `operations` are skipped. */
   readonly always?: Operation | undefined
+  /**
+   * Alternative commits that change the existing item instead, of which at most one applies. A transaction that
+   * runs again after a conflict needs only the first.
+   */
+  readonly ifExists?: readonly StagedCommit[] | undefined
   readonly optional?: OptionalWrites
 }
 
-export const commitsOf = ({ operations, unused, always }: Creation): StagedCommit[] => [
+export const commitsOf = ({ operations, unused, always, ifExists = [] }: Creation): StagedCommit[] => [
+  ...ifExists,
   ...(always === undefined ? [] : [{ operations: [always] }]),
   { operations, comparisons: unused === undefined ? [] : [unused] },
 ]
@@ -62,7 +68,7 @@ export class Creations implements WriteSet {
   async addTo(commit: Changes): Promise<void> {
     for (let i = 0; i < this.#creations.length; i++) {
       const { operations, comparison } = await (this.#checked[i] ?? this.#check(this.#creations[i]!))
-      const { always, optional, operations: all } = await this.#creations[i]!
+      const { always, ifExists, optional, operations: all } = await this.#creations[i]!
       if (always !== undefined) write(commit, always)
       if (comparison !== undefined) {
         // If the transaction creates several items with the same unique key, only the first takes effect.
@@ -75,6 +81,9 @@ export class Creations implements WriteSet {
       )
       if (freed !== -1) commit.operations.splice(freed, 1)
       for (const operation of freed === -1 ? operations : all) write(commit, operation)
+      const change = freed === -1 && operations.length === 0 ? ifExists?.[0] : undefined
+      commit.comparisons.push(...(change?.comparisons ?? []))
+      for (const operation of change?.operations ?? []) write(commit, operation)
       if (optional !== undefined && operations.length > 0)
         commit.optional = [...(commit.optional ?? []), optional]
     }

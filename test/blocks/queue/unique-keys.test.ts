@@ -9,17 +9,20 @@ test('an add is a duplicate while the job with its unique key waits, runs or ret
   const first = await queue.add('first', { uniqueKey: 'a' })
   const add = () => queue.add('later', { uniqueKey: 'a' })
   const duplicates = [await add()]
-  await queue.work((job) => dure.sleep(1_000).then(() => (job.attempt === 1 ? fail() : job.data)), {
+  await queue.work((job) => dure.sleep(1_000).then(() => (job.data === 'first' ? fail() : job.data)), {
     backoffMs: 5_000,
   })
-  for (const state of ['running', 'delayed']) {
-    await dure.advance(600)
+  for (const [afterMs, state] of [
+    [1_500, 'delayed'],
+    [600, 'running'],
+  ] as const) {
+    await dure.advance(afterMs)
     expect(await queue.get(first.id).state()).toMatchObject({ state, uniqueKey: 'a' })
     duplicates.push(await add())
   }
   expect(duplicates).toMatchObject(range(3).map(() => ({ id: first.id, isDuplicate: true })))
   await dure.advance(MINUTE)
-  expect(await duplicates[0]!.result()).toBe('first')
+  expect(await duplicates[0]!.result()).toBe('later')
   const next = await add()
   expect(next.isDuplicate).toBe(false)
   expect(next.id).not.toBe(first.id)

@@ -45,6 +45,8 @@ interface AwaitHooks<Value> {
   readonly poll: (call: ReadOptions) => Promise<Value | undefined>
   /** Builds the message of the `not-acquired` error that is thrown after `waitMs`. */
   readonly timeoutMessage: (waitMs: number) => string | Promise<string>
+  /** May return the `cause` of that error. It is called after `timeoutMessage`. */
+  readonly timeoutCause?: () => unknown
   /** Resolves to the awaited value if this process itself writes it, which saves reading and watching the store. */
   readonly localValue?: Promise<Value | undefined> | undefined
   /** If the value cannot appear without a change after this cursor, the wait begins there, without a first read. */
@@ -85,6 +87,7 @@ export async function awaitRange<Value>(
   {
     poll,
     timeoutMessage,
+    timeoutCause,
     localValue,
     listen,
     pollMs,
@@ -134,7 +137,10 @@ export async function awaitRange<Value>(
       waitTask(context).succeeded()
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()
-      if (leftMs <= 0) throw new DureError('not-acquired', await timeoutMessage(waitMs), { retryable: true })
+      if (leftMs <= 0) {
+        const message = await timeoutMessage(waitMs)
+        throw new DureError('not-acquired', message, { retryable: true, cause: timeoutCause?.() })
+      }
       const next = until(from, leftMs)
       if (listener === undefined) await waitForChange(context, range, next)
       else await unlessAborted(listener.waitForChange(next.waitMs, next.dueInMs), signal)

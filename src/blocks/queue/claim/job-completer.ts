@@ -27,7 +27,7 @@ export interface Completion {
   readonly isFinished?: boolean | undefined
   /** Whether an earlier commit with this outcome got no response. */
   readonly mayBeWritten?: boolean | undefined
-  /** Called once the operations are stored. */
+  /** Called once the operations are stored. It may return a promise that never rejects. */
   readonly report?: () => void
 }
 

@@ -17,6 +17,7 @@ import {
 import { groupKey, Section, sectionOf } from '../keys/group-rows.ts'
 import { CONCURRENCY_MAX } from '../keys/key-limits.ts'
 import { SLOTLESS_MARK } from '../keys/slotless-jobs.ts'
+import { mayBeOutdated } from '../outdated-retries.ts'
 import type { CommitOrder, Sorted } from './commit-order.ts'
 import type { Requeue } from './job-recovery.ts'
 import { mayBeDismissed } from './prepare-job.ts'
@@ -242,6 +243,13 @@ async function readDueJobs(context: BlockContext, query: GroupQuery, group: Grou
         continue
       }
       if (!isDue(job, nowMs) || holdsBack(job)) {
+        // The next job of this retry's debounce key may be behind other jobs, where no worker would look at it.
+        const superseded =
+          job.slot !== undefined && job.debounce && mayBeOutdated(job) && (await query.dismissalOf(job))
+        if (superseded) {
+          group.dismissed.push(superseded)
+          continue
+        }
         if (isDue(job, nowMs)) group.heldBack ??= job
         else group.delayed.push(job)
         if (job.slot !== undefined && !job.isUnordered && concurrency !== 1)

@@ -297,7 +297,7 @@ async function changeOf(
   if (debounce !== undefined) operations.push(putStarted(queue, debounce.key, { id, data }))
   if (uniqueKey !== undefined) {
     const take = putUnique(queue, uniqueKey, id)
-    const owner = await findKeyOwner({ context, queue }, uniqueKey, call)
+    const owner = (await findKeyOwner({ context, queue }, uniqueKey, call))?.id
     // If the owner is this job, another caller has replayed it, and the commit fails.
     if (owner !== undefined && owner !== id)
       return new DureError(

@@ -14,7 +14,15 @@ import {
   type JobOutcome,
   RESULT_LOST_WITH_WORKER,
 } from '../job-outcome.ts'
-import { decodeJobOrError, decodeMetadata, isExpired, kindOf, rowKey, withoutLabel } from '../job-rows.ts'
+import {
+  decodeJobOrError,
+  decodeMetadata,
+  isExpired,
+  type JobMetadata,
+  kindOf,
+  rowKey,
+  withoutLabel,
+} from '../job-rows.ts'
 import { cancellationOf } from './end-job.ts'
 import { isResultPending, type QueueReader } from './job-state.ts'
 
@@ -48,14 +56,22 @@ export async function awaitResult<Result>(
   const { id } = awaited
   const key = rowKey(queue, 'end', id)
   const poller = new OutcomePoller(reader, awaited)
-  const { result, error, lost, details, ended } = await awaitRange(context, rangeOfRow(key), options, {
+  const startMs = context.runtime.clock.monotonicMs()
+  const outcome = await awaitRange(context, rangeOfRow(key), options, {
     poll: (call) => poller.poll(call),
     listen: shared && (() => shared.listen(key)),
     pollMs: () => (poller.isPending ? PENDING_POLL_MS : undefined),
     dueInMs: () => poller.expiresAt && Math.max(1, poller.expiresAt + 1 - context.runtime.clock.wallMs()),
     timeoutMessage: (waitMs) =>
-      `the job ${id} of ${queue} has not finished within ${waitMs} ms: call result() again, or check that a worker is running`,
+      `the job ${id} of ${queue} has not finished within ${waitMs} ms${describeWait(poller.failing)}`,
+    timeoutCause: () => poller.failing && lastErrorOf(poller.failing),
   })
+  const { result, error, lost, details, ended, successor } = outcome
+  if (successor !== undefined) {
+    const waitedMs = Math.floor(context.runtime.clock.monotonicMs() - startMs)
+    const left = options?.waitMs ? { ...options, waitMs: Math.max(0, options.waitMs - waitedMs) } : options
+    return awaitResult(reader, { id: successor, isAdded: true }, left, shared)
+  }
   if (ended === 'cancelled') throw new DureError('job-cancelled', cancelledMessage(id, error!))
   if (ended === 'expired') throw expiredError(id)
   const cause = details && errorFromDetails(details)
@@ -67,7 +83,18 @@ export async function awaitResult<Result>(
   })
 }
 
+function describeWait(failing: JobMetadata | undefined): string {
+  if (failing === undefined) return ': call result() again, or check that a worker is running'
+  const attempt = failing.failures?.at(-1)?.attempt ?? failing.begun
+  return `, and is being retried: attempt ${attempt} failed with: ${failing.errors![1]}`
+}
+
+const lastErrorOf = ({ details, errors }: JobMetadata): Error =>
+  details ? errorFromDetails(details) : new Error(errors![1])
+
 class OutcomePoller {
+  /** The job, if the last poll found that its latest finished attempt has failed. */
+  failing: JobMetadata | undefined
   /** Whether the last poll found the job confirmed, and its handler still running. */
   isPending = false
   /** When the job expires, if the last poll found it waiting. Nothing is written at that time. */
@@ -87,6 +114,7 @@ class OutcomePoller {
     const rows = await findJob(context, queue, id, call)
     const { live, dead, end, earlierEnd } = rows
     this.isPending = false
+    this.failing = undefined
     this.expiresAt = undefined
     const earlier = earlierEnd && decodeOutcome(queue, id, earlierEnd.value)
     if (identity !== undefined && earlier?.identity === identity)
@@ -121,6 +149,7 @@ class OutcomePoller {
     // A worker dead-letters a malformed row, which gives it an outcome.
     if (job instanceof Error) return undefined
     this.#found(identityOf(job))
+    if (job.failedAt !== undefined && job.errors !== undefined) this.failing = job
     if (isClaimed || job.begun > 0) return undefined
     this.expiresAt = job.expiresAt
     if (!isExpired(job, runtime.clock.wallMs())) return undefined

@@ -21,6 +21,7 @@ import {
   type StoredJob,
   withAttempts,
 } from '../job-rows.ts'
+import { replaceAfterFailure } from '../outdated-retries.ts'
 
 /** Maximum number of failed attempts recorded with a job: its first one and its latest ones. */
 const FAILURES_MAX = 10
@@ -51,6 +52,10 @@ export class Rebatch extends Snooze {}
 
 /** Returns a job whose handler was not called to its position, with its expiry. */
 export class Unclaim extends Snooze {}
+
+/** A debounced job's failure is over once a later job with its key has succeeded. */
+export const healthIdOf = ({ id, debounce }: StoredJob): string =>
+  debounce ? `debounce ${debounce.key}` : id
 
 export interface FailureRules extends QueueRef {
   readonly policy: FailurePolicy<never>
@@ -107,7 +112,7 @@ export function failureCompletion(
   const { counted: begun, failedAt, hangs } = decision.counts
   const counted = { ...withAttempts(claimed, begun), failedAt, hangs, isRecovering: false }
   const isStillFailing = decision.action === 'retry' && !decision.isSnoozed
-  if (!isStillFailing) health?.ended(claimed.id)
+  if (!isStillFailing) health?.ended(healthIdOf(claimed))
   const retry = (job: StoredJob, delayMs: number): Operation[] =>
     job.isUnordered ? postpone(runtime, queue, job, nowMs + delayMs) : reschedule(queue, job, nowMs + delayMs)
   if (decision.action === 'retry' && decision.isSnoozed)
@@ -133,16 +138,17 @@ export function failureCompletion(
     `${where}: attempt ${claimed.begun} of ${describeJob(claimed)} failed, ${then}: ${last}`
   if (decision.action === 'retry') {
     const { delayMs } = decision
-    const report = (): void => {
+    const report = (): Promise<void> => {
       log.logRetry(fields, message('and will be retried'))
       health?.failed({
-        id: job.id,
+        id: healthIdOf(job),
         work: describeJob(job),
         error,
         failedAt: failedAt!,
         delayMs,
         fields: logFieldsOf(job),
       })
+      return replaceAfterFailure(rules, job)
     }
     return { operations: retry(job, delayMs), report }
   }

@@ -172,6 +172,7 @@ declare
   watched_key bytea;
   absent_key bytea;
   unique_row jsonb;
+  may_be_duplicate boolean := true;
   operations jsonb;
   comparisons jsonb := '[]';
   requests jsonb := '[]';
@@ -250,11 +251,16 @@ begin
     absent_key := queue_prefix || 'unique'::bytea || zero || convert_to(unique_key, 'UTF8');
     operations := operations || ${schema}.staged_put(absent_key, job_id);
     unique_row := jsonb_build_object('queue', encode(queue_prefix, 'base64'), 'key', encode(absent_key, 'base64'), 'addedAt', added_ms);
-    if ${isSerializableSql} then
-      -- The function's reads could abort this transaction, so the drain calls it.
-      requests := requests || ('{"compare": [], "ranges": [], "operations": []}'::jsonb || jsonb_build_object('uniqueKey', unique_row));
-    else
+    -- Reads could abort a serializable transaction, so it leaves everything to the drain.
+    if not (${isSerializableSql}) then
       requests := requests || coalesce(${schema}.free_stale_key(unique_row), '[]');
+      -- At repeatable read, the key may have been taken since the snapshot.
+      may_be_duplicate := current_setting('transaction_isolation') = 'repeatable read'
+        or requests = '[]' and exists (select from ${schema}.entry where entry.key = absent_key);
+    end if;
+    if may_be_duplicate then
+      unique_row := unique_row || jsonb_build_object('add', concat(priority, ' ', due_ms, ' ', sequence_number, chr(10), job_value));
+      requests := requests || ('{"compare": [], "ranges": [], "operations": []}'::jsonb || jsonb_build_object('uniqueKey', unique_row));
     end if;
   end if;
   if absent_key is not null then comparisons := jsonb_build_array(jsonb_build_array(encode(absent_key, 'base64'), 0)); end if;

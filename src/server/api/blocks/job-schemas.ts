@@ -47,7 +47,7 @@ export const newJob = z.strictObject({
   ...jobSettingFields,
   key: jobKey.optional(),
   unique_key: identifier(
-    'Adds no job while another with this key waits, runs or retries. Cannot be combined with an idempotency key or `debounce`.',
+    'Adds no job while another with this key is pending. If that job waits for a retry, or its running attempt fails, it starts again with this data. Cannot be combined with an idempotency key or `debounce`.',
     keyCharactersMax,
   ).optional(),
   priority: z.int().min(-9).max(9).optional().meta({ description: 'Higher runs first (default 0).' }),

@@ -152,6 +152,57 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     expect(await jobs.get(await add()).state()).toMatchObject({ state: 'waiting' })
   })
 
+  const laterAdds = [
+    'add_job',
+    'serializable add_job',
+    'add',
+    'addMany',
+    'transact',
+    'debounced add',
+  ].flatMap((call) =>
+    [undefined, 'acme'].flatMap((key) =>
+      ['waits for a retry', 'runs'].map((state) => ({ call, key, state })),
+    ),
+  )
+  test.for(laterAdds)(
+    '$call in an SQL transaction replaces a failing job that $state (key: $key)',
+    async ({ call, key, state }) => {
+      const name = `later-${laterAdds.findIndex((each) => each.call === call && each.key === key && each.state === state)}`
+      const [tx, jobs] = [await connect(), dure.queue<string, string>(name, { perKey: { concurrency: 1 } })]
+      const options = {
+        key,
+        ...(call === 'debounced add' ? { debounce: { key: 'a', delayMs: 0 } } : { uniqueKey: 'a' }),
+      }
+      const mayFail = Promise.withResolvers<void>()
+      const runs: string[] = []
+      await using _worker = await jobs.work(
+        async ({ data, attempt }) => {
+          runs.push(`${data} ${attempt}`)
+          if (data !== 'bad') return data
+          await mayFail.promise
+          throw new Error('refused')
+        },
+        { backoffMs: 3_600_000 },
+      )
+      const first = await jobs.add('bad', options)
+      await expect.poll(() => runs, PATIENT).toHaveLength(1)
+      if (state !== 'runs') {
+        mayFail.resolve()
+        await expect.poll(() => jobs.get(first.id).state(), PATIENT).toMatchObject({ state: 'delayed' })
+      }
+      await tx.query(call.startsWith('serializable') ? 'begin isolation level serializable' : 'begin')
+      if (call.endsWith('add_job')) await addJob(tx, { queue: name, data: '"좋음"', key, unique_key: 'a' })
+      else if (call === 'addMany') await jobs.addMany(['좋음'], { key, uniqueKey: () => 'a', tx })
+      else if (call === 'transact') await dure.transact((inner) => inner.add(jobs, '좋음', options), { tx })
+      else await jobs.add('좋음', { ...options, tx })
+      await tx.query('commit')
+      mayFail.resolve()
+      expect(await first.result({ waitMs: 30_000 })).toBe('좋음')
+      expect(runs).toEqual(['bad 1', '좋음 1'])
+      expect(await jobs.count()).toMatchObject({ waiting: 0, delayed: 0, running: 0 })
+    },
+  )
+
   test.for([undefined, 'acme'])(
     'frees a unique key that a worker of 0.4.0 has left behind (key: %s)',
     async (key) => {

@@ -146,7 +146,7 @@ begin
               -- If the clock has gone back, the outcomes may be due before the watermark.
               marks.entry_due := least(marks.entry_due, now_at);
             when request->'uniqueKey' is not null then
-              request := dure.free_stale_key(request->'uniqueKey');
+              request := coalesce(dure.free_stale_key(request->'uniqueKey'), dure.remember_add(request->'uniqueKey'));
               if request is null then result := '{}'; end if;
           end case;
         end if;
