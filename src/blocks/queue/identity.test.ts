@@ -36,10 +36,13 @@ test.each(['fails', 'succeeds', 'waits'])(
     const queue = dure.queue<string>('imports')
     const done: string[] = []
     let isFixed = false
-    await queue.work(({ data }) => {
-      if (!isFixed && data !== 'succeeds') throw new Error('wrong password')
-      done.push(data)
-    })
+    await queue.work(
+      ({ data }) => {
+        if (!isFixed && data !== 'succeeds') throw new Error('wrong password')
+        done.push(data)
+      },
+      { attempts: 5 },
+    )
     await queue.add('first', once)
     await dure.advance(2 * DAY)
     await queue.add(next, { ...once, delayMs: next === 'waits' ? DAY : 0 })

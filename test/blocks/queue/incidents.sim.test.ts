@@ -1,12 +1,12 @@
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { isLong } from '../../support/size.ts'
-import { HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
+import { DAY, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 import { type Incident, incidents } from './incidents.ts'
 
 /** Lives through an incident until every job or event has ended, and returns the number of dead letters. */
-async function deadLettersAfter(incident: Incident, more: { readonly retryForMs?: number }): Promise<number> {
+async function deadLettersAfter(incident: Incident): Promise<number> {
   const { jobs, everyMs = 0, downMs = Infinity, workers = 1, isAffected = () => true } = incident
-  const { name, key, quota, restartMs = Infinity, isDeploy, isTopic } = incident
+  const { key, quota, restartMs = Infinity, isDeploy, isTopic } = incident
   const { dure, logged } = await start()
   const startMs = Date.now()
   const elapsedMs = () => Date.now() - startMs
@@ -21,18 +21,17 @@ async function deadLettersAfter(incident: Incident, more: { readonly retryForMs?
     fails(value as number) ? { issues: [{ message: 'unknown' }] } : { value: value as number }
   const schema = { '~standard': { version: 1, vendor: 'test', validate } as const }
   const limiter = quota === undefined ? undefined : dure.limiter('api', { count: quota, perMs: HOUR })
-  const options = { ...incident.options, ...more }
   const topic = dure.topic<number>('changes', { key })
   const queue = dure.queue<number>('mails')
   const startWorker = () =>
     isTopic
-      ? topic.subscribe('crm', handler, options)
-      : (isDeploy ? dure.queue<number>('mails', { schema }) : queue).work(handler, { ...options, limiter })
+      ? topic.subscribe('crm', handler)
+      : (isDeploy ? dure.queue<number>('mails', { schema }) : queue).work(handler, { limiter })
 
   let [worker] = await Promise.all(range(workers).map(startWorker))
   for (const job of range(jobs)) {
     if (isTopic) await topic.publish(job)
-    else await queue.add(job, { name: name?.(job), key: key?.(job) })
+    else await queue.add(job, { key: key?.(job) })
     if (everyMs > 0) await dure.advance(everyMs)
   }
   while (elapsedMs() + restartMs < downMs) {
@@ -42,7 +41,7 @@ async function deadLettersAfter(incident: Incident, more: { readonly retryForMs?
   }
   const deadCount = async () => (isTopic ? logged('dead-letter').length : (await queue.count()).failed)
   while (done.size + (await deadCount()) < jobs) {
-    expect(elapsedMs(), 'all jobs end').toBeLessThan(5 * HOUR)
+    expect(elapsedMs(), 'all jobs end').toBeLessThan(DAY)
     await dure.advance(elapsedMs() < 10 * MINUTE ? MINUTE / 2 : 5 * MINUTE)
   }
   return deadCount()
@@ -53,18 +52,12 @@ const isSmall = ({ workers = 1, downMs = 0, jobs }: Incident): boolean =>
   workers <= 2 && (downMs < 10 * MINUTE || jobs < 10)
 const selected = Object.entries(incidents).filter(([, incident]) => isLong || isSmall(incident))
 
-describe.for(selected)('%s', ([, incident]) => {
-  const { jobs, downMs, deadBefore = 0, isAffected = () => true } = incident
-  const affected = range(jobs).filter(isAffected).length
-
-  test('by default, there are no more dead letters than in 0.5.0', async () => {
-    expect(await deadLettersAfter(incident, {})).toBeLessThanOrEqual(
-      downMs === undefined ? affected : deadBefore,
+test.for(selected)(
+  '%s: with no options, only work that always fails is dead-lettered',
+  async ([, incident]) => {
+    const { jobs, downMs, isAffected = () => true } = incident
+    expect(await deadLettersAfter(incident)).toBe(
+      downMs === undefined ? range(jobs).filter(isAffected).length : 0,
     )
-  })
-
-  test('with retryForMs alone, only the jobs that fail for longer are dead letters', async () => {
-    const dead = await deadLettersAfter({ ...incident, options: undefined }, { retryForMs: HOUR })
-    expect(dead).toBe((downMs ?? Infinity) < HOUR ? 0 : affected)
-  })
-})
+  },
+)

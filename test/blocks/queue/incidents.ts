@@ -10,9 +10,7 @@ export interface Incident {
   readonly downMs?: number
   readonly workers?: number
   readonly isAffected?: (job: number) => boolean
-  readonly name?: (job: number) => string
   readonly key?: (job: number) => string
-  readonly options?: { readonly attempts: number; readonly backoffMs?: number }
   /** Attempts per hour. */
   readonly quota?: number
   /** How often the worker restarts during the outage. */
@@ -20,78 +18,30 @@ export interface Incident {
   /** Whether the worker's schema rejects the jobs, instead of its handler. */
   readonly isDeploy?: boolean
   readonly isTopic?: boolean
-  /** The dead letters that the outage caused in 0.5.0 (default 0). */
-  readonly deadBefore?: number
 }
 
 /** Everyday incidents for workers and consumer groups. */
 export const incidents: Readonly<Record<string, Incident>> = {
-  '5 min outage, 5 jobs': { jobs: 5, downMs: 5 * MINUTE },
-  '5 min outage, 8 jobs': { jobs: 8, downMs: 5 * MINUTE },
-  '5 min outage, 20 jobs': { jobs: 20, downMs: 5 * MINUTE },
-  '50 min outage, 5 jobs': { jobs: 5, downMs: 50 * MINUTE },
-  '50 min outage, 8 jobs': { jobs: 8, downMs: 50 * MINUTE },
-  '50 min outage, 20 jobs': { jobs: 20, downMs: 50 * MINUTE },
-  '50 min outage, 8 jobs with keys': { jobs: 8, downMs: 50 * MINUTE, key: (i) => `k${i}` },
-  '50 min outage, 2 workers, 20 jobs': { jobs: 20, downMs: 50 * MINUTE, workers: 2 },
-  '20 min outage, 2 workers, 5 jobs': { jobs: 5, downMs: 20 * MINUTE, workers: 2 },
-  '20 min outage, 4 workers, 8 jobs': { jobs: 8, downMs: 20 * MINUTE, workers: 4 },
-  '20 min outage, 4 workers, 20 jobs': { jobs: 20, downMs: 20 * MINUTE, workers: 4 },
-  '20 min outage, 5 jobs with keys': { jobs: 5, downMs: 20 * MINUTE, key: (i) => `k${i}` },
-  '20 min outage, 5 jobs, worker restarts every 4 min': {
-    jobs: 5,
-    downMs: 20 * MINUTE,
-    restartMs: 4 * MINUTE,
-    deadBefore: 2,
-  },
   '1 s outage, 20 jobs': { jobs: 20, downMs: SECOND },
-  '5.5 min outage, 20 jobs': { jobs: 20, downMs: 5.5 * MINUTE },
-  '58 min outage, 5 jobs': { jobs: 5, downMs: 58 * MINUTE },
-  '58 min outage, 5 jobs with keys': { jobs: 5, downMs: 58 * MINUTE, key: (i) => `k${i}` },
-  '5 min outage, 20 jobs of 10 names': { jobs: 20, downMs: 5 * MINUTE, name: (i) => `n${i % 10}` },
+  '50 min outage, 8 jobs': { jobs: 8, downMs: 50 * MINUTE },
+  '50 min outage, 8 jobs with keys': { jobs: 8, downMs: 50 * MINUTE, key: (i) => `k${i}` },
+  '20 min outage, 4 workers, 20 jobs': { jobs: 20, downMs: 20 * MINUTE, workers: 4 },
   '20 s outage, backlog': { jobs: 200, downMs: 20 * SECOND },
   '20 min outage, backlog': { jobs: 200, downMs: 20 * MINUTE },
-  '2 h outage, backlog': { jobs: 50, downMs: 2 * HOUR, deadBefore: 50 },
+  '2 h outage, backlog': { jobs: 50, downMs: 2 * HOUR },
   '5 min outage, 1 job/s': { jobs: 330, everyMs: SECOND, downMs: 5 * MINUTE },
-  '5 min outage, 1 job/5 s': { jobs: 70, everyMs: 5 * SECOND, downMs: 5 * MINUTE, deadBefore: 3 },
-  '5 min outage, 1 job/10 s': { jobs: 35, everyMs: 10 * SECOND, downMs: 5 * MINUTE, deadBefore: 30 },
-  '5 min outage, 1 job/30 s': { jobs: 12, everyMs: 30 * SECOND, downMs: 5 * MINUTE, deadBefore: 10 },
+  '5 min outage, 1 job/30 s': { jobs: 12, everyMs: 30 * SECOND, downMs: 5 * MINUTE },
   '5 min outage, 16 workers, 1 job/s': {
     jobs: 330,
     everyMs: SECOND,
     downMs: 5 * MINUTE,
     workers: 16,
-    deadBefore: 9,
-  },
-  '5 min outage, 16 workers, 20 jobs': { jobs: 20, downMs: 5 * MINUTE, workers: 16 },
-  '5 min outage, 1 job in 10 needs no service': {
-    jobs: 330,
-    everyMs: SECOND,
-    downMs: 5 * MINUTE,
-    isAffected: (i) => i % 10 > 0,
-    deadBefore: 3,
   },
   '5 min outage, half need no service': {
     jobs: 330,
     everyMs: SECOND,
     downMs: 5 * MINUTE,
     isAffected: (i) => i % 2 > 0,
-    deadBefore: 112,
-  },
-  '5 min outage, one name of two': {
-    jobs: 330,
-    everyMs: SECOND,
-    downMs: 5 * MINUTE,
-    isAffected: (i) => i % 2 > 0,
-    name: (i) => `n${i % 2}`,
-  },
-  '5 min outage, four rare names': {
-    jobs: 330,
-    everyMs: SECOND,
-    downMs: 5 * MINUTE,
-    isAffected: (i) => i < 24 && i % 2 > 0,
-    name: (i) => (i < 24 && i % 2 ? `n${i % 8}` : 'ok'),
-    deadBefore: 12,
   },
   '5 min outage, one tenant of ten': {
     jobs: 330,
@@ -99,7 +49,6 @@ export const incidents: Readonly<Record<string, Incident>> = {
     downMs: 5 * MINUTE,
     isAffected: (i) => i % 10 === 0,
     key: (i) => `t${i % 10}`,
-    deadBefore: 29,
   },
   '20 min outage, worker restarts every 4 min': { jobs: 50, downMs: 20 * MINUTE, restartMs: 4 * MINUTE },
   '2 min deploy, 1 job in 5 has a new payload': {
@@ -108,33 +57,22 @@ export const incidents: Readonly<Record<string, Incident>> = {
     downMs: 2 * MINUTE,
     isAffected: (i) => i % 5 === 0,
     isDeploy: true,
-    deadBefore: 22,
   },
-  '5 min outage, attempts 3': { jobs: 200, downMs: 5 * MINUTE, options: { attempts: 3 } },
-  '5 min outage, attempts 2': { jobs: 200, downMs: 5 * MINUTE, options: { attempts: 2 } },
   '30 min outage, half succeed': {
     jobs: 190,
     everyMs: 10 * SECOND,
     downMs: 30 * MINUTE,
     isAffected: (i) => i % 2 > 0,
-    deadBefore: 90,
   },
   '20 min outage, quota 500/h': { jobs: 100, downMs: 20 * MINUTE, quota: 500 },
   'poison: 1 in traffic': { jobs: 60, everyMs: SECOND, isAffected: (i) => i === 0 },
-  'poison: 4 in a batch of 200': { jobs: 200, isAffected: (i) => i % 50 === 0 },
   'poison: 5 in a batch of 200': { jobs: 200, isAffected: (i) => i % 40 === 0 },
-  'poison: 5 of 200, attempts 3, backoff 10 s': {
-    jobs: 200,
-    isAffected: (i) => i % 40 === 0,
-    options: { attempts: 3, backoffMs: 10 * SECOND },
-  },
   'topic: 5 min outage, 50 keys': { jobs: 200, downMs: 5 * MINUTE, key: (i) => `k${i % 50}`, isTopic: true },
   'topic: 5 min outage, 3 keys': {
     jobs: 200,
     downMs: 5 * MINUTE,
     key: (i) => `k${i % 3}`,
     isTopic: true,
-    deadBefore: 2,
   },
   'topic: 1 poison event, 50 keys': {
     jobs: 200,

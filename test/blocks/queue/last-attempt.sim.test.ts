@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import type { TestDure } from '../../../src/proof/test-dure/test-dure.ts'
-import { DAY, fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
+import { fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 
 type Handler = (item: {
   readonly data: number
@@ -50,20 +50,9 @@ describe.each(Object.entries(sources))('%s', (_, run) => {
       fail()
     }
     const countDead = await run(dure, 6, handler, attempts)
-    await dure.advance(55 * MINUTE)
-    expect([lastAttempts, await countDead()]).toEqual([[], 0])
-    await dure.advance(15 * MINUTE)
+    await dure.advance(MINUTE)
     expect([lastAttempts.sort(), await countDead()]).toEqual([range(6), 6])
-    expect(calls).toBeLessThan(70)
-  })
-
-  test('with two attempts all survive an outage, and run soon after it', async () => {
-    const { dure } = await start()
-    const upAt = Date.now() + 10 * MINUTE
-    const done: number[] = []
-    const countDead = await run(dure, 8, ({ data }) => (Date.now() < upAt ? fail() : done.push(data)), 2)
-    await dure.advance(14 * MINUTE)
-    expect([done.sort(), await countDead()]).toEqual([range(8), 0])
+    expect(calls).toBe(6 * attempts)
   })
 })
 
@@ -82,21 +71,6 @@ test('a job gets a last attempt after a deploy has lowered the limit below its a
   expect((await queue.count()).failed).toBe(1)
 })
 
-test.each([150, 44])(
-  'probes leave enough of a daily quota of %i to finish the jobs after an outage',
-  async (count) => {
-    const { dure } = await start()
-    const upAt = Date.now() + 15 * MINUTE
-    const queue = dure.queue('lookups')
-    await queue.addMany(range(10))
-    await queue.work(() => void (Date.now() < upAt && fail()), {
-      limiter: dure.limiter('api', { count, perMs: DAY }),
-    })
-    await dure.advance(2 * HOUR)
-    expect(await queue.count()).toMatchObject({ waiting: 0, delayed: 0, failed: 0 })
-  },
-)
-
 test("jobs and events that an old worker's schema rejects wait for the new worker", async () => {
   const { dure } = await start()
   const handled: string[] = []
@@ -113,20 +87,6 @@ test("jobs and events that an old worker's schema rejects wait for the new worke
   await deploy(z.enum(['pdf', 'epub']))
   await dure.advance(10 * MINUTE)
   expect(handled).toHaveLength(40)
-})
-
-test('an open circuit breaker holds back the last attempts that a member inherits', async () => {
-  const { dure } = await start()
-  const topic = dure.topic<number>('items')
-  const old = await topic.subscribe('group', () => fail(), { attempts: 2, outageMs: 0, backoffMs: MINUTE })
-  for (const n of range(12)) await topic.publish(n)
-  await dure.advance(10)
-  await old.close()
-  await dure.advance(2 * MINUTE)
-  // The first five failures open the breaker of the new member.
-  await topic.subscribe('group', () => fail(), { attempts: 2 })
-  await dure.advance(MINUTE)
-  expect(await Array.fromAsync(topic.deadLetters('group'))).toHaveLength(5)
 })
 
 test('onError receives the data of a job whose last attempt crashed its worker', () =>

@@ -100,7 +100,7 @@ test('the jobs of 0.2.0 are found by id, run in order with their attempts, and l
       expect(await queue.get(id).state()).toMatchObject({ state: 'waiting', data: id })
     expect(await dure.queue('reports').get('report01').cancel()).toBe(true)
     expect(await contentsOf(store, '+queue\0+order')).toEqual([
-      expect.stringContaining('{"id":"run-1","addedAt":5,"begun":1,"isLost":true}'),
+      expect.stringContaining('{"id":"run-1","addedAt":5,"begun":1,"losses":1}'),
       expect.stringContaining('{"id":"run-2","addedAt":5,"begun":0}'),
     ])
 
@@ -191,4 +191,8 @@ test('the counts that an earlier release did not store are derived from the othe
   expect([runsOf(job), crashesOf(job)]).toEqual([5, 1])
   const rewritten = decode(encodeJob({ ...withAttempts(job, 5), losses: 0 }, job.data))
   expect([runsOf(rewritten), crashesOf(rewritten)]).toEqual([5, 1])
+  // Two of these three runs have crashed, and the first crash was refunded.
+  const counts = '"begun":2,"uncounted":1,"isLost":true,"losses":2,"crashes":2,"freeCrashes":1'
+  const refunded = decode(utf8(`{"id":"a","addedAt":5,${counts}}\n1`))
+  expect([refunded.begun, runsOf(refunded)]).toEqual([3, 3])
 })

@@ -133,7 +133,6 @@ test.each([
     if (kind === 'retries') {
       await using _failing = await queue.work(() => Promise.reject(new Error('502')), {
         backoffMs: 100,
-        outageMs: 0,
       })
       await sleep(50)
     }
