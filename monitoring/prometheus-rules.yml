@@ -224,6 +224,13 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of the queue {{ $labels.queue }} were dead-lettered{{ with $labels.store }} (store {{ . }}){{ end }}"
           description: "dure dead-letter list {{ $labels.queue }}{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors, and dure dead-letter replay{{ with $labels.store }} --store {{ . }}{{ end }} retries them."
+      - alert: DureJobsRetrying
+        expr: max by (store, queue, cluster) (dure_queue_retrying_jobs) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} jobs of the queue {{ $labels.queue }} are waiting for a retry{{ with $labels.store }} (store {{ . }}){{ end }}"
+          description: "dure job list {{ $labels.queue }} --state delayed{{ with $labels.store }} --store {{ . }}{{ end }} shows the errors. By default they are retried for 23 hours."
       - alert: DureDeadEvents
         expr: max by (store, topic, group, cluster) (dure_group_dead_letters) > 0
         labels: { severity: warning }

@@ -28,6 +28,8 @@ export interface JobCounts {
   readonly waiting: number
   /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
+  /** The delayed jobs that have had a failed attempt. */
+  readonly retrying: number
   readonly running: number
   /** The number of dead letters. */
   readonly failed: number
@@ -88,7 +90,8 @@ export async function countUnfinished(
     options,
   )
   const tally = new JobTally(store, queue, nowMs, options)
-  for (const [, , , waiting, , delayed] of [keyed!, plain!]) tally.addCounted(waiting!, delayed!)
+  for (const [, , , waiting, , untried, retrying] of [keyed!, plain!])
+    tally.addCounted(waiting!, untried!, retrying!)
   for (const { rows } of [...keyed!, ...plain!, ...claimed!]) for (const row of rows) await tally.add(row)
   return { ...tally.counts, isPaused: halt![0]!.count > 0 }
 }
@@ -109,12 +112,14 @@ function stateFilters(positionAt: number, nowMs: number): RowFilter[] {
   const waiting = { key: [isPast], minimumOf: dueAt }
   const addedByFastClock = { ...LISTED, header: [{ after: '"addedAt":', from: futureMs }] }
   const delayed = { key: [{ ...dueAt, from: future, to: 'g' }] }
-  return [expired, debounced, waiting, addedByFastClock, delayed, LISTED]
+  // The errors of a failed job may make its header too long for a condition, so such jobs are the remainder.
+  const untried = { ...delayed, header: [{ after: '"begun":', to: 1 }] }
+  return [expired, debounced, waiting, addedByFastClock, untried, delayed, LISTED]
 }
 
 /** Accumulates the counts of one queue. Expired jobs are left out. */
 class JobTally {
-  readonly counts = { waiting: 0, delayed: 0, running: 0, oldestWaitMs: 0 }
+  readonly counts = { waiting: 0, delayed: 0, retrying: 0, running: 0, oldestWaitMs: 0 }
   readonly #store: CountingStore
   readonly #queue: string
   readonly #nowMs: number
@@ -130,8 +135,9 @@ class JobTally {
     this.#options = options
   }
 
-  addCounted({ count, minimum }: RowCount, delayed: RowCount): void {
-    this.counts.delayed += delayed.count
+  addCounted({ count, minimum }: RowCount, untried: RowCount, retrying: RowCount): void {
+    this.counts.delayed += untried.count + retrying.count
+    this.counts.retrying += retrying.count
     if (minimum !== undefined) this.#addWaiting(count, Number.parseInt(text(minimum), 16))
   }
 
@@ -157,8 +163,9 @@ class JobTally {
     }
     if (kind !== 'run' && isExpired(job, this.#nowMs)) return
     const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo ?? 0)
-    if (isDue({ ...job, dueAt }, this.#nowMs)) this.#addWaiting(1, dueAt)
-    else counts.delayed++
+    if (isDue({ ...job, dueAt }, this.#nowMs)) return this.#addWaiting(1, dueAt)
+    counts.delayed++
+    if (job.begun > 0) counts.retrying++
   }
 
   #addWaiting(count: number, oldestDueAt: number): void {

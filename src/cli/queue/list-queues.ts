@@ -1,4 +1,5 @@
 import { countQueues, type PerKey, type QueueSummary, readPerKey } from '../../blocks/queue/inspect.ts'
+import type { JobCounts } from '../../blocks/queue/job-counts.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -36,7 +37,10 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
     { text: formatCount(counts.failed), tone: counts.failed > 0 ? 'bad' : 'plain' },
     { text: counts.waiting > 0 ? formatDuration(counts.oldestWaitMs) : '' },
     ...(hasLimits ? [{ text: formatPerKey(perKey) }] : []),
-    { text: counts.isPaused ? 'paused' : '', tone: 'warn' },
+    { text: notesOf(counts), tone: 'warn' },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
+
+const notesOf = ({ isPaused, retrying }: JobCounts): string =>
+  [isPaused && 'paused', retrying > 0 && `${formatCount(retrying)} retrying`].filter(Boolean).join(', ')

@@ -74,6 +74,8 @@ test('a failure shows at once in the log, the health and the job, and in the met
   expect(logged('job-failed')).toHaveLength(1)
   expect((await dure.health()).workers).toMatchObject([{ state: 'degraded', error: '503' }])
   expect(await mails.get(id).state()).toMatchObject({ state: 'delayed', error: '503' })
+  await mails.add(1, { delayMs: HOUR })
+  expect(await mails.count()).toMatchObject({ delayed: 2, retrying: 1 })
   expect(await dure.metrics()).not.toContain('state="degraded"')
   await dure.advance(MINUTE)
   expect(await dure.metrics()).toContain('state="degraded"')

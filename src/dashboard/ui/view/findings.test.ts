@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { findingsOf, hasUnreadFailures } from './findings.ts'
 
 const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
-const queue = { ...idle, delayed: 0, failed: 0, paused: false }
+const queue = { ...idle, delayed: 0, retrying: 0, failed: 0, paused: false }
 const saga = { ...idle, paused: false, due: 0, stuck: 0, has_more_failed: false, has_more_unexpected: false }
 const group = { members: 1, processes: [], lag: 5, dead_letters: 0, is_lower_bound: false }
 
@@ -15,6 +15,7 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     queues: [
       { ...queue, name: 'busy', waiting: 9_000, oldest_wait_ms: 2_000 },
       { ...queue, name: 'held', waiting: 1, paused: true },
+      { ...queue, name: 'hooks', delayed: 5, retrying: 1 },
       { ...queue, name: 'mails', failed: 2, waiting: 3, oldest_wait_ms: 61_000 },
     ],
     sagas: [
@@ -33,6 +34,7 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     'stuckRuns #/sagas/trip?state=stuck',
     'failedRuns #/sagas/trip?state=failed',
     'deadLetters #/queues/mails?state=failed',
+    'retryingJobs #/queues/hooks?state=delayed',
     'failedRuns #/sagas/dure-reserve?state=failed',
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',

@@ -14,6 +14,7 @@ export interface Finding {
   readonly what:
     | 'serviceDown'
     | 'deadLetters'
+    | 'retryingJobs'
     | 'stuckRuns'
     | 'failedRuns'
     | 'failedSchedule'
@@ -67,11 +68,12 @@ export function findingsOf({ queues, sagas, topics, schedules, services }: Block
 /** A failure of Dure's own saga is usually part of a failure of the application, which says more. */
 const rank = ({ section, name }: Finding): number => Number(section === 'sagas' && isInternalSaga(name))
 
-function ofQueue({ name, failed, waiting, paused, oldest_wait_ms }: QueueSummary): Finding[] {
+function ofQueue({ name, failed, retrying, waiting, paused, oldest_wait_ms }: QueueSummary): Finding[] {
   const common = { section: 'queues', name } as const
   const inState = (state: string): string => href(['queues', name], { state })
   return [
     { ...common, what: 'deadLetters', count: failed, href: inState('failed') },
+    { ...common, what: 'retryingJobs', count: retrying, href: inState('delayed') },
     {
       ...common,
       what: paused ? 'paused' : 'backlog',

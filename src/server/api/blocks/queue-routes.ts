@@ -18,6 +18,7 @@ const queueSummary = z.object({
   name: z.string(),
   waiting: z.int(),
   delayed: z.int(),
+  retrying: z.int().meta({ description: 'The delayed jobs that have had a failed attempt.' }),
   running: z.int(),
   failed: z.int().meta({ description: 'Dead letters.' }),
   oldest_wait_ms: z.number().meta({ description: 'How long the oldest waiting job has been due.' }),

@@ -1,4 +1,5 @@
 import type { QueueDetails, QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
+import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { KeyControls } from '../controls/key-controls.tsx'
 import { shellText } from '../language.tsx'
@@ -23,7 +24,7 @@ export function QueuePage({ queue }: { readonly queue: string }) {
       <PageHead
         title={queue}
         crumbs={[[shellText.value.sections.queues, href(['queues'])]]}
-        badge={found?.paused && <Badge tone="warn">{text.paused}</Badge>}
+        badge={found && <QueueBadges queue={found} />}
       >
         {found && <PauseButton queue={found} />}
       </PageHead>
@@ -52,6 +53,13 @@ export function QueuePage({ queue }: { readonly queue: string }) {
     </>
   )
 }
+
+export const QueueBadges = ({ queue: { paused, retrying } }: { readonly queue: QueueSummary }) => (
+  <>
+    {paused && <Badge tone="warn">{queueText.value.paused}</Badge>}{' '}
+    {retrying > 0 && <Badge tone="bad">{queueText.value.retrying(formatCount(retrying))}</Badge>}
+  </>
+)
 
 export const JobCount = ({
   queue,

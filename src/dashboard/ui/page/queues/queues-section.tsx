@@ -1,11 +1,11 @@
 import type { QueueSummary } from '../../../../server/api/blocks/queue-routes.ts'
 import { href } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
-import { Badge, NotFound, PageHead, type SectionProps, span } from '../shell/parts.tsx'
+import { NotFound, PageHead, type SectionProps, span } from '../shell/parts.tsx'
 import { PagedTable, usePage } from '../shell/table.tsx'
 import { JobPage } from './job-page.tsx'
 import { COUNTED_STATES, queueText, titleOf } from './job-state.tsx'
-import { JobCount, PauseButton, QueuePage } from './queue-page.tsx'
+import { JobCount, PauseButton, QueueBadges, QueuePage } from './queue-page.tsx'
 
 /** Routes the URLs of the Queues section: `#/queues`, `#/queues/NAME?state=&key=` and `#/queues/NAME/jobs/ID`. */
 export function QueuesSection({ path: [queue, kind, ...id] }: SectionProps) {
@@ -28,10 +28,9 @@ function QueueList() {
           {
             title: text.queue,
             kind: 'name',
-            cell: ({ name, paused }) => (
+            cell: (queue) => (
               <>
-                <a href={href(['queues', name])}>{name}</a>{' '}
-                {paused && <Badge tone="warn">{text.paused}</Badge>}
+                <a href={href(['queues', queue.name])}>{queue.name}</a> <QueueBadges queue={queue} />
               </>
             ),
           },

@@ -15,6 +15,7 @@ export const overviewMessages = sectionMessages(
     findings: {
       serviceDown: (_: string) => 'Down: its last instance disappeared without deregistering',
       deadLetters: (count: string) => withNoun(count, 'dead letter'),
+      retryingJobs: (count: string) => `${withNoun(count, 'job')} waiting for a retry`,
       stuckRuns: (count: string) => withNoun(count, 'stuck run'),
       failedRuns: (count: string) => `${withNoun(count, 'failed run')} in the last 24 hours`,
       failedSchedule: (_: string) => 'The last run failed',
@@ -38,6 +39,7 @@ export const overviewMessages = sectionMessages(
     findings: {
       serviceDown: () => '다운: 마지막 인스턴스가 등록을 해제하지 않고 사라졌습니다',
       deadLetters: (count) => `데드 레터 ${count}개`,
+      retryingJobs: (count) => `재시도를 기다리는 작업 ${count}개`,
       stuckRuns: (count) => `막힌 실행 ${count}개`,
       failedRuns: (count) => `최근 24시간 동안 실패한 실행 ${count}개`,
       failedSchedule: () => '마지막 실행이 실패했습니다',
