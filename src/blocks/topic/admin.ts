@@ -86,7 +86,7 @@ export async function readEventPage(
 /** `position` is the partition and the offset of the event, such as `0.17`. */
 export type PositionedDeadEvent = DeadEvent<unknown> & { readonly position: string }
 
-const placeOf = (position: string): EventPlace => {
+export const placeOf = (position: string): EventPlace => {
   const [partition = 0, offset = 0] = positionFromText(position)
   return { partition, offset }
 }

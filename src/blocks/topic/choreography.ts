@@ -5,8 +5,10 @@ import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { SAGA_STUCK_AFTER_FAILURES } from '../core/failure-policy.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
+import { failingEvents } from './group/storage/failing-events.ts'
 import { GroupRows, offsetId, partsOf } from './group/storage/group-rows.ts'
 import { decodeDeadLetter } from './group/storage/stored-dead-letter.ts'
 import { StoredProgress } from './group/storage/stored-progress.ts'
@@ -15,8 +17,10 @@ import { StoredProgress } from './group/storage/stored-progress.ts'
 export interface Handling {
   readonly group: string
   readonly state: 'done' | 'waiting' | 'dead-letter'
-  /** The last error, if the event was dead-lettered. */
+  /** The last error, if the event was dead-lettered or waits for a retry. */
   readonly error?: string
+  /** The failed attempts, if the event waits for a retry. */
+  readonly attempts?: number
 }
 
 export interface ChoreographyEvent {
@@ -31,7 +35,7 @@ export interface ChoreographyEvent {
 export interface ChoreographyState {
   /** The event key that all of the entity's events share. */
   readonly id: string
-  /** `stuck` if any group has dead-lettered one of the events; `done` if every group has handled all of them. */
+  /** `stuck` if any group has dead-lettered one of the events, or is retrying one after five failures; `done` if every group has handled all of them. */
   readonly state: 'done' | 'running' | 'stuck'
   /** The events, in publication order. */
   readonly events: readonly ChoreographyEvent[]
@@ -115,8 +119,10 @@ const byTime = (left: ChoreographyEvent, right: ChoreographyEvent): number =>
   left.publishedAtMs - right.publishedAtMs
 
 function stateOf(events: readonly ChoreographyEvent[]): ChoreographyState['state'] {
-  const states = new Set(events.flatMap(({ groups }) => groups.map(({ state }) => state)))
-  if (states.has('dead-letter')) return 'stuck'
+  const handlings = events.flatMap(({ groups }) => groups)
+  const states = new Set(handlings.map(({ state }) => state))
+  const keepsFailing = handlings.some(({ attempts = 0 }) => attempts >= SAGA_STUCK_AFTER_FAILURES)
+  if (states.has('dead-letter') || keepsFailing) return 'stuck'
   return states.has('waiting') ? 'running' : 'done'
 }
 
@@ -140,12 +146,16 @@ async function groupsOf(
     for await (const row of store.range(rows.membership, readOptions)) {
       if (partsOf(row.key)[1] === 'again') replayed.add(offsetId(decodeDeadLetter(row).event))
     }
+    const failing = new Map<string, Pick<Handling, 'error' | 'attempts'>>()
+    for await (const { position, error, attempts } of failingEvents(store, rows, readOptions))
+      failing.set(position, { error, attempts })
     const progress = await StoredProgress.read(store, rows, readOptions)
     found.push((event) => {
       const id = offsetId(event)
       const error = errors.get(id)
       if (error !== undefined) return { group, state: 'dead-letter', error }
-      return { group, state: progress.isDone(event) && !replayed.has(id) ? 'done' : 'waiting' }
+      if (progress.isDone(event) && !replayed.has(id)) return { group, state: 'done' }
+      return { group, state: 'waiting', ...failing.get(id) }
     })
   }
   return found

@@ -95,7 +95,7 @@ test('a failing keyless event does not block the others, and survives a crash', 
     const first = start({ events })
     const failing = ({ data }: { data: number }) =>
       data === 1 ? Promise.reject(new Error('no')) : seen.add(data)
-    await first.dure.topic<number>('clicks').subscribe('group', failing, { backoffMs: 600_000 })
+    await first.dure.topic<number>('clicks').subscribe('group', failing, { backoffMs: 60_000 })
     await eventually(async () => [...seen], [2, 3])
     await sleep(5_000)
     first.kill()

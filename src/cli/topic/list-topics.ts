@@ -16,6 +16,8 @@ import type { GlobalOptions } from '../options.ts'
 import { withTopics } from '../with-topics.ts'
 import { sayOmitted } from './say-omitted.ts'
 
+const ERROR_CHARACTERS_MAX = 100
+
 const columns: readonly Column[] = [
   { title: 'TOPIC', align: 'left' },
   { title: 'EVENTS', align: 'right' },
@@ -23,6 +25,7 @@ const columns: readonly Column[] = [
   { title: 'MEMBERS', align: 'right' },
   { title: 'BEHIND', align: 'right' },
   { title: 'SINCE', align: 'right' },
+  { title: 'FAILING', align: 'right' },
   { title: 'DEAD LETTERS', align: 'right' },
 ]
 
@@ -60,11 +63,25 @@ export async function listTopics(
   const { stdout } = context.styles
   if (only === undefined) {
     await writeData(context, renderTable(columns, topics.flatMap(rowsOf), stdout))
-    return say(context, 'EVENTS counts the events that a topic still retains')
+    say(context, 'EVENTS counts the events that a topic still retains')
+    return sayFailing(context, topics)
   }
   const members = topics[0]!.groups.flatMap(membersOf)
   if (members.length === 0) return say(context, `${only} has no consumer groups`)
   await writeData(context, renderTable(memberColumns, members, stdout))
+  sayFailing(context, topics)
+}
+
+function sayFailing(context: CommandContext, topics: readonly ListedTopic[]): void {
+  for (const { name: topic, groups } of topics) {
+    for (const { name, oldestFailing } of groups) {
+      if (oldestFailing === undefined) continue
+      const { id, key, sinceMs, error } = oldestFailing
+      const duration = formatDuration(Math.max(0, Date.now() - sinceMs))
+      const found = `in ${name}, event ${id} has held the key ${key} for ${duration} (${error.slice(0, ERROR_CHARACTERS_MAX)})`
+      say(context, printable(`${found}: see \`dure topic failing ${topic} ${name}\``))
+    }
+  }
 }
 
 async function read(
@@ -87,18 +104,19 @@ async function read(
 
 function rowsOf({ name, events, groups, isExternal }: ListedTopic): Cell[][] {
   const own = [{ text: name }, { text: isExternal ? 'in Kafka' : formatCount(events) }]
-  if (groups.length === 0) return [[...own, { text: 'no consumers', tone: 'quiet' }, ...blank(4)]]
+  if (groups.length === 0) return [[...own, { text: 'no consumers', tone: 'quiet' }, ...blank(5)]]
   return groups.map((group, i) => [...(i === 0 ? own : blank(2)), ...cellsOf(group, isExternal)])
 }
 
 const cellsOf = (
-  { name, members, events, oldestAtMs, deadLetters }: GroupState,
+  { name, members, events, oldestAtMs, failing, deadLetters }: GroupState,
   isExternal = false,
 ): Cell[] => [
   { text: name },
   { text: `${members}`, ...(members === 0 && { tone: 'warn' }) },
   isExternal ? { text: 'in Kafka' } : { text: formatCount(events), tone: events > 0 ? 'warn' : 'good' },
   { text: oldestAtMs === undefined ? '' : formatDuration(Math.max(0, Date.now() - oldestAtMs)) },
+  { text: formatCount(failing), ...(failing > 0 && { tone: 'warn' }) },
   { text: formatCount(deadLetters), ...(deadLetters > 0 && { tone: 'bad' }) },
 ]
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
 import { GroupRows } from '../../blocks/topic/group/storage/group-rows.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
@@ -30,7 +31,7 @@ test('topics are listed and read, and the dead letters of a group are shown and 
   )
   expect((await run('topic', 'list', 'order')).stderr).toContain('there is no topic called order')
   await payment[Symbol.asyncDispose]()
-  expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +payment +0 +0 +2\n$/)
+  expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +payment +0 +0 +0 +2\n$/)
   expect(JSON.parse((await run('topic', 'list', '--json')).stdout)).toMatchObject({
     name: 'orders',
     events: 2,
@@ -64,6 +65,28 @@ test('topics are listed and read, and the dead letters of a group are shown and 
   expect((await forget()).stderr).toContain('removed the consumer group payment')
   expect((await forget()).code).toBe(1)
   expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +no consumers *\n$/)
+})
+
+test('the event that holds a key is shown, retried and dead-lettered', async () => {
+  const dure = new Dure(new ReferenceStore(model), undefined, { logger: recordingLogger() })
+  const mails = dure.topic<string>('mails', { key: () => 'alice' })
+  const calls: string[] = []
+  const send = ({ data }: { data: string }) =>
+    calls.push(data) && data === 'bad' && Promise.reject(new Error('bounced'))
+  await using _member = await mails.subscribe('sender', send, { backoffMs: 3_600_000 })
+  for (const data of ['bad', 'good']) await mails.publish(data)
+  await expect.poll(async () => (await mails.groups())[0]?.failing).toBe(1)
+  expect((await run('topic', 'list')).stderr).toMatch(
+    /held the key alice .*bounced.*dure topic failing mails sender/,
+  )
+  expect((await run('topic', 'failing', 'mails', 'sender')).stdout).toMatch(/alice +1× .* in .*bounced\n/)
+  expect((await run('topic', 'failing', 'mails', 'other')).stderr).toContain('no consumer group other')
+  expect((await run('topic', 'retry', 'mails', 'sender')).stderr).toContain('to retry 1 event')
+  await expect.poll(() => calls).toEqual(['bad', 'bad'])
+  expect((await run('topic', 'dead-letter', 'mails', 'sender', 'bob')).code).toBe(1)
+  expect((await run('topic', 'dead-letter', 'mails', 'sender', 'alice')).code).toBe(0)
+  await expect.poll(() => calls).toEqual(['bad', 'bad', 'good'])
+  expect((await run('topic', 'failing', 'mails', 'sender')).stderr).toContain('no failing events')
 })
 
 test('events are removed permanently, as far as every group has handled them', async () => {

@@ -5,6 +5,7 @@ import { withExamples } from '../output/examples.ts'
 import { fromTo, wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { runGroupMembers } from '../worker/run-workers.ts'
+import { listFailingEvents, resolveFailingEvents } from './failing-events.ts'
 import { forgetGroup } from './forget-group.ts'
 import { listTopics } from './list-topics.ts'
 import { moveGroup, moveTarget } from './move-group.ts'
@@ -17,6 +18,8 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
   const topic = withExamples(program.command('topic'), [
     ['dure topic list', 'topics, consumer groups and their lag'],
     ['dure topic list orders', 'the members of its consumer groups'],
+    ['dure topic failing orders payment', 'the events that hold back their keys, with their errors'],
+    ['dure topic dead-letter orders payment o-17', 'give up on the failing event of this key'],
     ['dure topic read orders --from start --follow', 'print all events, then new ones until Ctrl-C'],
     ['dure topic read orders --json --limit 10', 'one JSON object per line, each with its cursor'],
     ['dure topic asyncapi --title Shop > asyncapi.json', 'export an AsyncAPI document'],
@@ -30,6 +33,24 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .command('list [topic]')
     .description('list topics with the lag of their consumer groups, or the group members of one topic')
     .action((only, _own, command) => listTopics(context, only, command.optsWithGlobals()))
+  topic
+    .command('failing <topic> <group>')
+    .description('list the events that wait for a retry, and hold back the later events of their keys')
+    .action((name, group, _own, command) =>
+      listFailingEvents(context, { topic: name, group }, command.optsWithGlobals()),
+    )
+  topic
+    .command('retry <topic> <group> [id]')
+    .description('retry the failing events with this id or key now; without an id, all of them')
+    .action((name, group, id, _own, command) =>
+      resolveFailingEvents(context, 'retry', { topic: name, group, id }, command.optsWithGlobals()),
+    )
+  topic
+    .command('dead-letter <topic> <group> <id>')
+    .description('stop retrying the failing events with this id or key, so that their keys continue')
+    .action((name, group, id, _own, command) =>
+      resolveFailingEvents(context, 'deadLetter', { topic: name, group, id }, command.optsWithGlobals()),
+    )
   topic
     .command('read <topic>')
     .description('print events, without affecting any consumer group')

@@ -7,9 +7,9 @@ import { HOUR, MINUTE, range } from '../../support/virtual-dure.ts'
 const never = (): Promise<never> => new Promise(() => {})
 
 test.for([
-  [{}, 6],
+  [{}, 5],
+  [{ attempts: 5 }, 6],
   [{ attempts: 3, crashes: 2 }, 6],
-  [{ retryForMs: HOUR }, 5],
   [{ retryForMs: HOUR, crashes: 0 }, 4],
   [{ retryForMs: HOUR, crashes: 7 }, 8],
 ] as const)('with %j, an event that crashes every member runs %i times', ([options, expected]) =>
@@ -38,7 +38,7 @@ test.for([
   [{ attempts: 1 }, 1],
   [{ attempts: 1, crashes: 1 }, 2],
   [{ attempts: 3, crashes: 2 }, 5],
-  [{ retryForMs: HOUR }, 5],
+  [{}, 5],
   [{ retryForMs: HOUR, crashes: 0 }, 1],
   [{ retryForMs: HOUR, crashes: 7 }, 8],
 ] as const)('with %j, an event whose remote lease always ends runs %i times', ([options, expected]) =>

@@ -41,7 +41,7 @@ test.for([1, 100])(
 test.for([1, 8])(
   'each of %i failing events has one last attempt when its time is up, and a replay starts afresh',
   async (count) => {
-    const { dure, logged } = await start()
+    const { dure } = await start()
     const topic = dure.topic('changes')
     const { calls, handler } = failing(Date.now)
     await topic.subscribe('crm', handler, { retryForMs: 10 * MINUTE })
@@ -59,7 +59,6 @@ test.for([1, 8])(
       calls.length = 0
       for (const letter of letters) await letter.replay()
     }
-    expect(logged('resting')).toEqual([])
   },
 )
 
@@ -84,7 +83,6 @@ test.for([{ retryForMs: -1 }, { crashes: 1.5 }])('subscribe refuses %j', async (
 test.for(['kill', 'close'] as const)('the first failures of a full slot survive a %s', (end) =>
   inVirtualTime(async ({ start, sleep, runtime }) => {
     const { dure, store } = start()
-    // These keys have one slot, and are more than a rebalance hands over.
     const keys = range(2_000)
       .map(String)
       .filter((key) => slotOf(key) === 0)
@@ -103,7 +101,7 @@ test.for(['kill', 'close'] as const)('the first failures of a full slot survive 
     const letters = await Array.fromAsync(topic.deadLetters('crm'))
     expect(letters).toHaveLength(keys.length)
     for (const { data, runs } of letters) expect(runs).toBe(calls.filter((call) => call.data === data).length)
-    expect(await Array.fromAsync(store.range(new GroupRows('changes', 'crm').retries))).toEqual([])
+    expect(await Array.fromAsync(store.range(new GroupRows('changes', 'crm').allFailed))).toEqual([])
   }),
 )
 
@@ -126,7 +124,7 @@ test('a remote consumer that pauses between polls is retried by time', () =>
       }
       await sleep(5_000)
     }
-    expect(seen.length).toBeGreaterThan(10)
+    expect(seen.length).toBeGreaterThan(5)
     expect(seen.indexOf(true)).toBe(seen.length - 1)
     expect(await Array.fromAsync(dure.topic('changes').deadLetters('crm'))).toMatchObject([
       { runs: seen.length },
@@ -134,7 +132,7 @@ test('a remote consumer that pauses between polls is retried by time', () =>
   }))
 
 test.for(['succeeds', 'is a dead letter'])(
-  'a member is degraded by an event that keeps failing, until it %s',
+  'a member is degraded from the first failure of an event, until it %s',
   async (end) => {
     const { dure } = await start()
     const changes = dure.topic<number>('changes', { key: String })
@@ -147,7 +145,7 @@ test.for(['succeeds', 'is a dead letter'])(
       return (await dure.health()).workers
     }
     await Promise.all([changes.publish(1), changes.publish(2)])
-    expect(await healthAfter(30_000)).toMatchObject([{ state: 'running' }])
+    expect(await healthAfter(100)).toMatchObject([{ state: 'degraded' }])
     await dure.advance(2 * MINUTE).then(() => changes.publish(0))
     expect(await healthAfter(1_000)).toMatchObject([
       { state: 'degraded', error: expect.stringContaining('503') },

@@ -83,17 +83,18 @@ test.each([
   ['decode', 'hangs'],
 ])('no event is dead-lettered while the registry of a %s %s', async (place, how) => {
   let isDown = true
-  const ask = () => isDown && (how === 'hangs' ? never() : Promise.reject(new TypeError('fetch failed')))
+  const ask = () =>
+    isDown && (how === 'hangs' ? never() : Promise.reject(new Error('503 from the key service')))
   const { subscribe, attempts, deadLetters } = await topicThatAsks(30, ask, place)
   await subscribe({ timeoutMs: 100, graceMs: 0 })
   await elapse(60_000)
   isDown = false
-  await elapse(30_000)
+  await elapse(150_000)
   expect(await deadLetters()).toEqual([])
   expect(attempts).toHaveLength(30)
 })
 
-test('malformed records in a row become dead letters after their own retries', async () => {
+test('every error of a decoder is retried as often as attempts allows', async () => {
   const faults = [
     () => JSON.parse('{'),
     () => Buffer.alloc(2).readInt32BE(1),
@@ -101,9 +102,24 @@ test('malformed records in a row become dead letters after their own retries', a
     () => Promise.reject(Object.assign(new Error('Schema 7 not found'), { status: 404 })),
   ]
   const { subscribe, deadLetters } = await topicThatAsks(40, (data) => faults[data % faults.length]!())
-  await subscribe()
+  await subscribe({ attempts: 5 })
   await elapse(16_000)
   expect((await deadLetters()).map(({ attempts }) => attempts)).toEqual(Array(40).fill(5))
+})
+
+test('onError gets the error of a decoder with the unvalidated data, and can dead-letter the event at once', async () => {
+  const cause = new SyntaxError('unknown magic byte')
+  const { subscribe, deadLetters } = await topicThatAsks(1, () => Promise.reject(cause))
+  const onError = vi.fn(() => 'dead-letter' as const)
+  await subscribe({ onError })
+  await elapse(2_000)
+  expect(onError.mock.calls).toMatchObject([
+    [
+      { code: 'corrupt', cause },
+      { data: 0, attempt: 1 },
+    ],
+  ])
+  expect(await deadLetters()).toMatchObject([{ attempts: 1 }])
 })
 
 test('a shutdown stops waiting for a decoder, and uses no attempt', async () => {

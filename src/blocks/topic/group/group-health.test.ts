@@ -41,32 +41,10 @@ test('subscribe rejects without write access, also if the group exists', () =>
     })
   }))
 
-test('the group is degraded while its circuit breaker is open', () =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
-    const orders = dure.topic('orders')
-    const charge = vi.fn<() => void>(throwing(new Error('the bank is closed')))
-    await using _member = await orders.subscribe('payment', charge, { attempts: 2 })
-    // The first 8 events open the circuit breaker, and one more is published afterwards. That last event has had the
-    // fewest attempts, but the breaker must not choose it for every trial call.
-    for (const count of [8, 1]) {
-      for (let i = 0; i < count; i++) await orders.publish(i)
-      await sleep(600_000)
-    }
-    expect(await dure.health()).toMatchObject({ isHealthy: true, workers: [{ state: 'degraded' }] })
-    expect(charge.mock.calls.length).toBeLessThan(270)
-    charge.mockImplementation(() => {})
-    // After twenty minutes, probes are four minutes apart.
-    await sleep(300_000)
-    expect(await orders.groups()).toMatchObject([{ events: 0, deadLetters: 0 }])
-    expect(new Set(logger.events())).toEqual(new Set(['event-failed', 'resting', 'breaker-closed']))
-  }))
-
 test.each([
   [{ attempts: 1 }, 1],
   [{ attempts: 2 }, 2],
-])('with %o there is no circuit breaker', (options, attempts) =>
+])('with %o, each event of an outage has exactly that many attempts', (options, attempts) =>
   inVirtualTime(async ({ start, sleep }) => {
     const orders = start().dure.topic('orders')
     const charge = vi.fn(throwing(new Error('the bank is closed')))
@@ -144,7 +122,7 @@ test('malformed rows of a group are reported, and hold up only the slot whose po
     for (const key of [
       rows.position(a),
       rows.checkpoint(b),
-      rows.failures(b),
+      rows.failed(event),
       rows.replay(b, event),
       rows.deadLetter(event),
     ])

@@ -32,13 +32,8 @@ test.for([1, 10])(
       const receipts = consumers.receipts('t', 'g')
       for (let i = 0; i < 10; i++) await dure.topic('t').publish(i)
       const handled = new Set<unknown>()
-      for (let round = 0; round < 30; round++) {
-        for (const { event, receipt } of await consumers.receive(
-          't',
-          'g',
-          { attempts: 3 },
-          { ...poll, limit },
-        )) {
+      for (let round = 0; round < 40; round++) {
+        for (const { event, receipt } of await consumers.receive('t', 'g', {}, { ...poll, limit })) {
           if (round < 15) await receipts.fail(receipt, { message: 'the bank is down' }, {})
           else await receipts.ack(receipt, {}).then(() => handled.add(event.data))
         }

@@ -4,7 +4,7 @@ import { findingsOf, hasUnreadFailures } from './findings.ts'
 const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
 const queue = { ...idle, delayed: 0, retrying: 0, failed: 0, paused: false }
 const saga = { ...idle, paused: false, due: 0, stuck: 0, has_more_failed: false, has_more_unexpected: false }
-const group = { members: 1, processes: [], lag: 5, dead_letters: 0, is_lower_bound: false }
+const group = { members: 1, processes: [], lag: 5, failing: 0, dead_letters: 0, is_lower_bound: false }
 
 test('failures come before backlogs, and work that is moving is no finding', () => {
   const groups = [

@@ -5,6 +5,7 @@ import { GroupRows } from '../../../blocks/topic/group/storage/group-rows.ts'
 import { testDure } from '../../../entries/testing.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { callApi } from './testing/call-api.ts'
+import type { TopicSummary } from './topic-routes.ts'
 
 const ORDERS = '/v1/topics/orders'
 
@@ -30,6 +31,40 @@ test('events are published once, and listed from the start, a cursor or the end'
   expect((await call('GET /v1/topics?cursor=orders')).body).toMatchObject({
     items: [{ name: 'rooms' }],
     next: null,
+  })
+})
+
+test('the failing events of a group are listed, retried and dead-lettered', async () => {
+  await using dure = await testDure({ logger: recordingLogger() })
+  const call = callApi(dure)
+  const handle = () => Promise.reject(new Error('bad'))
+  await using _bank = await dure.topic('orders').subscribe('bank', handle, { backoffMs: 3_600_000 })
+  for (const key of ['a', 'b']) await call(`POST ${ORDERS}/events`, { data: 1, key })
+  await dure.advance(1_000)
+  const [group] = ((await call(`GET ${ORDERS}`)).body as TopicSummary).groups
+  expect(group).toMatchObject({ failing: 2, failing_since_ms: expect.any(Number) })
+  expect(JSON.stringify(group)).not.toContain('bad')
+  const FAILING = `${ORDERS}/groups/bank/failing-events`
+  expect((await call(`GET ${FAILING}?limit=1`)).body).toMatchObject({
+    items: [{ key: 'a', error: 'bad', attempts: 1, since_ms: group!.failing_since_ms }],
+    next: '0.0',
+  })
+  expect((await call(`POST ${FAILING}/0.0/dead-letter`)).body).toEqual({ changed: true })
+  expect((await call(`POST ${FAILING}/0.1/retry`)).body).toEqual({ changed: true })
+  await dure.advance(1_000)
+  expect((await call(`GET ${FAILING}?cursor=0.0`)).body).toMatchObject({
+    items: [{ attempts: 2 }],
+    next: null,
+  })
+  expect((await call(`POST ${FAILING}/0.0/retry`)).body).toEqual({ changed: false })
+  expect((await call(`GET ${ORDERS}`)).body).toMatchObject({ groups: [{ failing: 1, dead_letters: 1 }] })
+})
+
+test('a poll with outage_ms is refused with advice', async () => {
+  await using dure = await testDure()
+  expect(await callApi(dure)(`POST ${ORDERS}/groups/bank/receive`, { outage_ms: 0 })).toMatchObject({
+    status: 400,
+    body: { message: expect.stringContaining('no circuit breaker') },
   })
 })
 

@@ -27,6 +27,7 @@ import {
   topicParams,
 } from '../schemas.ts'
 import { errorBodyOf, snakeCased } from './conversions.ts'
+import { failingEventRoutes } from './failing-event-routes.ts'
 import { keyReused } from './idempotency.ts'
 import { type Route, type RouteRequest, route } from './route.ts'
 
@@ -317,6 +318,7 @@ export const topicRoutes: readonly Route[] = [
       return snakeCased(await dure.topic(topic).move(group, options))
     },
   }),
+  ...failingEventRoutes,
   route({
     operationId: 'listDeadEvents',
     method: 'GET',

@@ -63,7 +63,7 @@ test('an event that the schema rejects is dead-lettered with its fields', () =>
     await using dure = start().dure
     await dure.topic('orders').publish({ total: '40' })
     const orders = dure.topic('orders', { schema: z.object({ total: z.number() }) })
-    await using _member = await orders.subscribe('payment', () => {})
+    await using _member = await orders.subscribe('payment', () => {}, { attempts: 5 })
     await retry(async () =>
       expect(await Array.fromAsync(orders.deadLetters('payment'))).toMatchObject([{ data: { total: '40' } }]),
     )

@@ -8,9 +8,10 @@ import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { Badge, Count, Facts, JsonPreview, NotFound, PageHead, Time } from '../shell/parts.tsx'
 import { PagedTable, usePage } from '../shell/table.tsx'
+import { FailingEvents } from './failing-events.tsx'
 import { topicText } from './topic-text.ts'
 
-/** A consumer group: its members, its lag and its dead letters. */
+/** A consumer group: its members, its lag, its failing events and its dead letters. */
 export function GroupPage({ topic, group }: { readonly topic: string; readonly group: string }) {
   const text = topicText.value
   const polled = useApi<TopicSummary>(apiPath`/v1/topics/${topic}`)
@@ -28,11 +29,12 @@ export function GroupPage({ topic, group }: { readonly topic: string; readonly g
         ]}
       />
       <Loaded of={{ ...polled, found }}>
-        {({ lag, oldest_at_ms, dead_letters, processes }) => (
+        {({ lag, oldest_at_ms, failing, dead_letters, processes }) => (
           <Facts
             of={[
               [text.lag, polled.found?.is_external ? text.unknown : <Count of={lag} />],
               [text.oldest, oldest_at_ms !== undefined && <Time ms={oldest_at_ms} />],
+              [text.failing.title, <Count of={failing} isBad />],
               [text.deadLetters, <Count of={dead_letters} isBad />],
               [
                 text.members,
@@ -42,6 +44,7 @@ export function GroupPage({ topic, group }: { readonly topic: string; readonly g
           />
         )}
       </Loaded>
+      {found !== undefined && found.failing > 0 && <FailingEvents topic={topic} group={group} />}
       <h2>{text.deadLetters}</h2>
       <PagedTable
         of={letters}

@@ -117,6 +117,11 @@ function TopicPage({ topic }: { readonly topic: string }) {
                 },
                 { title: text.oldest, kind: 'number', cell: (group) => <Time ms={group.oldest_at_ms} /> },
                 {
+                  title: text.failing.title,
+                  kind: 'number',
+                  cell: (group) => <Count of={group.failing} isBad href={groupHref(group)} />,
+                },
+                {
                   title: text.deadLetters,
                   kind: 'number',
                   cell: (group) => <Count of={group.dead_letters} isBad href={groupHref(group)} />,
