@@ -70,8 +70,8 @@ export const deleteIfUnchanged = (store: KeyValueStore, { key, version }: Compar
 /** The events of one slot (virtual partition) that have a row, or may have one. */
 export class FailedEvents {
   readonly #byOffset = new Map<string, FailedEvent>()
-  /** The rows of the operators' requests that have not been carried out yet. */
-  readonly #requests = new Map<string, StoredRow>()
+  /** The operators' latest requests. One that was carried out is remembered, because a poll may have read it before. */
+  readonly #requests = new Map<string, { readonly row: StoredRow; isPending: boolean }>()
 
   get size(): number {
     return this.#byOffset.size
@@ -98,19 +98,22 @@ export class FailedEvents {
       .toArray()
   }
 
+  /** The request that has not been carried out yet. */
   requestOf(event: EventPlace): StoredRow | undefined {
-    return this.#requests.size === 0 ? undefined : this.#requests.get(offsetId(event))
+    const request = this.#requests.size === 0 ? undefined : this.#requests.get(offsetId(event))
+    return request?.isPending ? request.row : undefined
   }
 
-  /** Returns false if the request is known, because every poll finds it until it has been carried out. */
+  /** Returns false if the request is known. */
   addRequest(event: EventPlace, row: StoredRow): boolean {
-    if (this.requestOf(event)?.version === row.version) return false
-    this.#requests.set(offsetId(event), row)
+    if (this.#requests.get(offsetId(event))?.row.version === row.version) return false
+    this.#requests.set(offsetId(event), { row, isPending: true })
     return true
   }
 
-  /** Forgets a request that was carried out, unless a later one has replaced it. */
-  endRequest(event: EventPlace, { version }: StoredRow): void {
-    if (this.requestOf(event)?.version === version) this.#requests.delete(offsetId(event))
+  /** Records that a request was carried out, unless a later one has replaced it. */
+  endRequest(event: EventPlace, row: StoredRow): void {
+    const request = this.#requests.get(offsetId(event))
+    if (request?.row === row) request.isPending = false
   }
 }
