@@ -88,7 +88,7 @@ test('remote consumers share a group with members of the library', async () => {
 test('an event is retried for retry_for_ms, an allowed crash uses no attempt, and its dead letter shows every run', async () => {
   await using world = await setUp()
   const { dure, call, topic, events } = world
-  const options = { retry_for_ms: 60_000, crashes: 1, lease_ms: 5_000 }
+  const options = { retry_for_ms: 60_000, backoff_ms: 60_000, crashes: 1, lease_ms: 5_000 }
   await topic.publish(1)
   await events(options)
   await dure.advance(10_000)
