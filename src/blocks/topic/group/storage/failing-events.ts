@@ -17,7 +17,9 @@ const SUMMARY_ROWS_MAX = 100
 
 /** An event that waits for a retry in one consumer group. The later events of its key wait behind it. */
 export interface FailingEventState {
+  /** The event's id. */
   readonly id: string
+  /** The ordering key, whose later events wait for this one. */
   readonly key: string
   /** The partition and the offset of the event, such as `0.17`. */
   readonly position: string
