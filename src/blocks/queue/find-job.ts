@@ -1,4 +1,4 @@
-import { text } from '../../foundation/bytes.ts'
+import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Stored, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -20,14 +20,26 @@ export interface JobRows {
   readonly hasEnded?: boolean | undefined
 }
 
+/** The row of an idempotency key whose job has ended. */
+export const ENDED_KEY = '{"hasEnded":true}'
+/** The same row, if a retry of the handler that added the job has written it again. It is newer than the job's own outcome. */
+export const RENEWED_KEY = `${ENDED_KEY} `
+const RENEWED_BYTES = utf8(RENEWED_KEY)
+
 /**
  * Whether an outcome or a dead letter belongs to an earlier job with the same id. A job writes these in its last commit,
  * so a newer locator or outcome is that of a successor.
  */
 export const isOfEarlierJob = (
   { version }: Pick<Stored, 'version'>,
-  ...others: readonly (Pick<Stored, 'version'> | undefined)[]
-): boolean => others.some((other) => other !== undefined && other.version > version)
+  ...others: readonly (Pick<Stored, 'version' | 'value'> | undefined)[]
+): boolean =>
+  others.some(
+    (other) =>
+      other !== undefined &&
+      other.version > version &&
+      !(other.value && equalBytes(other.value, RENEWED_BYTES)),
+  )
 
 /** Finds a job by its id, with one read, or with two if the id does not contain the job's position in the queue. */
 export async function findJob(

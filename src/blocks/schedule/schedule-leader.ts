@@ -312,6 +312,7 @@ export class ScheduleLeader {
       hold,
       writes,
       overdue: { health: retries.health, work: () => `run ${id}` },
+      retried: { id: () => id, sinceMs: state.attempts && next.dueAt },
     })
     const rows = [...comparisonsOf(lead, store), startedRow]
     // A leader that restarts the run rewrites `startedRow`, so that row alone is a fence.

@@ -10,6 +10,7 @@ import type {
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { scopedKey } from '../core/key-scope.ts'
+import { noteKeyRow } from '../core/saved-keys.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 
 /** How long the result of a transaction is retained under its idempotency key. */
@@ -24,6 +25,7 @@ export class StoredResult {
   constructor(idempotencyKey: string) {
     checkGivenIdempotencyKey(idempotencyKey)
     this.#key = utf8(`+once\0${scopedKey('transact', idempotencyKey)}`)
+    noteKeyRow(this.#key)
   }
 
   /** Returns the result of an earlier call with this key, or undefined if there was none. */

@@ -6,6 +6,7 @@ import type { AttemptCounts, FailureAction, FailurePolicy } from '../../core/fai
 import type { HandlerHealth } from '../../core/handler-health.ts'
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
 import { reportTrouble, type TroubleReport } from '../../core/monitor.ts'
+import type { RetriedWork } from '../../core/saved-keys.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { AttemptsUsed } from '../claim/crashed-jobs.ts'
 import type { Completion } from '../claim/job-completer.ts'
@@ -18,6 +19,7 @@ import {
   type FailedAttempt,
   logFieldsOf,
   type QueueRef,
+  runsOf,
   type StoredJob,
   withAttempts,
 } from '../job-rows.ts'
@@ -56,6 +58,12 @@ export class Unclaim extends Snooze {}
 /** A debounced job's failure is over once a later job with its key has succeeded. */
 export const healthIdOf = ({ id, debounce }: StoredJob): string =>
   debounce ? `debounce ${debounce.key}` : id
+
+/** A job that is replayed or replaced has a new `addedAt`, and so does the next one with its idempotency key. */
+export const retriedWorkOf = (job: ClaimedJob): RetriedWork => ({
+  id: () => `${job.id} ${job.addedAt}`,
+  sinceMs: runsOf(job) > 1 ? job.addedAt : undefined,
+})
 
 export interface FailureRules extends QueueRef {
   readonly policy: FailurePolicy<never>

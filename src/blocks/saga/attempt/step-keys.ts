@@ -4,6 +4,7 @@ import { errorText } from '../../core/error-text.ts'
 import { type KeyScope, keyScopes } from '../../core/key-scope.ts'
 import { withCauses } from '../../core/listed-class.ts'
 import { logOf } from '../../core/monitor.ts'
+import type { RetriedWork } from '../../core/saved-keys.ts'
 import { dateOf } from '../../schedule/due-times.ts'
 import { fitKey, stepKey } from '../storage/derived-ids.ts'
 import type { Journal } from '../storage/journal.ts'
@@ -22,6 +23,7 @@ export class StepKeys implements KeyScope {
   readonly key: string
   readonly undoKey: string
   readonly isUndo: boolean
+  readonly retried: RetriedWork
   readonly #context: BlockContext
   readonly #journal: Journal
   readonly #name: string
@@ -45,6 +47,10 @@ export class StepKeys implements KeyScope {
     this.#earlierAtMs = this.isUndo
       ? record?.undoFailures?.sinceMs
       : (record?.keyUsedAt ?? (isUnknown ? record?.beganAt : undefined))
+    const hasFailed = this.isUndo ? record?.undoFailures : record?.failures || record?.isSnoozed
+    const isRetry = hasFailed || isUnknown || this.#earlierAtMs !== undefined
+    const id = (): string => `${journal.run.runId} ${phase} ${this.key}`
+    this.retried = { id, sinceMs: isRetry ? record?.beganAt : undefined }
   }
 
   /** The value for `StepRecord.keyUsedAt`, after an attempt that did not succeed. A handler that still runs may yet use its key. */

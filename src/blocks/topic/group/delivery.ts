@@ -295,6 +295,10 @@ export class Delivery<Data> {
       lease: this.#slot.handlerSignal,
       isRemote,
       overdue,
+      retried: {
+        id: () => this.#work,
+        sinceMs: this.#attempts.runs > 0 ? this.#entry.event.timeMs : undefined,
+      },
     })
   }
 

@@ -26,7 +26,9 @@ import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { scopedKey } from '../../core/key-scope.ts'
 import { readLogRows } from '../../core/rows/read-pages.ts'
+import { noteKeyRow, type Renewal } from '../../core/saved-keys.ts'
 import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
 import { rowsOfCommit } from './rows-of-commit.ts'
 
@@ -48,13 +50,26 @@ export interface KeyedEvent {
   readonly idempotencyKey: string | undefined
 }
 
+const markerKey = (topic: string, idempotencyKey: string): Uint8Array =>
+  utf8(`+published\0${topic}\0${idempotencyKey}`)
+
+/** A marker that is written again no longer has the version of its event, so it records that after the event's id. */
+const renewedMarker: Renewal = (value, version) => (value.includes('\0') ? value : `${value}\0${version}`)
+
+/** Returns the idempotency key to store for a publication, and reports its row to the calling handler. */
+export function useEventKey(topic: string, given: string | undefined): string | undefined {
+  const key = scopedKey('topic', given)
+  if (typeof key === 'string') noteKeyRow(markerKey(topic, key), renewedMarker)
+  return key
+}
+
 /**
  * Returns the write that marks an idempotency key as used, with the id of its event. Publishing writes the same row
  * inside and outside transactions, so duplicates are detected across both.
  */
 export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
-  key: utf8(`+published\0${topic}\0${idempotencyKey}`),
+  key: markerKey(topic, idempotencyKey),
   value: utf8(id),
   ttlMs: IDEMPOTENCY_TTL_MS,
 })
@@ -116,8 +131,10 @@ export class StoredEventLog implements EventLog {
       const result = await this.#store.commit({ comparisons, operations }, options)
       if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
       // The original event and its marker were written by the same commit.
-      const commit = result.found[0]!
       const stored = await this.#store.get(marker.key, options)
+      const [id, original] =
+        stored.exists && stored.version === result.found[0] ? text(stored.value).split('\0') : []
+      const commit = original === undefined ? result.found[0]! : (Number(original) as Version)
       if (searched?.commit !== commit) {
         const rows = await rowsOfCommit(this.#store, sequenceOf(topic), commit, options)
         searched = {
@@ -125,7 +142,6 @@ export class StoredEventLog implements EventLog {
           batches: rows.map(({ key, value }) => ({ end: numberOfKey(key), events: decodeBatch(key, value) })),
         }
       }
-      const id = stored.exists && stored.version === commit ? text(stored.value) : undefined
       // If the original event has been trimmed, return the offset just before the oldest retained event.
       const offset = offsetIn(searched.batches, id) ?? (await this.extent(topic, options)).start[0]! - 1
       return { partition: 0, offset }
