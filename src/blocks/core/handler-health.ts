@@ -3,7 +3,7 @@ import type { BlockContext } from './block-context.ts'
 import { FailureLog } from './failure-log.ts'
 import { BACKOFF_MS_MAX, LONG_FAILURE_MS } from './failure-policy.ts'
 import type { EntryFields } from './log.ts'
-import { reportTrouble } from './monitor.ts'
+import { reportTrouble, type TroubleReport } from './monitor.ts'
 import type { OnTrouble } from './trouble.ts'
 
 /** Bounds the memory of an outage. One failing job is enough to keep its worker `degraded`. */
@@ -42,6 +42,8 @@ export class HandlerHealth extends FailureLog {
   readonly #options: HealthOptions
   /** In the order of their latest failures. */
   readonly #failing = new Map<string, HandlerProblem & { readonly untilMs: number }>()
+  /** It has a limit of its own, so that failed attempts do not crowd the reports out of the log. */
+  readonly #reports: FailureLog
   readonly #hanging = new Set<HandlerProblem>()
   /** When the outage that `onTrouble` knows of is over, unless a long failure recurs. */
   #reportedUntilMs = Number.NEGATIVE_INFINITY
@@ -50,6 +52,7 @@ export class HandlerHealth extends FailureLog {
     super(context)
     this.#context = context
     this.#options = options
+    this.#reports = new FailureLog(context)
     options.task.includeHandlers(() => this.#problem())
   }
 
@@ -73,6 +76,11 @@ export class HandlerHealth extends FailureLog {
   /** Records that some work no longer fails here: it has succeeded, snoozed, ended or moved to another worker. */
   ended(id: string): void {
     if (this.#failing.size > 0) this.#failing.delete(id)
+  }
+
+  /** Tells `onTrouble` of work that keeps failing, for a block that `reportsItself`. */
+  report(report: TroubleReport): void {
+    this.#reports.reportTrouble(this.#options.onTrouble, report)
   }
 
   /** Makes the worker `degraded` because of a handler that hangs, until the result is disposed. */

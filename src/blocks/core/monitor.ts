@@ -78,17 +78,20 @@ export interface TroubleReport {
   readonly summary: string
   /** Additional fields of the log entry. If they include no `event`, `kind` is used as the event name. */
   readonly fields?: Partial<EntryFields>
+  /** Leaves out the log entry, because too many like it were logged. */
+  readonly isUnlogged?: boolean
 }
 
 /** Logs something that an operator should know, and passes it to the application's `onTrouble`. */
 export function reportTrouble(
   context: Monitored,
   onTrouble: OnTrouble | undefined,
-  { kind, where, error, summary, fields }: TroubleReport,
+  { kind, where, error, summary, fields, isUnlogged }: TroubleReport,
 ): void {
   const text = errorText(error)
   const level = kind === 'failing' || kind === 'unusual' ? 'warn' : 'error'
-  logOf(context)[level]({ event: kind, where, err: error, ...fields }, `${where}: ${summary}: ${text}`)
+  if (!isUnlogged)
+    logOf(context)[level]({ event: kind, where, err: error, ...fields }, `${where}: ${summary}: ${text}`)
   if (onTrouble === undefined) return
   const named = typeof fields?.jobName === 'string' && { jobName: fields.jobName }
   void callHook(context, { hook: 'onTrouble', where }, () =>
