@@ -14,6 +14,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
+import { retryDelayMs } from '../core/failure-policy.ts'
 import { inFlight, logOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
 import { Saga } from '../saga/saga.ts'
@@ -33,6 +34,8 @@ const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
 /** An attempt limit that is never reached, so that confirm and cancel requests are retried until they succeed. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
+/** A participant keeps its hold until the decision arrives, so it is retried more often than other steps. */
+const RESEND_DELAY_MS_MAX = 60_000
 /** The most that a worker allows, so that requests to a hung participant do not keep other reservations waiting. */
 const CONCURRENCY = 10_000
 /** Concurrent retries of confirm and cancel requests to one URL. This bounds the slots and sockets that a backlog uses. */
@@ -394,6 +397,8 @@ export class Reservations {
       else parts.set(message.place ?? count, message)
     }
     const { decision, taken, unreached } = decided
+    const resendDelayMs = (attempt: number): number =>
+      Math.min(retryDelayMs(this.#context.runtime, attempt), RESEND_DELAY_MS_MAX)
     const inOrder = [...parts].sort(([left], [right]) => Number(left) - Number(right))
     await Promise.all(
       inOrder.map(([place, branch]) => {
@@ -415,7 +420,7 @@ export class Reservations {
             },
           )
         const name = phase === decision ? phase : 'give back'
-        return steps.step(`${name} ${place}`, send, { attempts: NO_LIMIT })
+        return steps.step(`${name} ${place}`, send, { attempts: NO_LIMIT, backoffMs: resendDelayMs })
       }),
     )
     return decision

@@ -26,6 +26,7 @@ import { keyOf } from '../queue/keys/key-limits.ts'
 import { isSagaPaused, keyScopeOfSaga, type PausedBy, readPauses } from './controls.ts'
 import { type StepState, stepStateOf } from './step-state.ts'
 import { isStep, readRun, readStep } from './storage/decode-rows.ts'
+import { firstFailing } from './storage/failing-steps.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { countFailures, type FailureQuery, findFailures, forgetsWithin } from './storage/find-failures.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
@@ -33,11 +34,13 @@ import { isPosition, lastPartOf, listOf, positionOf, STATE_LISTS } from './stora
 import { parseQueueName } from './storage/saga-queues.ts'
 import {
   awaitsRepair,
+  type Failing,
   isStopped,
   logRange,
   NEVER,
   PATCH_PREFIX,
   type Phase,
+  type RunRecord,
   readEnd,
   rowKey,
   type StepRecord,
@@ -64,9 +67,9 @@ export interface SagaSummary {
    * compensation is in progress, and `undone` that it has finished. `stopped` means ended by `run.stop`.
    */
   readonly state: Phase | 'waiting' | 'stopped'
-  /** Set if the saga is stuck because `undoOn` or `onError` kept it from being compensated. */
+  /** Set if the saga is stuck because it has failed, and neither `undoOn` nor `onError` decided to compensate it. */
   readonly awaitsRepair?: true
-  /** Set if the saga is stuck because a step with `retryForMs` keeps failing. Its other branches continue. */
+  /** Set if the saga is stuck because a step keeps failing, and is still being retried. Its other branches continue. */
   readonly isRetrying?: true
   /** When a stuck saga retries by itself. Absent if it waits for an operator. */
   readonly retryAtMs?: number
@@ -78,7 +81,7 @@ export interface SagaSummary {
   readonly dueAtMs?: number
   /** The names of the steps that a suspended saga waits for. */
   readonly waitsFor: readonly string[]
-  /** Why the saga is compensated, stopped or stuck, or cannot be replayed. */
+  /** Why the saga is compensated, stopped or stuck, or cannot be replayed, or which step or compensation is being retried. */
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
@@ -218,8 +221,8 @@ export async function recentFailures(
 }
 
 /**
- * How many failures `unexpectedFailures` reads. A few are enough, because a saga with `undoOn` is compensated for
- * another error only if its `onError` asks for that.
+ * How many failures `unexpectedFailures` reads. A few are enough, because a saga is compensated for
+ * an unlisted error only if its `onError` asks for that.
  */
 const CLASSIFIED_FAILURES_MAX = 20
 
@@ -399,7 +402,23 @@ export async function readSaga(
   const hasEnded = record.endedAt !== undefined
   const left = hasEnded && (await readUnreceived(store, { saga, id, steps, results }, options))
   const values = results ? await readSagaValues(context, saga, id, options) : undefined
-  return { ...summaryOf(context, { saga, id, run: record }), ...values, ...left, ...progress, steps: states }
+  const summary = summaryOf(context, { saga, id, run: record }, failingNow(record, new Map(steps), nowMs))
+  return { ...summary, ...values, ...left, ...progress, steps: states }
+}
+
+/** Unlike the run's row, the journal also shows a failing step during its retry, and inside a lock or another step. */
+function failingNow(
+  run: RunRecord,
+  steps: ReadonlyMap<string, StepRecord>,
+  nowMs: number,
+): Failing | undefined {
+  if (run.phase !== 'running' && run.phase !== 'undoing') return undefined
+  const isUndoing = run.phase === 'undoing'
+  const names = [...steps].flatMap(([name, { locks, inside, untilMs = 0, undoFailures }]) => {
+    const waitsInPlace = (locks ?? inside) !== undefined && untilMs > nowMs
+    return (name === run.failing?.step || waitsInPlace) && (undoFailures || !isUndoing) ? name : []
+  })
+  return firstFailing(steps, names)
 }
 
 function resultOf({ end, jobs }: StepRecord): unknown {
@@ -451,17 +470,28 @@ async function readSagaValues(
 
 const parseJson = (bytes: Uint8Array) => JSON.parse(text(bytes))
 
+function errorOf(
+  { stuck, replayFailures, error, errorDetails }: RunRecord,
+  failing: Failing | undefined,
+): { readonly error: string | undefined; readonly details: ErrorDetails | undefined } {
+  if (stuck !== undefined) return { error: stuck.reason, details: stuck.errorDetails }
+  if (replayFailures?.reason !== undefined || failing === undefined)
+    return { error: replayFailures?.reason ?? error, details: errorDetails }
+  const { reason, errorDetails: details } = failing
+  return { error: error === undefined ? reason : `${error} (${reason})`, details }
+}
+
 export function summaryOf(
   { runtime }: BlockContext,
   { saga, id, run: record }: Omit<FoundRun, 'version'>,
+  knownFailing?: Failing,
 ): SagaSummary {
   const parent = record.owner
   const { version, phase, startedAt, endedAt, waitsFor = [], stuck, group, generation } = record
   const dueAt = wakeAtOf(record)
-  const error = stuck?.reason ?? record.replayFailures?.reason ?? record.error
-  const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
   const isWaiting = listOf(record) === 'waiting' && dueAt > runtime.clock.wallMs()
+  const { error, details } = errorOf(record, knownFailing ?? (isWaiting ? record.failing : undefined))
   return {
     saga,
     id,

@@ -105,8 +105,8 @@ export class SagaRun<Result = unknown> {
    * Waits for the saga to end, and returns the result of its function.
    *
    * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `stopped` after `stop`;
-   * `not-acquired` when it has not ended within `waitMs`, with its current state in the message, or was removed after its
-   * retention.
+   * `not-acquired` when it has not ended within `waitMs`, with its current state in the message and the last error of a
+   * failing step as its cause, or was removed after its retention.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
@@ -115,6 +115,7 @@ export class SagaRun<Result = unknown> {
     const key = rowKey(this.#saga, 'end', this.id)
     const warnAtMs = runtime.clock.monotonicMs() + MISSING_WARNING_MS
     let identity = this.#identity
+    let state: SagaState | undefined
     const end = await awaitRange(this.#context, rangeOfRow(key), options, {
       localValue: this.#released?.()?.then(read),
       poll: async (call) => {
@@ -134,10 +135,11 @@ export class SagaRun<Result = unknown> {
         return read(stored!.value)
       },
       timeoutMessage: async (waitMs) => {
-        const state = await this.state()
+        state = await this.state()
         const found = state === undefined ? 'it does not exist, or was removed' : describeState(state)
         return `the saga ${name} has not ended within ${waitMs} ms: ${found}`
       },
+      timeoutCause: () => state?.errorDetails && errorFromDetails(state.errorDetails),
     })
     if (!('failed' in end)) return end.result as Result
     const { message, details, code } = end.failed

@@ -106,7 +106,7 @@ export async function newSaga(
     dueAt: startedAt,
     ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
     ...(parent && { parent, owner: parent }),
-    ...(undoOn && { undoOn }),
+    ...(undoOn !== undefined && undoOn.length > 0 && { undoOn }),
     ...(keptKeys && { keptKeys }),
     ...(trace && { trace }),
   }

@@ -160,12 +160,7 @@ export function failureCompletion(
     }
     return { operations: retry(job, delayMs), report }
   }
-  const isFinal =
-    requested === 'fail' ||
-    requested === 'skip' ||
-    policy.attempts === 1 ||
-    ('limit' in decision && decision.limit !== 'attempts')
-  const outcome = failureOf(last, details, { listedAs, ...(isFinal && job.callback && { isFinal }) })
+  const outcome = failureOf(last, details, { listedAs })
   const ended = { ...job, ending: endingOf(rules, job) }
   if (decision.action === 'skip')
     return {

@@ -52,14 +52,18 @@ export async function resultOf<Result>(
   onUnreadable: (error: DureError) => Promise<never> = (error) => Promise.reject(error),
 ): Promise<Result> {
   if ('failed' in end) {
-    const { details, listedAs: _listed, isFinal: _final, retryAt: _retryAt, ...failed } = end.failed
-    const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
+    const { details, message, name: errorName, code } = end.failed
+    const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), {
+      message,
+      ...(errorName !== undefined && { name: errorName }),
+      ...(code !== undefined && { code }),
+    })
     // A child fails with the `step-failed` of its own step. It takes the name of that step's error, so that one test fits both.
     if (details?.code === 'step-failed') cause.name = originalOf(details).name
     const error =
-      failed.code === 'not-acquired'
-        ? new DureError('not-acquired', failed.message, details && { cause })
-        : new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
+      code === 'not-acquired'
+        ? new DureError('not-acquired', message, details && { cause })
+        : new DureError('step-failed', `the step ${name} failed: ${message}`, { cause })
     stepFailures.set(error, { step: name, failure: end.failed })
     throw error
   }
@@ -70,7 +74,8 @@ export async function resultOf<Result>(
   }
 }
 
-const originalOf = (details: ErrorDetails): ErrorDetails =>
+/** The error that a handler has thrown, inside the `step-failed` errors around it. */
+export const originalOf = (details: ErrorDetails): ErrorDetails =>
   details.code === 'step-failed' && details.cause !== undefined ? originalOf(details.cause) : details
 
 /** Stands in for the result of a step that never ran. Any use throws, so that no compensation works with a wrong value. */

@@ -1,8 +1,9 @@
+import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { listedClassOf, withCauses } from '../../core/listed-class.ts'
 import type { Journal } from '../storage/journal.ts'
-import { storedFailureOf } from './step-result.ts'
+import { originalOf, storedFailureOf } from './step-result.ts'
 
 /** A class of errors, with any constructor. */
 export type ErrorClass = abstract new (...args: never[]) => object
@@ -15,6 +16,19 @@ export function checkUndoOn(classes: readonly ErrorClass[]): readonly ErrorClass
     `undoOn is ${described(classes)}`,
     'pass an array of named classes, such as [Declined, SoldOut]',
   )
+}
+
+/** Classes that outages and bugs have too, and that are therefore no business errors. */
+const GENERAL_CLASS = /^(Aggregate|Dure|Range|Reference|Syntax|Type|Abort|Timeout)?Error$/
+
+/** Tells the reader of a stuck run's error how to make such an error compensate the run. */
+export function describeListing(details: ErrorDetails | undefined): string {
+  const name = details && originalOf(details).name
+  const advice =
+    !name || GENERAL_CLASS.test(name)
+      ? "throw a class of your own, and list that in the saga's undoOn"
+      : `list its class in the saga's undoOn: [${name}]`
+  return ` (if this error should compensate the run, ${advice})`
 }
 
 /**
@@ -30,17 +44,17 @@ export class UndoOn {
     this.#classes = classes
   }
 
-  /** The policy of a run: that of its saga, or else, without an `onError`, that of its parent. */
+  /** The list of a run: that of its saga, or else, without an `onError`, that of its parent. It is empty by default. */
   static of(
     { undoOn, onError }: { readonly undoOn: readonly ErrorClass[] | undefined; readonly onError: unknown },
     { run }: Journal,
-  ): UndoOn | undefined {
+  ): UndoOn {
     if (undoOn !== undefined)
       return new UndoOn(
         undoOn.map(({ name }) => name),
         undoOn,
       )
-    return onError === undefined && run.undoOn !== undefined ? new UndoOn(run.undoOn) : undefined
+    return new UndoOn(onError === undefined ? (run.undoOn ?? []) : [])
   }
 
   /** Returns the name of the listed class that the error, one of its causes, or all errors of an `AggregateError` have. */

@@ -39,9 +39,9 @@ export interface ExecutionOptions {
   readonly residency?: Residency | undefined
   /** The default of the steps' `retryForMs`. */
   readonly retryForMs?: number | undefined
-  /** Reports a step that keeps failing inside a lock, where the run cannot be suspended as `stuck`. */
-  readonly onFailingInLock?: ((step: string) => void) | undefined
-  readonly undoOn?: UndoOn | undefined
+  /** Reports a step that keeps failing inside a lock or another step, where the run cannot be suspended as `stuck`. */
+  readonly onFailingInPlace?: ((step: string) => void) | undefined
+  readonly undoOn: UndoOn
   /** Validates and encodes the input of `continueAsNew`. */
   readonly encodeInput: (input: unknown) => Promise<Uint8Array>
 }

@@ -82,7 +82,7 @@ async function startChild(
       input,
       parent,
       inheritedKey,
-      undoOn: scheduler.undoOn?.names,
+      undoOn: scheduler.undoOn.names,
       keptKeys,
     }),
   ])

@@ -8,30 +8,28 @@ import { DureError } from '../../../foundation/errors.ts'
 import { type HandlerWrites, lostWritesError } from '../../../ports/key-value/handler-writes.ts'
 import { callAround } from '../../core/around.ts'
 import { unwatchedSignal } from '../../core/claim/claim.ts'
-import {
-  CRASHES_MAX,
-  type FailureAction,
-  FailurePolicy,
-  SAGA_STUCK_AFTER_FAILURES,
-} from '../../core/failure-policy.ts'
+import { type FailureAction, FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import { awaitTurn } from '../../queue/claim/suspects.ts'
 import {
   callHandler,
   describeCall,
+  describeHandler,
   failureOf,
+  healthIdOf,
   logAfterConfirmation,
-  logRetry,
+  reportRetry,
   stepSpan,
-  TIMEOUT_MS,
 } from '../attempt/call-handler.ts'
 import { StepConfirmation } from '../attempt/step-confirmation.ts'
 import { StepKeys } from '../attempt/step-keys.ts'
 import { decode, warnIfTypeChanges, whenReturned } from '../attempt/step-result.ts'
 import { hasLost, type PendingCall } from '../execution/call-frame.ts'
+import { LOCKED_WAIT_MS_MAX } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
 import { LOSS_CAUSES } from '../storage/claimed-saga.ts'
+import { upgradeRetrying } from '../storage/decode-rows.ts'
 import { keptOf } from '../storage/derived-ids.ts'
 import { encodeResult } from '../storage/journal.ts'
 import type { Failure, StepEnd, StepRecord } from '../storage/saga-rows.ts'
@@ -64,6 +62,9 @@ interface Attempt extends AttemptOptions {
   readonly keys: StepKeys
   /** The number of the attempt, starting at 1. */
   readonly number: number
+  readonly startedAtMs: number
+  /** Whether the default timeout has aborted the handler's signal. */
+  isOverdue?: boolean
   /** The run, for log entries. */
   readonly where: string
   /** Whether the attempt stands for one during which the worker died. */
@@ -85,7 +86,7 @@ export async function attemptAndStore(
   const { context, journal } = scheduler
   const { claimed } = journal
   const { name, frame } = call
-  const { attempts = SAGA_STUCK_AFTER_FAILURES } = given.options
+  const { attempts = Infinity } = given.options
   const timeline = scheduler.timelines.of(call)
   const { lagMs } = scheduler.lagOf(call)
   // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
@@ -100,6 +101,7 @@ export async function attemptAndStore(
     record: asAttempted(before, { lagMs, isSuspect }),
     keys: new StepKeys(context, journal, name, 'step'),
     number: (before.failures ?? 0) + 1,
+    startedAtMs: scheduler.nowMs(),
     where: `saga ${claimed.saga}/${claimed.id}`,
     wasLost,
   }
@@ -114,9 +116,10 @@ export async function attemptAndStore(
     const attempted = await timeline.whileRunning(lagMs ?? 0, () => attemptStep(attempt))
     if (attempted === undefined) {
       scheduler.aborted.set(name, withKeyUsedAt(before, attempt.keys.usedAtMs()))
-      scheduler.hasAbortedOnlyAttempt ||= attempts === 1
+      scheduler.hasAbortedLimitedStep ||= attempts < Infinity
       return before
     }
+    scheduler.hasAbortedLimitedStep ||= attempted.isCutShort === true && attempts < Infinity
     const placed = (record: StepRecord): StepRecord =>
       record.end === undefined || timeline.isNext(call, record)
         ? timeline.ranked(call, record, { isHandler: true })
@@ -131,6 +134,7 @@ export async function attemptAndStore(
       next = placed(await afterLoss(attempt, unconfirmed.step))
       await timeline.whileWriting(() => journal.write(name, next))
     }
+    if (attempt.number > 1 && (next.end || next.isSnoozed)) claimed.health.ended(healthIdOf(claimed, name))
     if (scheduler.mode.kind === 'stepwise') scheduler.inFlight.stop()
     return next
   } finally {
@@ -151,7 +155,6 @@ async function attemptStep(attempt: Attempt): Promise<StepRecord | undefined> {
   const { context, journal } = scheduler
   const { claimed } = journal
   const { name } = call
-  const { timeoutMs = TIMEOUT_MS } = options
   const { signal } = scheduler.inFlight
   const kept = keptOf(journal, 'ends', name)
   if (kept !== undefined) return asConfirmed(record, { end: kept, endedAt: scheduler.nowMs() })
@@ -163,13 +166,15 @@ async function attemptStep(attempt: Attempt): Promise<StepRecord | undefined> {
     keys,
     confirmation,
     attempt: attempt.number,
-    timeoutMs,
+    work: describeHandler('step', `${name} of the run ${claimed.id}`),
+    timeoutMs: options.timeoutMs,
     signal,
     stopsFor: (reason) => record.earlier === undefined || stopsRepetition(attempt, reason),
     outer: call.frame.handler?.signal,
     span: stepSpan('step', claimed.saga, claimed.id, name),
     trace: journal.run.trace,
   })
+  attempt.isOverdue = handler.isOverdue
   let confirmed: StepEnd | undefined
   const lookUp = async (): Promise<true | undefined> =>
     (confirmed = (await confirmation.fence(record)).end) && true
@@ -267,8 +272,7 @@ function afterReturn(attempt: Attempt, returned: Returned, confirmed: StepEnd | 
       `result-not-confirmed saga ${scheduler.journal.claimed.saga}`,
     )
   let end: StepEnd
-  if ('unstorable' in returned)
-    end = confirmed ?? { failed: logFailure(attempt, returned.unstorable, { isFinal: true }) }
+  if ('unstorable' in returned) end = confirmed ?? { failed: logFailure(attempt, returned.unstorable) }
   else end = isLate ? returned : (confirmed ?? returned)
   const next = asReturned(record, {
     end,
@@ -294,47 +298,47 @@ function afterFailure(
   policy: FailurePolicy<Step>,
   requested: FailureAction,
 ): StepRecord {
-  const { scheduler, call, record, keys, options, number } = attempt
+  const { scheduler, call, record, keys, options, number, startedAtMs } = attempt
   const { context, journal } = scheduler
-  const listedAs = scheduler.undoOn?.match(error, journal.steps)
+  const listedAs = scheduler.undoOn.match(error, journal.steps)
   const { retriedAt } = journal.run
-  const before = record.retrying?.retriedAt === retriedAt ? record.retrying : undefined
+  const stored = upgradeRetrying(journal.run, record)
+  const before = stored?.retriedAt === retriedAt ? stored : undefined
   const crashes = (before?.crashes ?? 0) + Number(attempt.wasLost)
-  const isCrashLoop = options.attempts === undefined && crashes >= CRASHES_MAX
+  // The first crash is not among them, because the start of its attempt was not recorded.
+  const isCrashLoop = attempt.wasLost && crashes + 1 >= policy.crashesMax
   const action = isCrashLoop || (listedAs !== undefined && requested === 'retry') ? 'fail' : requested
-  const decision = policy.decide(
-    action,
-    { counted: number, failedAt: before?.sinceMs },
-    { startedAtMs: scheduler.nowMs() },
-  )
-  const counted = { keyUsedAt: keys.usedAtMs(), failures: decision.counts.counted }
-  if (decision.action !== 'retry') {
-    const retryAt =
-      typeof requested === 'object' && 'retryInMs' in requested
-        ? scheduler.nowMs() + requested.retryInMs
-        : undefined
-    const isGivenUp = isCrashLoop || ('limit' in decision && decision.limit === 'time')
-    const isFinal = requested === 'fail' || policy.attempts === 1 || isGivenUp || undefined
-    const failure = logFailure(attempt, error, { listedAs, isFinal, retryAt })
-    return asFailed(record, { ...counted, failure }, scheduler.nowMs())
+  const counts = { counted: number, failedAt: before?.sinceMs, hangs: before?.hangs }
+  const dueAtMs = record.untilMs ?? startedAtMs
+  const decision = policy.decide(action, policy.afterWait(counts, dueAtMs, startedAtMs), attempt)
+  const { counted: failures, failedAt, hangs } = decision.counts
+  const counted = { keyUsedAt: keys.usedAtMs(), failures }
+  if (decision.action !== 'retry')
+    return asFailed(record, { ...counted, failure: logFailure(attempt, error, listedAs) }, scheduler.nowMs())
+  const isCapped = call.frame.lock !== undefined && action === 'retry' && options.backoffMs === undefined
+  const delayMs = isCapped ? Math.min(decision.delayMs, LOCKED_WAIT_MS_MAX) : decision.delayMs
+  const isTimed = policy.retryForMs < Infinity && failedAt !== undefined
+  const retrying = isTimed ? { sinceMs: failedAt, retriedAt, crashes, hangs } : undefined
+  const { isSnoozed } = decision
+  if (!isSnoozed) {
+    const times = { delayMs, failedAt: retrying?.sinceMs ?? record.beganAt }
+    reportRetry(journal.claimed, { what: 'step', name: call.name, attempt: number, error, ...times })
   }
-  const failure = failureOf(context, error)
-  if (!decision.isSnoozed)
-    logRetry(context, journal.claimed, { what: 'step', name: call.name, attempt: number, error })
-  const untilMs = Math.ceil(scheduler.nowMs() + decision.delayMs)
-  const sinceMs = decision.counts.failedAt
-  const isTimed = options.retryForMs !== undefined && sinceMs !== undefined
-  const retrying = isTimed ? { sinceMs, retriedAt, crashes } : undefined
-  return asBackingOff(record, { ...counted, failure }, { untilMs, retrying })
+  const failed = { ...counted, failure: failureOf(context, error) }
+  return asBackingOff(record, failed, {
+    untilMs: Math.ceil(scheduler.nowMs() + delayMs),
+    retrying,
+    isSnoozed,
+  })
 }
 
 /** Logs a permanent failure, and returns it as it is stored. */
 function logFailure(
   { scheduler: { context }, call, number, where }: Attempt,
   err: unknown,
-  kind: Pick<Failure, 'isFinal' | 'listedAs' | 'retryAt'>,
+  listedAs?: string,
 ): Failure {
-  const failure = { ...failureOf(context, err), ...kind }
+  const failure = { ...failureOf(context, err), listedAs }
   logOf(context).warn(
     { event: 'step-failed', where, step: call.name, attempt: number, err },
     `${where}: the step ${call.name} failed permanently on attempt ${number}: ${failure.message}`,

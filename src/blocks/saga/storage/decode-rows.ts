@@ -72,6 +72,16 @@ function upgradeStep(record: StepRecord, name: string): StepRecord {
 const upgraded = (record: StepRecord, fields: Partial<StepRecord>): StepRecord =>
   ({ ...record, ...fields }) as StepRecord
 
+/**
+ * The `retrying` of a step. Up to 0.8.0, a stuck run retried its failed steps by itself, and kept their time in its own row.
+ * That time goes on, so that the retries still end before the step's idempotency keys expire.
+ */
+export function upgradeRetrying({ holds, retriedAt }: RunRecord, record: StepRecord): StepRecord['retrying'] {
+  const { retrying, order, beganAt, isSnoozed } = record
+  if (retrying || isSnoozed || !holds || order < holds.at || beganAt > holds.sinceMs) return retrying
+  return { sinceMs: Math.max(beganAt, retriedAt ?? 0), retriedAt, crashes: 0 }
+}
+
 /** Before 0.7.0, `steps.receive` recorded the name of its message only in a race. */
 function missingEnvelope(record: StepRecord, name: string): StepRecord['envelope'] {
   const { end, occurredAt, untilMs, child, jobs, received } = record

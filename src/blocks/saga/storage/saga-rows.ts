@@ -90,6 +90,8 @@ export interface RunRecord {
     /** Whether the run is only suspended while a step is retried by time. Its messages and timers resume it. */
     readonly isRetrying?: true
   }
+  /** The step or compensation whose retry the run waited for when it last waited. */
+  readonly failing?: Failing | undefined
   /** When the step that was reported as retrying began to fail. */
   readonly reportedSinceMs?: number | undefined
   readonly endedAt?: number
@@ -135,7 +137,7 @@ export interface RunRecord {
   readonly frontier?: Frontier | undefined
   /** The names of the classes in the `undoOn` of the parent, for a child that has no policy of its own. */
   readonly undoOn?: readonly string[] | undefined
-  /** Set while a stuck run retries by itself: since when, how often it has failed, and the `order` at which it fails. */
+  /** Set once a run retries by itself after an error of its function: since when, how often, and before which `order` it fails. */
   readonly holds?: { readonly sinceMs: number; readonly count: number; readonly at: number } | undefined
   /** Set by a restart of the run or of an ancestor. */
   readonly keptKeys?: KeptKeys | undefined
@@ -162,6 +164,13 @@ export interface RunRecord {
   readonly hasStaleSteps?: true | undefined
   /** The span that started the saga, as a W3C `traceparent`. The saga's steps belong to that trace. */
   readonly trace?: string
+}
+
+/** A step or a compensation that has failed, and will be retried. */
+export interface Failing {
+  readonly step: string
+  readonly reason: string
+  readonly errorDetails?: ErrorDetails | undefined
 }
 
 /** Where the function had stopped when the run last waited or became stuck; see `execution/stop-point.ts`. */
@@ -231,13 +240,16 @@ export interface StepRecord extends Sealed {
   /** Set while the step is retried by time. */
   readonly retrying?:
     | {
-        /** The time of its first failure, or of the first after an operator's retry. */
+        /** The `failedAt` of its `AttemptCounts`. A snooze and an operator's retry start it again. */
         readonly sinceMs: number
         /** The run's `retriedAt` at the last failure. */
         readonly retriedAt: number | undefined
         readonly crashes: number
+        readonly hangs?: number | undefined
       }
     | undefined
+  /** Whether the step waits because its `onError` has returned `snoozeMs`, which is not a failure. */
+  readonly isSnoozed?: true
   /** The message of the last failure. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
@@ -250,8 +262,9 @@ export interface StepRecord extends Sealed {
    * saga rolls back. `done`: the compensation has run.
    */
   readonly undo?: 'asked' | 'done'
-  /** When the compensation began to fail, and how many attempts have failed. */
-  readonly undoFailures?: { readonly sinceMs: number; readonly count: number }
+  readonly undoFailures?: UndoFailures
+  /** How many workers have lost their claim while this compensation was the next one. */
+  readonly undoCrashes?: number | undefined
   readonly kind?: 'sleep'
   /** The step whose handler called this one. */
   readonly inside?: string
@@ -306,6 +319,18 @@ export interface StepRecord extends Sealed {
   readonly isAttempting?: boolean | undefined
 }
 
+/** The failed attempts of a compensation. */
+export interface UndoFailures {
+  /** When the first one started. */
+  readonly sinceMs: number
+  readonly count: number
+  /** The fields of its `AttemptCounts`. Without `failedAt`, the time counts from `sinceMs`. */
+  readonly failedAt?: number | undefined
+  readonly hangs?: number | undefined
+  /** When the next attempt is due, if there is one. */
+  readonly dueAt?: number | undefined
+}
+
 /** The part of a step's record that `steps.jobs` adds. */
 export interface JobsRecord {
   readonly queue: string
@@ -338,10 +363,8 @@ export interface Failure {
   readonly details?: ErrorDetails | undefined
   /** The name of the class in `undoOn` that the error belongs to. */
   readonly listedAs?: string | undefined
-  /** Whether only an operator may retry the step, because it has one attempt, its `onError` said so, or its result cannot be stored. */
+  /** Written only by 0.8.0 and earlier, whose automatic retries of a run must not repeat such a job. */
   readonly isFinal?: true | undefined
-  /** The time that the step's `onError` chose with `retryInMs`. The run does not retry by itself before it. */
-  readonly retryAt?: number | undefined
 }
 
 /** When a run that waits is due. */

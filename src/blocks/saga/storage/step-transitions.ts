@@ -68,8 +68,14 @@ export function asBegun(record: StepRecord, fields: Partial<StepRecord>): StepRe
 }
 
 /** Prepares an unfinished step whose name new code uses for another kind of wait. */
-export const withoutWait = ({ untilMs, kind, failures, retrying, ...rest }: StepRecord): StepRecord =>
-  changed(rest, {})
+export const withoutWait = ({
+  untilMs,
+  kind,
+  failures,
+  retrying,
+  isSnoozed,
+  ...rest
+}: StepRecord): StepRecord => changed(rest, {})
 
 // Attempts of a handler
 
@@ -82,7 +88,8 @@ export const asAttempted = (
   { lagMs, isSuspect }: { readonly lagMs: number | undefined; readonly isSuspect: boolean },
 ): StepRecord => changed(record, { lagMs, isAttempting: isSuspect ? false : undefined })
 
-const withoutBackoff = ({ failures, untilMs, retrying, ...rest }: StepRecord): StepRecord => changed(rest, {})
+const withoutBackoff = ({ failures, untilMs, retrying, isSnoozed, ...rest }: StepRecord): StepRecord =>
+  changed(rest, {})
 
 /** A success replaces the result of the call that was cut short. */
 function handlerEnded(record: StepRecord, end: StepEnd, endedAt: number): StepRecord {
@@ -126,12 +133,13 @@ const attemptFailed = (record: StepRecord, { keyUsedAt, failures, failure }: Fai
 export const asBackingOff = (
   record: StepRecord,
   attempt: FailedAttempt,
-  { untilMs, retrying }: Fields<'retrying' | 'untilMs'>,
+  { untilMs, retrying, isSnoozed }: Fields<'isSnoozed' | 'retrying' | 'untilMs'>,
 ): StepRecord =>
   changed(attemptFailed(record, attempt), {
     errorDetails: attempt.failure.details,
     untilMs,
     ...(retrying && { retrying }),
+    ...(isSnoozed && { isSnoozed }),
   })
 
 /** The last attempt has failed. */
@@ -202,6 +210,9 @@ export const withUndoFailure = (
   { message, details }: Failure,
   undoFailures: StepRecord['undoFailures'],
 ): StepRecord => changed(record, { error: message, errorDetails: details, undoFailures })
+
+export const withUndoCrashes = (record: StepRecord, undoCrashes: number | undefined): StepRecord =>
+  changed(record, { undoCrashes })
 
 // Repairs
 

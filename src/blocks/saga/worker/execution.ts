@@ -73,7 +73,7 @@ export class Execution implements Steps {
     return this.#scheduler.compensations
   }
 
-  get undoOn(): UndoOn | undefined {
+  get undoOn(): UndoOn {
     return this.#scheduler.undoOn
   }
 
@@ -289,24 +289,22 @@ export class Execution implements Steps {
     })
   }
 
-  /** The races that this error, or one of these steps, has decided by failing a branch. */
-  racesToReopen(error: unknown, failed: readonly number[]): string[] {
+  /** The races that this error of the function has decided by failing a branch. */
+  racesToReopen(error: unknown): string[] {
     const { journal, failedRaces, handledFailures } = this.#scheduler
     const { steps } = journal
     // A losing branch cannot resume once another step has taken over its message.
     const taken = [...steps.values()].flatMap(({ takenFrom = [] }) => takenFrom)
     const closed = taken.flatMap((name) => steps.get(name)?.received?.branches.map(([race]) => race) ?? [])
     return [...failedRaces].flatMap(([name, thrown]) => {
-      const isCause =
-        (thrown === error && !handledFailures.has(name)) ||
-        failedStepsIn(thrown).some((step) => failed.includes(steps.get(step)?.order ?? -1))
+      const isCause = thrown === error && !handledFailures.has(name)
       return isCause && !closed.includes(name) ? name : []
     })
   }
 
-  /** Whether the failure of the run has aborted the handler of a step with `attempts: 1`. */
-  get hasAbortedOnlyAttempt(): boolean {
-    return this.#scheduler.hasAbortedOnlyAttempt
+  /** Whether the failure of the run has aborted the handler of a step with `attempts`. */
+  get hasAbortedLimitedStep(): boolean {
+    return this.#scheduler.hasAbortedLimitedStep
   }
 
   /** When to offer the messages that this run has refused to another worker's schema. */

@@ -1,9 +1,12 @@
 import { backoffMs, type JitteredBackoff } from '../../../foundation/backoff.ts'
+import { errorDetails } from '../../../foundation/error-details.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
-import { logOf } from '../../core/monitor.ts'
+import { RETRY_FOR_MS } from '../../core/failure-policy.ts'
 import { describeKeyExpiry } from '../attempt/step-keys.ts'
+import { describeListing } from '../attempt/undo-on.ts'
+import type { ClaimedSaga } from '../storage/claimed-saga.ts'
 import type { Journal } from '../storage/journal.ts'
 import {
   describeCleanup,
@@ -11,7 +14,6 @@ import {
   nextOrderOf,
   PATCH_PREFIX,
   type RunRecord,
-  type StepRecord,
 } from '../storage/saga-rows.ts'
 import { callOnError } from './call-on-error.ts'
 import type { Execution } from './execution.ts'
@@ -20,14 +22,20 @@ import type { SagaDefinition } from './saga-definition.ts'
 import { asStuck, type StuckSagas } from './stuck-sagas.ts'
 
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 30_000, maxMs: 10 * 60_000, jitter: 'equal' }
-/** Idempotency keys last a day. The last retry leaves an hour for the attempts of its steps. */
-const RETRIED_FOR_MS = 23 * 60 * 60_000
 const CLEANUP_STEPS_MAX = 5
 
-/** With `retry` the run is stuck and retries by itself. With `stuck` it waits for an operator. */
-type Verdict = 'undo' | 'retry' | 'stuck'
+interface Retry {
+  readonly dueAt: number
+  readonly holds: NonNullable<RunRecord['holds']>
+}
 
-/** Marks a failed run as stuck if `onError` or `undoOn` keeps it from being compensated. */
+/** `stuck` is a decision of `onError`. `unlisted` is the lack of any decision. */
+type Verdict = 'stuck' | 'undo' | 'unlisted'
+
+/**
+ * Marks a failed run as stuck, unless `onError` or `undoOn` decides to compensate it. After an error of the function itself,
+ * the run retries by itself, because a deploy may fix that. A failed step has had its retries, so it waits for an operator.
+ */
 export class FailedRuns {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
@@ -43,23 +51,22 @@ export class FailedRuns {
 
   /** Returns false if the run is to be compensated instead. */
   async markStuck(journal: Journal, execution: Execution, error: unknown): Promise<boolean> {
-    const { id } = journal.claimed
     const { verdict, problem = '' } = await this.#decide(journal, execution, error)
     if (verdict === 'undo') return false
     await execution.recordAborted()
     const failed = execution.stepsToReopen(error)
     const cleanup = await this.#cleanupSteps(journal, execution, failed)
     const advice = cleanup ? ` (${describeCleanup(cleanup)})` : describeKeyExpiry(journal, failed)
-    const reason = `${errorText(error)}${problem}${advice}`
-    // Failures from before the last retry say nothing about the fix, so that retry also applies to them, once each.
+    const listing = verdict === 'unlisted' ? describeListing(errorDetails(error)) : ''
+    const reason = `${errorText(error)}${problem}${advice}${listing}`
+    // Failures from before an operator's retry say nothing about the fix, so that retry also applies to them, once each.
     const earlier = new Set(journal.run.repaired?.earlier)
-    const needsOperator = execution.hasAbortedOnlyAttempt || recordsOf(journal, failed).some(isFinal)
-    const mayContinue = !cleanup && !(needsOperator && journal.run.holds !== undefined)
+    const mayContinue = !cleanup && journal.run.holds === undefined
     const isRetried = mayContinue && failed.length > 0 && failed.every((order) => earlier.delete(order))
-    const isAutomatic = verdict === 'retry' && !cleanup && !needsOperator
-    const retry = isAutomatic && !isRetried ? this.#nextRetry(journal, execution, failed) : undefined
-    // An outage must not decide a race, or the other branches would miss their messages and deadlines from then on.
-    const races = isAutomatic && (isRetried || retry) ? execution.racesToReopen(error, failed) : []
+    const isAutomatic = verdict === 'unlisted' && failed.length === 0 && !execution.hasAbortedLimitedStep
+    const retry = isAutomatic ? this.#nextRetry(journal) : undefined
+    // A bug must not decide a race, or the other branches would miss their messages and deadlines from then on.
+    const races = retry ? execution.racesToReopen(error) : []
     for (const name of races) await journal.remove(name)
     const isInRace = races.length > 0 || undefined
     const dueAt = Math.ceil(this.#context.runtime.clock.wallMs())
@@ -74,7 +81,7 @@ export class FailedRuns {
     const run = { ...next, frontier: frontierOf(journal, execution, failed), replayFailures: undefined }
     while (journal.inbox.cancel === undefined) {
       if (!(await journal.release(run))) continue
-      if (!isRetried) this.#report(id, reason, error, retry?.holds?.count)
+      if (!isRetried) this.#report(journal.claimed, reason, error, retry)
       return true
     }
     return false
@@ -97,7 +104,7 @@ export class FailedRuns {
       // A compensation cannot be taken back, so a faulty `onError` leaves the run stuck.
       return { verdict: 'stuck', problem: ` (onError threw: ${errorText(thrown)})` }
     }
-    return { verdict: undoOn === undefined || undoOn.match(error, steps) !== undefined ? 'undo' : 'retry' }
+    return { verdict: undoOn.match(error, steps) === undefined ? 'unlisted' : 'undo' }
   }
 
   /**
@@ -123,59 +130,30 @@ export class FailedRuns {
     return names.length > 0 ? names.slice(0, CLEANUP_STEPS_MAX) : undefined
   }
 
-  /** Returns undefined if the retry would come so late that it could repeat an effect. */
-  #nextRetry(
-    journal: Journal,
-    { interruptedSteps }: Execution,
-    failed: readonly number[],
-  ): Pick<RunRecord, 'dueAt' | 'holds'> | undefined {
+  /** Returns undefined once the function has been failing at this point for the time of all retries. */
+  #nextRetry({ run, steps }: Journal): Retry | undefined {
     const { clock, random } = this.#context.runtime
-    const { holds, retriedAt = 0 } = journal.run
-    const records = recordsOf(journal, failed)
     const nowMs = clock.wallMs()
-    const first = { sinceMs: nowMs, count: 0, at: Math.min(nextOrderOf(journal.steps), ...failed) }
-    // Parallel steps fail in a different order in each retry of one outage.
-    const open = [...failed, ...[...interruptedSteps].map((name) => journal.steps.get(name)?.order)]
-    const isSameOutage =
-      holds !== undefined &&
-      (holds.at === first.at ||
-        (open.includes(holds.at) && records.some(({ beganAt }) => beganAt <= holds.sinceMs)))
-    const { sinceMs, count, at } = isSameOutage ? holds : first
-    const keyedSinceMs = Math.min(sinceMs, ...records.flatMap(({ jobs, beganAt }) => (jobs ? [] : beganAt)))
-    const chosenMs = records.map(({ end = {} }) => ('failed' in end ? (end.failed.retryAt ?? 0) : 0))
-    const dueAt = Math.ceil(Math.max(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()), ...chosenMs))
-    if (dueAt > Math.max(keyedSinceMs, retriedAt) + RETRIED_FOR_MS) return undefined
-    return { dueAt, holds: { sinceMs, count: count + 1, at } }
+    const at = nextOrderOf(steps)
+    const { sinceMs, count } = run.holds?.at === at ? run.holds : { sinceMs: nowMs, count: 0 }
+    const dueAt = Math.ceil(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()))
+    return dueAt > sinceMs + RETRY_FOR_MS ? undefined : { dueAt, holds: { sinceMs, count: count + 1, at } }
   }
 
-  /** Reports the first failure and the last to the operator. `count` is set while the run retries by itself. */
-  #report(id: string, reason: string, err: unknown, count: number | undefined): void {
-    if (count === undefined) return this.#stuck.report(id, reason, err)
-    if (count === 1) return this.#stuck.report(id, reason, err, 'an automatic retry succeeds')
-    if (!Number.isInteger(Math.log2(count))) return
-    const where = `saga ${this.#definition.name}/${id}`
-    logOf(this.#context).warn(
-      { event: 'run-retrying', where, attempt: count, err },
+  /** Reports the first failure and the last to the operator. */
+  #report(claimed: ClaimedSaga, reason: string, error: unknown, retry: Retry | undefined): void {
+    const { saga, id, health } = claimed
+    if (retry === undefined) return this.#stuck.report(id, reason, error)
+    const { count, sinceMs } = retry.holds
+    const delayMs = retry.dueAt - this.#context.runtime.clock.wallMs()
+    health.failed({ id, work: `the run ${id}`, error, failedAt: sinceMs, delayMs })
+    if (count === 1) return this.#stuck.reportRetrying(claimed, reason, error, 'an automatic retry succeeds')
+    const where = `saga ${saga}/${id}`
+    health.logRetry(
+      { event: 'run-retrying', where, attempt: count, err: error },
       `${where}: has failed ${count} times, and will be retried: ${reason}`,
     )
   }
-}
-
-function recordsOf({ steps }: Journal, orders: readonly number[]): StepRecord[] {
-  const wanted = new Set(orders)
-  return [...steps.values()].filter(({ order }) => wanted.has(order))
-}
-
-/** A child that has failed was compensated by its own decision. A cancellation and a missed deadline are no accidents either. */
-function isFinal({ child, end = {} }: StepRecord): boolean {
-  if (!('failed' in end)) return false
-  const { isFinal = false, code, details } = end.failed
-  return (
-    isFinal ||
-    child !== undefined ||
-    code === 'job-cancelled' ||
-    (code === 'not-acquired' && details === undefined)
-  )
 }
 
 /** If the function itself has thrown, its last steps may have been cleanup, and fixed code must not run steps before them. */

@@ -257,11 +257,7 @@ function withOutcomes(
     const job = jobIdOf(fanOut, index)
     const end = endOf(`the job ${job} of ${queue}, for the input at index ${index},`, outcome)
     if (end.lost !== undefined) lost.push([job, outcome.lost!])
-    if ('failed' in end && !state.allSettled) {
-      failed ??= end.failed
-      // A retry adds every unsuccessful job again, so one that must not be repeated decides for all.
-      if (end.failed.isFinal) failed = { ...failed, isFinal: true }
-    }
+    if ('failed' in end && !state.allSettled) failed ??= end.failed
     ends.push([index, end])
   }
   return {
@@ -298,11 +294,11 @@ const replayedSuccesses = (callbacks: readonly Callback[]): IndexedEnd[] =>
 
 function endOf(
   job: string,
-  { result, error, details, ended, lost, isUnstorable, listedAs, isFinal }: Callback['outcome'],
+  { result, error, details, ended, lost, isUnstorable, listedAs }: Callback['outcome'],
 ): JobEnd {
   if (lost !== undefined) {
     const message = `${job} is done, but its result could not be kept: ${lost}`
-    return isUnstorable ? { failed: { message, code: 'invalid', isFinal: true } } : { lost: message }
+    return isUnstorable ? { failed: { message, code: 'invalid' } } : { lost: message }
   }
   if (error === undefined) return { result }
   const how = {
@@ -311,6 +307,6 @@ function endOf(
     expired: 'expired before its first attempt',
   }[ended ?? 'failed']
   return {
-    failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details, listedAs, isFinal },
+    failed: { message: `${job} ${how}`, code: `job-${ended ?? 'failed'}`, details, listedAs },
   }
 }

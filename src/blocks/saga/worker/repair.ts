@@ -98,7 +98,7 @@ async function reopenJobs(
   const { store, runtime } = context
   const found = await readState(store, fanOut)
   if (found !== undefined && found.state.collectedCount < jobs.count) return undefined
-  // A job that an automatic retry must not repeat may have failed after its step did. The step then stays failed.
+  // An automatic retry that 0.8.0 has scheduled must not repeat a job with one attempt that failed after its step did.
   const failed = found?.state.failed
   if (run.holds !== undefined && failed?.isFinal) return asFailedAgain(open, record, failed)
   // The dead letters go first, so that none is replayed between the lookup and the job's return to the queue.

@@ -2,15 +2,15 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { Residency } from '../execution/execution-options.ts'
 import type { Suspension } from '../execution/in-flight.ts'
+import { firstFailing, stuckStep } from '../storage/failing-steps.ts'
 import type { Inbox } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
 import type { SagaDefinition } from './saga-definition.ts'
-import { failingStep } from './stuck-sagas.ts'
 
-/** The longest wait in memory. It covers the longest default backoff. */
-const WAIT_MS_MAX = 60_000 + 1
+/** The longest wait in memory. A wait of a minute ends up to a millisecond later, because its end is rounded up. */
+const WAIT_MS_MAX = 60_001
 /** A journal with this many steps is costly to replay, so its run also spends the beginning of a longer wait in memory. */
 const LONG_JOURNAL_STEPS = 50
 /** No other worker can take a run that waits in memory, so their number is proportional to the worker's concurrency. */
@@ -104,7 +104,7 @@ export class ResidentRun implements Residency, Disposable {
     const isShort = waits.untilMs - nowMs <= WAIT_MS_MAX
     if (!isShort && (this.#isOver || steps.size < LONG_JOURNAL_STEPS)) return false
     // Only a suspension shows the run as stuck.
-    if (failingStep(journal, waits.for) !== undefined) return false
+    if (stuckStep(steps, waits.for) !== undefined) return false
     // Only a suspension resets the count of lost claims, and offers a refused message to other workers.
     if (!hasRetry && (claimed.isRecovered || this.#execution().reofferAtMs < NEVER)) return false
     if ((inbox.suspendUntil ?? 0) > nowMs || !this.#residents.enter(this, journal.sizeBytes, hasRetry))
@@ -124,6 +124,7 @@ export class ResidentRun implements Residency, Disposable {
       waitsFor: waits.for.slice(0, WAITS_SHOWN_MAX),
       inMemory: { untilMs, dueAt: run.dueAt },
       frontier: execution.frontierAt(waits.for),
+      failing: firstFailing(steps, waits.for),
       replayFailures: undefined,
     }
     this.#wait = { untilMs, inbox, stored: execution.track(() => journal.writeRun(waiting)) }

@@ -7,7 +7,8 @@ import type { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { logOf, reportTrouble } from '../../core/monitor.ts'
+import { reportTrouble } from '../../core/monitor.ts'
+import { healthIdOf } from '../attempt/call-handler.ts'
 import {
   compensateSteps,
   findMissingCompensation,
@@ -15,16 +16,17 @@ import {
   stepsToCompensate,
 } from '../attempt/compensation.ts'
 import type { Returned } from '../attempt/step-result.ts'
-import type { Outcome } from '../execution/in-flight.ts'
+import type { Outcome, Suspension } from '../execution/in-flight.ts'
 import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
 import type { Continuation } from '../step/continue-as-new.ts'
 import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
+import { failingOf, firstFailing, stuckStep } from '../storage/failing-steps.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { Journal } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
-import { blocksCompensation, NEVER, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
+import { blocksCompensation, NEVER, type RunRecord, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
 import { logUnreceived } from '../unreceived.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
@@ -36,7 +38,7 @@ import { repairJournal } from './repair.ts'
 import { findCompensations, REPLAY_MS, type Replayer, replayerOf } from './replay.ts'
 import { type ResidentRun, ResidentRuns } from './resident-runs.ts'
 import type { SagaDefinition } from './saga-definition.ts'
-import { failingStep, StuckSagas } from './stuck-sagas.ts'
+import { StuckSagas } from './stuck-sagas.ts'
 import { keepUnpackingOverflows } from './unpack-overflows.ts'
 
 /**
@@ -46,6 +48,13 @@ import { keepUnpackingOverflows } from './unpack-overflows.ts'
 const LOST_CLAIMS_MAX = 20
 /** How often a retry checks whether the jobs of its failed step have ended. */
 const JOBS_POLL_MS = 1_000
+
+/** Tells the worker's health that no step of this run is being retried any more. */
+function endFailures({ claimed, steps }: Journal): void {
+  claimed.health.ended(claimed.id)
+  for (const [name, { error }] of steps)
+    if (error !== undefined) claimed.health.ended(healthIdOf(claimed, name))
+}
 
 /** Runs each claimed saga until the saga ends or has nothing to do but wait, and then releases the claim. */
 export class SagaRunner {
@@ -150,8 +159,10 @@ export class SagaRunner {
       // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.
       else while (!(await this.#runOnce(journal).finally(() => this.#unwind(journal!))));
     } catch (error) {
-      if (journal?.stopSignal.aborted && error === journal.stopSignal.reason)
+      if (journal?.stopSignal.aborted && error === journal.stopSignal.reason) {
+        endFailures(journal)
         return await journal.releaseStopped()
+      }
       const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
       if (isStoreError || claimed.signal.aborted) throw error
       await markStuck(this.#context, claimed, error)
@@ -188,7 +199,7 @@ export class SagaRunner {
       mode: { kind: replaysEachStep ? 'stepwise' : 'live' },
       isRetried: (error) => !replaysEachStep || originOf(error) === 'transient',
       residency: resident,
-      onFailingInLock: (step) => this.#stuck.reportFailing(journal, step),
+      onFailingInPlace: (step) => this.#stuck.reportFailing(journal, step),
     })
     let outcome = await this.#execute(execution, journal, resident)
     if (outcome.kind === 'waits' && execution.replayFailure)
@@ -196,6 +207,8 @@ export class SagaRunner {
         .retryReplay(journal, execution.replayFailure, execution)
         .finally(() => execution.discard())
     if (replaysEachStep) outcome = await this.#checkDeterminism(journal, execution, recorded, outcome)
+    journal.claimed.health.ended(journal.claimed.id)
+    if (outcome.kind === 'returned' || outcome.kind === 'threw') endFailures(journal)
     switch (outcome.kind) {
       case 'lost':
         throw outcome.error
@@ -207,6 +220,7 @@ export class SagaRunner {
         const untilMs = (outcome.isStopped ? resident?.undisturbedUntilMs : undefined) ?? outcome.untilMs
         const waits = {
           ...outcome,
+          failing: firstFailing(journal.steps, outcome.for),
           untilMs: Math.min(untilMs, execution.reofferAtMs, execution.reofferUnlistedAtMs),
         }
         return this.#suspend(journal, waits, execution.frontierAt(outcome.for))
@@ -245,11 +259,11 @@ export class SagaRunner {
       error: errorText(error),
       isCancelled,
       errorDetails: details,
-      listedAs: execution.undoOn?.match(error, journal.steps),
+      listedAs: execution.undoOn.match(error, journal.steps),
       replayFailures: undefined,
     })
     if (isCancelled) return
-    const { name, onError, onTrouble, isInternal } = this.#definition
+    const { name, onTrouble } = this.#definition
     const where = `saga ${name}/${journal.claimed.id}`
     reportTrouble(this.#context, onTrouble, {
       kind: 'handler-error',
@@ -257,11 +271,6 @@ export class SagaRunner {
       error,
       summary: 'failed, and is being compensated',
     })
-    if (isInternal || onError !== undefined || execution.undoOn !== undefined) return
-    logOf(this.#context).warnOnce(
-      { event: 'undo-on-missing', where: `saga ${name}` },
-      `saga ${name}: every uncaught error compensates a run, even an outage or a bug. List the business errors in the option undoOn, so that other errors leave the run stuck and are retried`,
-    )
   }
 
   /**
@@ -367,7 +376,12 @@ export class SagaRunner {
         : this.#stuck.awaitCode(journal, describeReplayFailure(failure), failed.error)
     }
     if (undone.kind === 'stuck') return this.#stuck.awaitOperator(journal, undone.reason, undone.error)
-    if (undone.kind === 'waits') return this.#suspend(journal, undone)
+    if (undone.kind === 'waits') {
+      const { untilMs, step } = undone
+      // A parent that waits for the compensation of its child is not failing.
+      const failing = journal.steps.get(step)!.child ? undefined : failingOf(journal.steps, step)
+      return this.#suspend(journal, { untilMs, for: [`undo ${step}`], failing })
+    }
     if (isRewinding(journal)) return this.#repair(journal)
     const { error, errorDetails: details, listedAs } = journal.run
     return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details, listedAs })))
@@ -375,7 +389,7 @@ export class SagaRunner {
 
   async #suspend(
     journal: Journal,
-    waits: { readonly untilMs: number; readonly for: readonly string[] },
+    waits: Pick<Suspension, 'for' | 'untilMs'> & Pick<RunRecord, 'failing'>,
     frontier = journal.run.frontier,
   ): Promise<boolean> {
     const nowMs = this.#context.runtime.clock.wallMs()
@@ -383,10 +397,17 @@ export class SagaRunner {
     const earliestMs = waits.untilMs > nowMs ? nowMs + 1 : 0
     const dueAt = Math.ceil(Math.min(Math.max(waits.untilMs, earliestMs), NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
-    const run = { ...journal.run, dueAt, waitsFor, frontier, replayFailures: undefined }
-    const failing = run.phase === 'running' ? failingStep(journal, waits.for) : undefined
-    if (failing !== undefined)
-      return this.#stuck.awaitRetry(journal, run, failing).finally(() => this.#ended.wakeAt(dueAt))
+    const run = {
+      ...journal.run,
+      dueAt,
+      waitsFor,
+      frontier,
+      failing: waits.failing,
+      replayFailures: undefined,
+    }
+    const stuck = run.phase === 'running' ? stuckStep(journal.steps, waits.for) : undefined
+    if (stuck !== undefined)
+      return this.#stuck.awaitRetry(journal, run, stuck).finally(() => this.#ended.wakeAt(dueAt))
     const isReleased = await journal.release(run)
     // Cache the journal only if the saga has a due time. A saga without one can be woken only by a write of its state
     // row, which would invalidate the cached journal anyway.
@@ -403,10 +424,11 @@ export class SagaRunner {
     // expires. A child saga is due immediately, so that its parent is notified.
     const dueAt = run.parent === undefined ? endedAt + keepMs : endedAt
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
+    endFailures(journal)
     const eager = this.#eagerStarts.get(claimed.id)
     eager?.ending()
     const isReleased = await journal.release(
-      { ...run, phase, endedAt, dueAt, isHeld: undefined, replayFailures: undefined },
+      { ...run, phase, endedAt, dueAt, isHeld: undefined, failing: undefined, replayFailures: undefined },
       [put],
     )
     if (isReleased && !this.#definition.isInternal)

@@ -3,8 +3,11 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { RETRY_FOR_MS, retryDelayMs, SAGA_STUCK_AFTER_FAILURES } from '../../core/failure-policy.ts'
-import { logOf, reportTrouble } from '../../core/monitor.ts'
+import { reportTrouble, type TroubleReport } from '../../core/monitor.ts'
+import { describeListing } from '../attempt/undo-on.ts'
 import { describeReplayFailure, originOf, type ReplayFailure } from '../execution/replay-failure.ts'
+import type { ClaimedSaga } from '../storage/claimed-saga.ts'
+import { failingOf } from '../storage/failing-steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
@@ -46,13 +49,11 @@ export class StuckSagas {
     const isExhausted =
       originOf(error) === 'transient' ? nowMs - sinceMs >= RETRY_FOR_MS : count >= SAGA_STUCK_AFTER_FAILURES
     if (isExhausted || run.replayFailures?.isStuck) return this.awaitCode(journal, reason, error)
-    if (Number.isInteger(Math.log2(count))) {
-      const where = `saga ${claimed.saga}/${claimed.id}`
-      logOf(this.#context).warn(
-        { event: 'replay-retrying', where, step, attempt: count, err: error },
-        `${where}: will be retried after attempt ${count}, because ${reason}`,
-      )
-    }
+    const where = `saga ${claimed.saga}/${claimed.id}`
+    claimed.health.logRetry(
+      { event: 'replay-retrying', where, step, attempt: count, err: error },
+      `${where}: will be retried after attempt ${count}, because ${reason}`,
+    )
     const dueAt = Math.ceil(nowMs + retryDelayMs(runtime, count))
     return journal.release({
       ...run,
@@ -113,12 +114,13 @@ export class StuckSagas {
 
   reportFailing(journal: Journal, step: string): void {
     const { errorDetails: details } = journal.steps.get(step)!
-    this.report(
-      journal.claimed.id,
-      describeRetries(journal, step),
-      details && errorFromDetails(details),
-      'a retry succeeds',
-    )
+    const cause = details && errorFromDetails(details)
+    this.reportRetrying(journal.claimed, describeRetries(journal, step), cause, 'a retry succeeds')
+  }
+
+  /** Reports a stuck run that retries by itself. An outage makes many of them, so only some are logged. */
+  reportRetrying({ id, health }: ClaimedSaga, reason: string, cause: unknown, until: string): void {
+    health.report(this.#troubleOf(id, reason, cause, until))
   }
 
   async awaitOperator(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
@@ -133,14 +135,17 @@ export class StuckSagas {
     cause: unknown,
     until = 'an operator retries, skips or cancels it',
   ): void {
-    const { name, onTrouble } = this.#definition
-    reportTrouble(this.#context, onTrouble, {
+    reportTrouble(this.#context, this.#definition.onTrouble, this.#troubleOf(id, reason, cause, until))
+  }
+
+  #troubleOf(id: string, reason: string, cause: unknown, until: string): TroubleReport {
+    return {
       kind: 'stuck',
-      where: `saga ${name}/${id}`,
+      where: `saga ${this.#definition.name}/${id}`,
       error: reason,
       summary: `is stuck until ${until}`,
       fields: cause === undefined ? {} : { err: cause },
-    })
+    }
   }
 
   clearHealth(): void {
@@ -161,14 +166,7 @@ export function asStuck(
   return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
 }
 
-/** Finds a waiting step that is retried by time, and has failed as often as would end any other step. */
-export const failingStep = ({ steps }: Journal, waiting: readonly string[]): string | undefined =>
-  waiting.find((name) => {
-    const { retrying, failures = 0, end } = steps.get(name) ?? {}
-    return retrying !== undefined && end === undefined && failures >= SAGA_STUCK_AFTER_FAILURES
-  })
-
 function describeRetries({ steps }: Journal, step: string): string {
-  const { error, failures } = steps.get(step)!
-  return `the step ${step} has failed ${failures} times, and is being retried: ${error}`
+  const { reason, errorDetails: details } = failingOf(steps, step)!
+  return `${reason}${describeListing(details)}`
 }

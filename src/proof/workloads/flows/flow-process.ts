@@ -52,11 +52,12 @@ export class FlowProcess {
     this.#transactions = new Transactions(context)
     this.#effects = new Keyspace(context.store, `${place}effects`)
     this.#parts = new Queue(context, session, `${place}parts`, { keepMs: 0 })
-    this.#fanOut = new Saga(context, session, `${place}fan-out`, async (steps, saga: number) => {
+    const fanOut = async (steps: Steps, saga: number): Promise<(number | null)[]> => {
       const inputs = Array.from({ length: jobCountOf(saga) }, (_, index): Part => [saga, index])
       const results = await steps.jobs('parts', this.#parts, inputs, saga % 4 === 1 ? { key: `${saga}` } : {})
       return results.map((result) => result ?? null)
-    })
+    }
+    this.#fanOut = new Saga(context, session, `${place}fan-out`, fanOut, { onError: () => 'undo' })
     this.#loop = new Saga(context, session, `${place}loop`, collect)
   }
 

@@ -102,13 +102,12 @@ const runSummary = runName.extend({
     description:
       '`undoing` and `undone`: being compensated, and compensated. `stopped`: ended without compensation.',
   }),
-  awaits_repair: z
-    .boolean()
-    .optional()
-    .meta({ description: 'True if it is stuck because `undoOn` or `onError` prevented its compensation.' }),
+  awaits_repair: z.boolean().optional().meta({
+    description: 'True if it has failed, and neither `undoOn` nor `onError` decided to compensate it.',
+  }),
   is_retrying: z.boolean().optional().meta({
     description:
-      'True if it is stuck because a step with `retryForMs` keeps failing. Its other branches go on.',
+      'True if it is stuck because a step keeps failing, and is still being retried. Its other branches go on.',
   }),
   retry_at_ms: z
     .number()
