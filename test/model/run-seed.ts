@@ -6,6 +6,7 @@ import { attempts } from './attempts/application.ts'
 import { blobs } from './blobs/application.ts'
 import { cache } from './cache/application.ts'
 import { computing } from './computing/application.ts'
+import { defaults } from './defaults/application.ts'
 import { guard } from './guard/application.ts'
 import type { Feature } from './harness/feature.ts'
 import { recentScenarios } from './harness/recent.ts'
@@ -25,7 +26,6 @@ import { sagaUndo } from './saga-undo/application.ts'
 import { sagas } from './sagas/application.ts'
 import { schedules } from './schedules/application.ts'
 import { topics } from './topics/application.ts'
-import { breakerOperation, breakerSetup } from './topics/generator.ts'
 
 /** The features of a scenario, by the last digit of its seed. Few at a time, so that operations meet each other. */
 const MIXES: readonly Record<string, Feature>[] = [
@@ -59,8 +59,8 @@ const SOLOS: readonly Record<string, Feature>[] = [
   SAGA_REPLAY,
   { projectionDeploys },
   { jobs: { ...jobs, setup: busyKeysSetup } },
-  { jobs: { ...jobs, setup: deadLettersSetup, operation: deadLettersOperation } },
-  { topics: { ...topics, setup: breakerSetup, operation: breakerOperation } },
+  { jobs: { ...jobs, setup: deadLettersSetup, operation: deadLettersOperation, prefersDefaults: false } },
+  { defaults },
   { attempts },
   SAGA_MESSAGES,
   { computing },

@@ -6,7 +6,6 @@ const DEFAULT_RANGE = testSeeds('1-80')
 /** Seeds for guarantees and situations that the default range does not reach. */
 const RARE_SEEDS = [
   133, // Jobs of different priorities wait together.
-  194, // A circuit breaker holds back the last attempt of a job.
   1511, // A handler returns after its lease has aborted it.
   4633, // The jobs of one key wait for units.
   1000067, // A reservation succeeds while another meets a broken service.

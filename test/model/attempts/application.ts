@@ -3,7 +3,7 @@ import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import type { Schedule } from '../../../src/blocks/schedule/schedule.ts'
 import { readRuns } from '../../../src/blocks/schedule/schedule-rows.ts'
 import { verify } from '../../support/guarantee.ts'
-import { HOUR_MS, pick } from '../harness/draw.ts'
+import { Declined, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { never } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
@@ -14,7 +14,6 @@ import { runHandler } from './run-handler.ts'
 
 /** The schedule keeps the processes busy, so virtual time is not free. */
 const OPERATIONS_MAX = 4
-const PATIENT = { retryForMs: HOUR_MS }
 
 type Handle = (number: number, claim: Claim) => Promise<number>
 
@@ -29,12 +28,12 @@ const sagasOf = (dure: Dure, handle: Handle = never) => ({
   step: dure.saga('step', async (steps, number: number) => {
     // A run that waits in memory gives up its slot, but not its claim.
     if (number % 2 === 1) await steps.sleep('briefly', 20)
-    return steps.step('work', (step) => handle(number, step), { timeoutMs: HOUR_MS })
+    return steps.step('work', (step) => handle(number, step))
   }),
   compensation: dure.saga('compensation', async (steps, number: number): Promise<number> => {
-    await steps.step('work', () => {}, { timeoutMs: HOUR_MS, undo: (step) => handle(number, step) })
-    return steps.step('fail', () => Promise.reject(new Error('fails as planned')), { attempts: 1 })
-  }),
+    await steps.step('work', () => {}, { undo: (step) => handle(number, step) })
+    return steps.step('fail', () => Promise.reject(new Declined()))
+  }, { undoOn: [Declined] }),
 })
 
 /** Runs the same handlers in every block. The data of a job, run or event is the index of its task. */
@@ -64,7 +63,7 @@ class AttemptsApplication implements Application<Operation> {
     const { dure } = process
     const handle: Handle = (number, claim) => runHandler(this.#world, process, this.#tasks[number]!, claim)
     const handleData = (claim: Claim & { readonly data: number }) => handle(claim.data, claim)
-    const options = { ...this.#setup, ...PATIENT }
+    const options = this.#setup
     await dure.queue<number, number>('job').work(handleData, options)
     await dure
       .queue<number, number>('batch')
@@ -72,7 +71,7 @@ class AttemptsApplication implements Application<Operation> {
     for (const saga of Object.values(sagasOf(dure, handle))) await saga.work(this.#setup)
     await dure
       .topic<number>('events')
-      .subscribe('group', handleData, { ...PATIENT, concurrency: options.concurrency })
+      .subscribe('group', handleData, { concurrency: options.concurrency })
     if (this.#isRemoved) return
     const schedule = dure.schedule('schedule', { everyMs: OUTAGE_AFTER_MS }, (run) => {
       const dueMs = Number(run.dueAt)

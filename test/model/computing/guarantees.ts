@@ -3,7 +3,7 @@ import type { Process } from '../harness/world.ts'
 import { BRIEF_MS_MAX, KINDS, type Kind, type Plan } from './generator.ts'
 import type { Outcome } from './targets.ts'
 
-/** Twice the default number of attempts. */
+/** Twice the number of crashes that ends the retries. */
 export const RUNS_MAX = 10
 const LEASE_MS = 10_000
 /** A lease, and the poll that finds it ended. */

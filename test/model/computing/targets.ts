@@ -2,13 +2,11 @@ import type { Dure } from '../../../src/app/dure.ts'
 import type { Claim } from '../../../src/blocks/core/claim/claim.ts'
 import type { Schedule } from '../../../src/blocks/schedule/schedule.ts'
 import { readRuns } from '../../../src/blocks/schedule/schedule-rows.ts'
-import { HOUR_MS } from '../harness/draw.ts'
 import { never } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
 import type { Kind, Setup } from './generator.ts'
 
 const EVERY = { everyMs: 30_000 }
-const PATIENT = { timeoutMs: HOUR_MS }
 
 export type Outcome = 'done' | 'failed'
 /** Brief handlers are one series. Those that block or crash are the other. */
@@ -49,7 +47,7 @@ function outcomesOf(added: readonly { result(): Promise<unknown> }[]): () => Pro
 }
 
 function queue({ world, name, setup, handle }: Dependencies, size?: number): Target {
-  const options = { ...PATIENT, concurrency: setup.concurrency, ifDisconnected: setup.ifDisconnected }
+  const options = { concurrency: setup.concurrency, ifDisconnected: setup.ifDisconnected }
   return {
     start(process) {
       const jobs = process.dure.queue<number>(name)
@@ -74,7 +72,7 @@ function saga({ world, name, setup, handle }: Dependencies): Target {
   const sagaOf = (dure: Dure, work: (number: number, step: Delivery) => Promise<void>) =>
     dure.saga(name, async (steps, number: number) => {
       if (sagasSleep) await steps.sleep('briefly', 20)
-      await steps.step('work', (step) => work(number, step), PATIENT)
+      await steps.step('work', (step) => work(number, step))
     })
   const client = sagaOf(world.observer, never)
   return {
@@ -94,7 +92,6 @@ function topic({ world, name, setup: { concurrency }, handle }: Dependencies): T
   return {
     start: (process) =>
       topicOf(process.dure).subscribe('group', (event) => handle(process, [event.data], [event]), {
-        ...PATIENT,
         concurrency,
       }),
     async add(numbers) {
@@ -123,7 +120,7 @@ function schedules({ world, name, handle }: Dependencies): Target {
         ? handle(process, [task.number], [occurrence])
         : undefined
     }
-    task.declared.set(process, process.dure.schedule(task.name, EVERY, run, PATIENT))
+    task.declared.set(process, process.dure.schedule(task.name, EVERY, run))
   }
   const close = async (task: ScheduledTask): Promise<void> => {
     active.delete(task)

@@ -58,6 +58,9 @@ export function anySchema<Value>(): StandardSchema<Value> {
   return Object.defineProperty({}, '~standard', { value: z.any()['~standard'] }) as StandardSchema<Value>
 }
 
+/** A business error, which a saga can list in `undoOn`. */
+export class Declined extends Error {}
+
 // Functions as option values. They have names, so that a printed scenario shows which one was drawn.
 export const ignore = (): void => {}
 export const linearBackoff = (attempt: number): number => 300 * attempt

@@ -10,6 +10,8 @@ export interface Feature<Setup = unknown, Operation = unknown> {
    * consists of the names of the feature and its fields, and of the kinds of operations.
    */
   readonly recent?: Readonly<Record<string, fc.Arbitrary<object>>>
+  /** Whether most of its scenarios leave out all retry and timeout options, and some have outages of the handlers' service. */
+  readonly prefersDefaults?: boolean
   /** Whether its guarantees cover an outage of the store. */
   readonly checksOutages?: true
   /** The rows, as `part/part = value`, that outlast retention. Their number must not grow with use. */

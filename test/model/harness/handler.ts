@@ -23,10 +23,8 @@ export const behaviours: Choices<Behaviour> = {
 
 /** A call with the details that guarantees need. What has not happened is at infinity. */
 export interface Attempt extends Call {
-  readonly process: Process
   /** The line of the trace at which it ended. */
   end: number
-  endMs: number
   /** The line at which it called `tx.confirm`. */
   confirmed?: number
   /** The line at which it was aborted while its process was closing. */
@@ -42,8 +40,6 @@ export interface Work {
   readonly name: string
   readonly behaviour: Behaviour
   readonly attempts: Attempt[]
-  /** Whether `retry` was called, which ends its delay and passes the circuit breaker. */
-  readonly isHurried?: boolean
 }
 
 /** Runs and records an attempt: it takes its time, and then fails or has its effect. */
@@ -103,6 +99,7 @@ export async function handle<Result>(
     if (attempt.outcome === 'is killed') return never()
     if (obeysSignal) signal.throwIfAborted()
     if (number <= failures) throw new Error(`${name} fails as planned`)
+    world.callService()
     const result = await effect(attempt)
     end('returns')
     return result

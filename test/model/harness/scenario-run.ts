@@ -12,9 +12,13 @@ import { type Process, type Release, World } from './world.ts'
 
 const RUNS_INSIDE_AROUND = new Guarantee('harness', 'every handler runs inside around')
 const CLOSES_WHEN_IDLE = new Guarantee('harness', 'a close with whenIdle leaves no due work, or warns')
+const CLOSE_WAITS = new Guarantee('harness', 'a close waits for running work, by default for 25 seconds')
 const WORK_ENDS = new Guarantee('harness', 'all accepted work ends, and every result() settles')
 const NO_ROW_REMAINS = new Guarantee('harness', 'after retention, no row remains')
 
+const DEFAULT_CLOSE_MS = 25_000
+/** The end of its time limit, in which `close` hands back the work that it has aborted. */
+const RELEASE_MS_MAX = 2_000
 const OBSERVE_EVERY_MS = 500
 /** Longer than all the delays and retention periods that a scenario can add up. */
 const LONG_AFTER_MS = 100 * DAY_MS
@@ -90,6 +94,8 @@ export class ScenarioRun {
           disturbance.worker === undefined ? world.workers : [worker],
           disturbance.durationMs,
         )
+      case 'service outage':
+        return world.failService(disturbance.durationMs)
       case 'stall':
         for (const each of disturbance.worker === undefined ? world.workers : [worker])
           world.stall(each, disturbance.durationMs, disturbance.isLost)
@@ -130,6 +136,7 @@ export class ScenarioRun {
       return process.dure.close(options)
     })
     const hasCrashed = process.state === 'gone'
+    if (!hasCrashed && this.#environment.isVirtual) this.#checkClose(process, sinceMs, options)
     world.exit(process)
     if (!options.whenIdle || hasCrashed || !this.#environment.isVirtual) return
     if (world.trace.slice(line).some((each) => each.includes('close ran out of time'))) return
@@ -140,6 +147,18 @@ export class ScenarioRun {
     if (hasWorked && [...this.#applications.values()].every((each) => each.dueWork))
       CLOSES_WHEN_IDLE.applied()
     if (left.length > 0) throw new Violation(CLOSES_WHEN_IDLE, left.join(', '))
+  }
+
+  /** Called when `close` has resolved. A handler that was aborted for another reason has only its grace period. */
+  #checkClose(process: Process, sinceMs: number, { timeoutMs = DEFAULT_CLOSE_MS }: DureCloseOptions): void {
+    const waitMs = timeoutMs - Math.min(RELEASE_MS_MAX, timeoutMs / 2)
+    for (const { name, process: own, endMs, abortMs, abortCode = 'closed' } of this.world.calls) {
+      if (own !== process || abortCode !== 'closed' || Math.min(endMs, abortMs) < sinceMs) continue
+      if (endMs > sinceMs && timeoutMs === DEFAULT_CLOSE_MS) CLOSE_WAITS.applied()
+      const leftMs = Math.min(abortMs, Date.now())
+      if (leftMs < sinceMs + waitMs && (abortMs < Infinity || endMs === Infinity))
+        throw new Violation(CLOSE_WAITS, `${name} was abandoned after ${leftMs - sinceMs} ms`)
+    }
   }
 
   /** Waits for a call, or until a handler crashes the process that makes it. */
@@ -181,12 +200,13 @@ export class ScenarioRun {
   async #finish(): Promise<void> {
     const { world } = this
     this.#isStopped = false
+    world.failService(0)
     const release = world.finalRelease
     world.logOperation(`the faults end, and all workers get the ${release} release`)
     for (const [worker, process] of world.workers.entries()) {
       process.requestsUntilCrash = Infinity
       if (process.release !== release)
-        await this.#disturb({ kind: 'deploy', worker, release, close: { timeoutMs: 5_000 } })
+        await this.#disturb({ kind: 'deploy', worker, release, close: {} })
     }
     let unfinished: string[] = []
     for (const stepMs of this.#stepsOf(this.#environment.isVirtual ? LONG_AFTER_MS : REAL_FINISH_MS_MAX)) {

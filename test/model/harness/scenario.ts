@@ -21,7 +21,7 @@ const disturbance = fc.oneof(
     worker,
     release: fc.constantFrom<Release>('original', 'changed', 'faulty'),
     close: fc.constantFrom<DureCloseOptions>(
-      { timeoutMs: 5_000 },
+      {},
       { timeoutMs: 100 },
       { whenIdle: true, timeoutMs: 20_000 },
     ),
@@ -47,7 +47,13 @@ export interface Stall {
   readonly isLost: boolean
 }
 
-export type Disturbance = Drawn<typeof disturbance> | Outage | Stall
+/** The service that all handlers call is down, while the next operations run. */
+export interface ServiceOutage {
+  readonly kind: 'service outage'
+  readonly durationMs: number
+}
+
+export type Disturbance = Drawn<typeof disturbance> | Outage | ServiceOutage | Stall
 
 export interface Scenario {
   readonly workers: number

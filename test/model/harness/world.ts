@@ -4,6 +4,8 @@ import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { Connection, Environment } from '../../support/virtual-environment.ts'
 
 const REAL_DURATION_MS_MAX = 1_300
+/** Ends an outage of the service early. Without a backoff, work would fail thousands of times. */
+const OUTAGE_FAILURES_MAX = 60
 
 /** The code that a worker runs. Each application decides how `changed` and `faulty` differ from `original`. */
 export type Release = 'original' | 'changed' | 'faulty'
@@ -33,11 +35,14 @@ export interface Told {
 /** One call of a handler. */
 export interface Call {
   readonly name: string
+  readonly process: Process
   readonly told: Told
   /** The line of the trace at which it started. */
   readonly start: number
   readonly startMs: number
   outcome?: 'returns' | 'throws' | 'is killed'
+  /** What has not happened is at infinity. */
+  endMs: number
   abortMs: number
   /** The `code` of the error with which it was aborted. */
   abortCode?: string
@@ -77,6 +82,7 @@ export class World {
   readonly #offsetsMs = new Map<string, number>()
   readonly #allOffsetsMs = [0]
   readonly #startMs = Date.now()
+  #serviceOutage = { untilMs: 0, failuresLeft: 0 }
 
   constructor(environment: Environment) {
     this.environment = environment
@@ -114,6 +120,17 @@ export class World {
   skew(name: string, offsetMs: number): void {
     this.#offsetsMs.set(name, offsetMs)
     this.#allOffsetsMs.push(offsetMs)
+  }
+
+  /** Makes `callService` fail for this long from now on. */
+  failService(durationMs: number): void {
+    this.#serviceOutage = { untilMs: Date.now() + this.shortened(durationMs), failuresLeft: OUTAGE_FAILURES_MAX }
+  }
+
+  /** Stands for a call to the service on which all handlers depend. */
+  callService(): void {
+    const outage = this.#serviceOutage
+    if (Date.now() < outage.untilMs && outage.failuresLeft-- > 0) throw new Error('the service is down')
   }
 
   async spawn(name: string, release: Release = 'original'): Promise<Process> {

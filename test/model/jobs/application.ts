@@ -29,6 +29,7 @@ export const jobs: Feature<Setup, Operation> = {
   setup,
   operation,
   recent,
+  prefersDefaults: true,
   checksOutages: true,
   permanentRows: /^\+queue\/jobs\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new JobsApplication(world, drawn),

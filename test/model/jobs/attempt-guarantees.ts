@@ -6,7 +6,6 @@ import {
   hasFailed,
   misinformed,
   policyOf,
-  probingLastAttempts,
   repeatedLastAttempts,
 } from '../harness/attempt-rules.ts'
 import type { Attempt } from '../harness/handler.ts'
@@ -39,7 +38,7 @@ export const attemptGuarantees = defineGuarantees<History>('jobs', {
     const isRebatched = (attempt: Attempt): boolean =>
       attempt.abortMs < Infinity && calls.some((call) => call.length > 1 && call.includes(attempt))
     for (const job of jobs) {
-      yield* repeatedLastAttempts(world, job, setup.work, isRebatched)
+      yield* repeatedLastAttempts(world, job, policyOf(setup.work, job.options), isRebatched)
       const hasRunOut = job.deadLettered && !failsAtOnce(setup.work) && !canNeverFit(setup, job)
       // A crash between the claim and the handler uses up an attempt too.
       const mayBeLost = world.crashes.some(
@@ -74,10 +73,5 @@ export const timedAttemptGuarantees = defineGuarantees<History>('jobs', {
           yield `${job.name} is due ${dueAtMs! - endMs} ms after its failure`
       }
     }
-  },
-
-  *'an open circuit breaker holds back a last attempt until outageMs has passed'({ jobs, setup, world }) {
-    // A job that waits for its batch or its units may have been claimed before the breaker opened.
-    if (!setup.batch && !setup.quota) yield* probingLastAttempts(world, jobs, setup.work)
   },
 })

@@ -1,4 +1,3 @@
-import { BREAKER_JOBS, outageMsOf } from '../harness/attempt-rules.ts'
 import { type Attempt, DEFAULT_GRACE_MS } from '../harness/handler.ts'
 import {
   canNeverFit,
@@ -39,10 +38,6 @@ export function couldStart(history: History, job: Job, from: Observation, to: Ob
     jobs.some((other) => other !== job && other.options.debounce && hasStarted(other))
   )
     return false
-  const failing = jobs.filter(({ attempts }) =>
-    attempts.some((each) => each.outcome === 'throws' || each.abortMs < Infinity),
-  )
-  if (isRetry && outageMsOf(work) !== 0 && failing.length >= BREAKER_JOBS) return false
   if (world.crashes.some(({ atMs }) => atMs <= to.atMs && atMs + RECOVERY_MS > from.atMs)) return false
   if (world.outages.some(({ fromMs, toMs }) => fromMs <= to.atMs && toMs >= from.atMs)) return false
   // A process runs the suspects of a crash one at a time.

@@ -87,7 +87,6 @@ export const workOptions = options<
   backoffMs: [0, 8_000, linearBackoff],
   timeoutMs: [1_000, 10_000],
   graceMs: [0, 5_000],
-  outageMs: [0, 20_000],
   perSecond: [1, 2, 50],
   onError: [ignore, deadLetter, skip, retrySoon, snooze],
   onTrouble: [ignore],
@@ -131,7 +130,7 @@ const jobKind = record({
   ),
 })
 
-/** Several of these look like an outage to the circuit breaker. */
+/** With `attempts`, it becomes a dead letter. */
 const failingKind: typeof jobKind = record({
   options: options<Pick<AddOptions, 'attempts'>>({ attempts: [2, 3] }),
   uniqueKey: fc.constant(undefined),

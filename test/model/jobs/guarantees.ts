@@ -256,7 +256,7 @@ function mayFail({ world, calls, setup: { work } }: History, job: Job): boolean 
   // Jobs that crash their workers cannot fail a sound job, unless one crash does.
   const isBystander = failures === 0 && crashes.every(({ by }) => by !== undefined && by !== job.name)
   const policy = policyOf(work, job.options)
-  if (failures > 0 && isOutOfTime(job, policy)) return true
+  if (failures > 0 && isOutOfTime(world, job, policy)) return true
   return mayBeUsedUp(policy, failures, isBystander ? Math.min(1, crashes.length) : crashes.length)
 }
 

@@ -6,13 +6,13 @@ import { type History, type Job, resultOf } from './history.ts'
 
 /** The laws for jobs. They need exact times. `attempts/` checks the law of `ifDisconnected`. */
 export const laws = defineGuarantees<History>('jobs', {
-  *'with retryForMs, a job is retried until that time has passed or its attempts are used'({
+  *'a job is retried until its time has passed or its attempts are used'({
     jobs,
     setup,
     world,
   }) {
     // The failure of a job is stored when its batch ends.
-    for (const job of jobs) yield* retriedByTime(world, job, policyOf(setup.work, job.options), !setup.batch)
+    for (const job of jobs) yield* retriedByTime(world, job, policyOf(setup.work, job.options), { isPrompt: !setup.batch })
   },
 
   *"a job's state shows how often its handler ran"({ runCounts, world, setup }) {

@@ -6,7 +6,8 @@ import { handle } from '../harness/handler.ts'
 import type { Process } from '../harness/world.ts'
 import { DEADLINE_MS, type History, type Item, type Task } from './history.ts'
 
-const RETRIES = { attempts: 100, backoffMs: 400 }
+/** The guarantees need to know when a retry is due. */
+const RETRIES = { backoffMs: 400 }
 
 /** The calls that a queue and a saga share. */
 export interface Controls extends Pick<Queue<number>, 'key' | 'keys' | 'pause' | 'resume'> {
@@ -32,8 +33,7 @@ export function queueSubject({ world, setup, items }: History): Subject {
         return handle(world, process, item.tasks[0]!, job, () => void (item.isDone = true))
       }
       const queue = queueOf(process.dure)
-      // Without `outageMs: 0`, the circuit breaker would hold jobs back too.
-      const options = { ...RETRIES, concurrency, outageMs: 0 }
+      const options = { ...RETRIES, concurrency }
       if (batch) return queue.workMany((jobs) => Promise.allSettled(jobs.map(run)), { ...options, ...batch })
       return queue.work(run, { ...options, limiter: quota && process.dure.limiter('quota', quota) })
     },

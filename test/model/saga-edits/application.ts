@@ -17,6 +17,7 @@ const REPLAYED_AFTER_MS = 180_000
 export const sagaEdits: Feature<Setup, Operation> = {
   setup,
   operation,
+  prefersDefaults: true,
   permanentRows: sagas.permanentRows,
   create: (world, drawn) => new SagaEditsApplication(world, drawn),
 }

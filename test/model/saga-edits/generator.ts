@@ -4,8 +4,7 @@ import { type Drawn, record, reference, sometimes, variant } from '../harness/dr
 const step = {
   hasUndo: fc.boolean(),
   durationMs: fc.constantFrom(0, 0, 300, 2_700),
-  // With a single attempt, a stuck run would not retry by itself.
-  policy: fc.constantFrom<{ attempts: number; backoffMs?: number }>(
+  policy: fc.constantFrom<{ attempts?: number; backoffMs?: number }>(
     { attempts: 2, backoffMs: 0 },
     { attempts: 2 },
     { attempts: 5 },

@@ -37,7 +37,7 @@ export class SagaCode {
     this.#service = new Service(history, process)
     this.#queue = process.dure.queue('tasks')
     this.#child = process.dure.saga('child', (steps, task: Task) =>
-      this.#step(steps, task, { hasUndo: true, durationMs: 2_700, policy: { attempts: 2 } }),
+      this.#step(steps, task, { hasUndo: true, durationMs: 2_700, policy: {} }),
     )
     this.saga = process.dure.saga('order', this.#body, { undoOn: [Declined] })
   }
@@ -56,7 +56,6 @@ export class SagaCode {
     await this.#queue.work(
       ({ id: key, signal, data: { run, step, cycle } }) =>
         this.#service.charge(runs[run]!, { step, key, cycle, signal, hasUndo: true, durationMs: 300 }),
-      { attempts: 2, outageMs: 0 },
     )
   }
 

@@ -106,6 +106,5 @@ function define({ dure, sleep }: Process, program: Program, { bills }: History):
       }
       return steps.continueAsNew({ startMs, first: next })
     },
-    { undoOn: [] },
   )
 }

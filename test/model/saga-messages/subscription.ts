@@ -105,7 +105,7 @@ export const subscription: Workload<Program, Operation> = {
     if (program.invoice === 'jobs')
       await client.dure
         .queue<number>('invoices')
-        .work(({ data }) => client.sleep(data), { timeoutMs: HOUR_MS })
+        .work(({ data }) => client.sleep(data))
     const run = await define(client, program, messages).start(null, { id: 'run' })
     await deployment.play<Operation>([{ kind: 'up' }, ...operations, { kind: 'up' }], async (operation) => {
       switch (operation.kind) {
@@ -137,7 +137,7 @@ export const subscription: Workload<Program, Operation> = {
 }
 
 const defineInvoice = ({ dure }: Process): Saga<number, void> =>
-  dure.saga('invoice', (steps, durationMs: number) => steps.sleep('payment', durationMs), { undoOn: [] })
+  dure.saga('invoice', (steps, durationMs: number) => steps.sleep('payment', durationMs))
 
 function define(
   process: Process,
@@ -152,7 +152,7 @@ function define(
       const send = {
         child: (name: string) => steps.call(name, child, invoiceMs, { ifAbandoned: 'stop' }),
         jobs: (name: string) => steps.jobs(name, queue, [invoiceMs]),
-        step: (name: string) => steps.step(name, () => process.sleep(invoiceMs), { timeoutMs: HOUR_MS }),
+        step: (name: string) => steps.step(name, () => process.sleep(invoiceMs)),
       }[invoice]
       let invoices = 0
       const changes = async (): Promise<void> => {
@@ -182,6 +182,5 @@ function define(
       if (join === 'race') await steps.race('life', branches)
       else await Promise.all(Object.values(branches).map((branch) => branch()))
     },
-    { undoOn: [] },
   )
 }

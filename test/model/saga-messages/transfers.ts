@@ -181,7 +181,6 @@ function define(process: Process, { program, transfers, handlers }: History): Sa
           await reply(receipt)
         }
       },
-      { undoOn: [] },
     ),
   )
   return sagas

@@ -35,7 +35,7 @@ export function generateProgram(seed: number): Program {
   return {
     body,
     messages: messages(random, unitMs),
-    retriesByTime: random.pick(['saga', 'step', undefined] as const),
+    retriesByTime: random.pick(['saga', 'step', undefined, undefined, undefined, undefined] as const),
     restartsMs: times(4, () => random.integer(10, 100 * unitMs)),
     trouble: { fromMs, toMs: fromMs + random.integer(15 * unitMs, 60 * unitMs) },
   }

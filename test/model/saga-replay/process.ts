@@ -29,7 +29,7 @@ export interface ProcessOptions {
   readonly hasSlowCommits?: boolean | undefined
 }
 
-const RETRY_FOR_MS = 23 * HOUR_MS
+const RETRY_FOR_MS = 20 * HOUR_MS
 
 /** One process of the application: the sagas that interpret a program, and the handlers of their steps. */
 export class Process {
@@ -43,14 +43,13 @@ export class Process {
   constructor(connection: Connection, options: ProcessOptions) {
     const { store, runtime } = connection
     const { program, history, hasSlowCommits } = options
-    const { suspendsAlways, hasOutage } = history.mode
+    const { suspendsAlways } = history.mode
     this.connection = connection
     this.#options = options
     const delay = () => this.sleep(runtime.random.integer(0, COMMIT_MS_MAX / 2))
     this.dure = new Dure(hasSlowCommits ? withSlowCommits(store, delay) : store, withRarePolls(runtime))
-    const retriesByTime = program.retriesByTime ?? (hasOutage && 'saga')
     const common = {
-      retryForMs: retriesByTime === 'saga' ? RETRY_FOR_MS : undefined,
+      retryForMs: program.retriesByTime === 'saga' ? RETRY_FOR_MS : undefined,
       // A run with a `perKey` limit never waits in memory.
       ...(suspendsAlways && { key: () => 'all', perKey: { concurrency: 100 } }),
     }

@@ -50,7 +50,7 @@ export interface Period {
 export interface Program {
   readonly body: Block
   readonly messages: readonly Message[]
-  /** Where `retryForMs` is set. An outage sets it on the sagas if the program does not set it. */
+  /** Where `retryForMs` is set, if it is. */
   readonly retriesByTime: 'saga' | 'step' | undefined
   /** When the worker is replaced, in the modes that deploy or kill. */
   readonly restartsMs: readonly number[]

@@ -170,7 +170,7 @@ class Reference {
     return endMs === undefined ? returned : returned.then(() => this.#at(() => endMs))
   }
 
-  async #child(input: Input, { ifAbandoned }: ChildOptions): Promise<string> {
+  async #child(input: Input, { ifAbandoned = 'cancel' }: ChildOptions): Promise<string> {
     const caller = this.#scope
     await this.#after(0)
     const scope = { isInChild: true, isOver: false }

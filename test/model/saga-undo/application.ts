@@ -14,6 +14,7 @@ const REPLAYS = new Guarantee('saga-undo', 'unchanged code can replay its runs')
 export const sagaUndo: Feature<Setup, Operation> = {
   setup,
   operation,
+  prefersDefaults: true,
   permanentRows: sagas.permanentRows,
   create: (world, drawn) => new SagaUndoApplication(world, drawn),
 }

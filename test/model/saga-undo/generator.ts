@@ -2,8 +2,8 @@ import * as fc from 'fast-check'
 import { type Drawn, options, record, reference, sometimes, variant } from '../harness/draw.ts'
 
 export const setup = record({
-  /** With `undoOn`, a run that fails for another reason than a refusal is retried, or waits for an operator. */
-  hasUndoOn: fc.constantFrom(true, true, true, false),
+  /** Whether `onError` compensates a run after any error, and not only after a refusal. */
+  undoesAlways: fc.constantFrom(false, false, false, true),
   work: options<{ concurrency: number; replayEachStep: boolean }>(
     { concurrency: [1], replayEachStep: [true] },
     4,

@@ -10,7 +10,10 @@ class Refusal extends Error {}
 /** The items of each step that has succeeded, by the name of the step. */
 export type Result = Record<string, number[]>
 
-export const sagaOptions = ({ hasUndoOn }: Setup) => (hasUndoOn ? { undoOn: [Refusal] } : {})
+export const sagaOptions = ({ undoesAlways }: Setup) => ({
+  undoOn: [Refusal],
+  ...(undoesAlways && { onError: () => 'undo' as const }),
+})
 
 /** Defines the saga of one worker. Its input is the index of a run, whose program it interprets. */
 export function defineSaga(

@@ -20,6 +20,7 @@ export const sagas: Feature<Setup, Operation> = {
   setup,
   operation,
   recent,
+  prefersDefaults: true,
   permanentRows:
     /^\+queue\/[^/]+\/(limits|gate|consumer)\b|^\+saga\/\w+\/in\/\/tasks\b|:ended\/job\/09\/0+\/ =/,
   create: (world, drawn) => new SagasApplication(world, drawn),

@@ -7,6 +7,7 @@ import type { CallOptions } from '../../../src/ports/key-value/key-value-store.t
 import {
   anySchema,
   DAY_MS,
+  Declined,
   type Drawn,
   ignore,
   linearBackoff,
@@ -32,18 +33,23 @@ import {
 
 export const failAtOnce = () => 'fail' as const
 const hold = () => 'stuck' as const
+const compensate = () => 'undo' as const
 
 // `../saga-replay` draws `retryForMs`, for sagas and for steps. Drawing it here would give every seed another scenario.
 const sagaOptions = options<Omit<SagaOptions<number>, 'perKey' | 'retryForMs' | 'undoOn'>>({
   version: [2],
-  onError: [hold],
+  onError: [hold, compensate],
   schema: [anySchema()],
   keepMs: [600_000, 600_000, 10 * DAY_MS],
   key: [oneKey, threeKeys],
 })
 
-/** Whether a saga with these options holds a run that fails. No error of this model is listed in `undoOn`. */
-export const holds = ({ onError, undoOn }: Setup['parent']): boolean => (onError ?? undoOn) !== undefined
+/** Whether a saga with these options holds a run that fails with an error that it does not list. */
+export const holds = ({ onError }: Setup['parent']): boolean => onError !== compensate
+
+/** Whether it compensates a run that fails with `Declined`, which only the instruction `throw` throws. */
+export const undoesDeclined = ({ onError, undoOn }: Setup['parent']): boolean =>
+  onError === compensate || (onError !== hold && undoOn !== undefined)
 
 export const setup = record({
   parent: sagaOptions,
@@ -56,7 +62,7 @@ export const setup = record({
   queue: queueOptions,
   queuePerKey: perKey,
   queueWork: workOptions,
-  undoOn: options<Record<'parent' | 'child', readonly []>>({ parent: [[]], child: [[]] }, 4),
+  undoOn: options<Record<'parent' | 'child', readonly [typeof Declined]>>({ parent: [[Declined]], child: [[Declined]] }, 3),
 }).map(({ undoOn, parent, child, ...rest }) => ({
   parent: { ...parent, undoOn: undoOn.parent },
   child: { ...child, undoOn: undoOn.child },

@@ -10,7 +10,7 @@ import {
 } from '../harness/attempt-rules.ts'
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
-import { failAtOnce, holds } from './generator.ts'
+import { failAtOnce, holds, undoesDeclined } from './generator.ts'
 import type { Action, History, Run } from './history.ts'
 
 export const guarantees = defineGuarantees<History>('sagas', {
@@ -93,10 +93,13 @@ export const guarantees = defineGuarantees<History>('sagas', {
     }
   },
 
-  *'with an onError or undoOn that holds it, a run is compensated only if it is cancelled'(history) {
-    for (const { name, reply, actions, isCancelled } of accepted(history)) {
-      if (!holds(history.setup.parent) || isCancelled) continue
-      if (actions.some((action) => action.attempts.some(hasFailed) && mayFail(history, action))) yield APPLIED
+  *'only a decision compensates a run: a listed error, onError or a cancellation'(history) {
+    const { parent } = history.setup
+    for (const { name, reply, actions, instructions, isCancelled } of accepted(history)) {
+      const isDeclined = instructions.some(({ kind }) => kind === 'throw')
+      if (isCancelled || !holds(parent) || (isDeclined && undoesDeclined(parent))) continue
+      if (isDeclined || actions.some((action) => action.attempts.some(hasFailed) && mayFail(history, action)))
+        yield APPLIED
       if (reply.code === 'undone') yield `${name} was compensated`
     }
   },
@@ -156,6 +159,6 @@ function mayFail({ world, setup }: History, { instruction, behaviour, attempts }
   const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
   if (isFinal) return failures + world.crashes.length > 0
   return (
-    mayBeUsedUp(policy, failures, world.crashes.length) || (failures > 0 && isOutOfTime({ attempts }, policy))
+    mayBeUsedUp(policy, failures, world.crashes.length) || (failures > 0 && isOutOfTime(world, { attempts }, policy))
   )
 }

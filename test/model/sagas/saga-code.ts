@@ -1,7 +1,7 @@
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Step, Steps } from '../../../src/blocks/saga/steps.ts'
-import { DAY_MS, ignore } from '../harness/draw.ts'
+import { DAY_MS, Declined, ignore } from '../harness/draw.ts'
 import { addEffect, DEFAULT_GRACE_MS, handle, type Work } from '../harness/handler.ts'
 import type { Process } from '../harness/world.ts'
 import { handleJob } from '../jobs/handle-job.ts'
@@ -113,7 +113,7 @@ export class SagaCode {
         return message === program.name ? [] : [`the message of ${message}`]
       }
       case 'throw':
-        throw new Error(`${path} throws as planned`)
+        throw new Declined(`${path} throws as planned`)
     }
   }
 

@@ -14,6 +14,7 @@ export const schedules: Feature<Setup, Operation> = {
   setup,
   operation,
   recent,
+  prefersDefaults: true,
   permanentRows: /^\+queue\/digests\/(limits|gate|consumer)\b/,
   create: (world, drawn) => new SchedulesApplication(world, drawn),
 }

@@ -13,6 +13,7 @@ export const topics: Feature<Setup, Operation> = {
   setup,
   operation,
   recent,
+  prefersDefaults: true,
   checksOutages: true,
   permanentRows:
     /^\+group\/events\/[^/]+\/(members\/(member|owner|used)|progress\/position)\b|^\+published\/events =|^\+topic\/.* = \[\]$/,

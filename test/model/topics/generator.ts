@@ -31,7 +31,6 @@ const group = record({
     graceMs: [0, 5_000],
     timeoutMs: [1_000],
     backoffMs: [0, linearBackoff],
-    outageMs: [0, 20_000],
     from: ['start', 'now'],
     onError: [ignore, deadLetter, skip, retrySoon, snooze],
     onTrouble: [ignore],
@@ -56,18 +55,6 @@ export const operation = fc.oneof(
     behaviour: options<Behaviour>(behaviours, 3),
   }),
   variant(1, 'replay', {}),
-)
-
-/** Five events without keys fail together, which opens the circuit breaker of their one consumer group. */
-export const breakerSetup: typeof setup = group.map(({ confirms, options }) => ({
-  topic: {},
-  groups: [{ confirms, options: { ...options, concurrency: 5, attempts: 2, onError: undefined } }],
-}))
-
-export const breakerOperation: typeof operation = operation.map((drawn) =>
-  drawn.kind === 'publish' && drawn.count > 1
-    ? { ...drawn, count: 5, options: {}, behaviour: { failures: 6 } }
-    : drawn,
 )
 
 export const recent = {

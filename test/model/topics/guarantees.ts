@@ -5,7 +5,6 @@ import {
   limitOf,
   mayBeUsedUp,
   misinformed,
-  probingLastAttempts,
   repeatedLastAttempts,
   retriedByTime,
 } from '../harness/attempt-rules.ts'
@@ -44,7 +43,7 @@ const roundsOf = ({ attempts, replays }: Delivery): Map<number, Attempt[]> =>
   Map.groupBy(attempts, ({ start }) => replays.filter((line) => line < start).length)
 
 export const guarantees = defineGuarantees<History>('topics', {
-  *'with retryForMs, an event is retried until that time has passed or its attempts are used'({
+  *'an event is retried until its time has passed or its attempts are used'({
     deliveries,
     options,
     world,
@@ -87,7 +86,7 @@ export const guarantees = defineGuarantees<History>('topics', {
       const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
       const mayFail =
         failures >= allowed ||
-        (failures > 0 && isOutOfTime({ attempts }, options)) ||
+        (failures > 0 && isOutOfTime(world, { attempts }, options)) ||
         mayBeUsedUp(options, 0, Math.min(attempts.length, world.crashes.length))
       if (!isDuplicate && !mayFail) yield APPLIED
       if (isDeadLetter && !mayFail) yield `${name} is a dead letter with attempts left`
@@ -118,14 +117,6 @@ export const guarantees = defineGuarantees<History>('topics', {
         if (!attempts.at(-1)!.told.isLastAttempt) yield `${name} is a dead letter without a last attempt`
       }
     }
-  },
-
-  *'an open circuit breaker holds back a last attempt until outageMs has passed'({
-    deliveries,
-    options,
-    world,
-  }) {
-    if (world.environment.isVirtual) yield* probingLastAttempts(world, deliveries, options)
   },
 
   *'a member runs no more handlers than its concurrency, and a key runs one'({ deliveries, options }) {

@@ -110,6 +110,5 @@ export function defineCart(
       await steps.step('ship', () => (life.isShipped = true))
       return ids
     },
-    { undoOn: [] },
   )
 }
