@@ -6,7 +6,7 @@ import type {
 } from '../../../src/blocks/schedule/stored/put-options.ts'
 import { type Drawn, HOUR_MS, ignore, options, record, variant } from '../harness/draw.ts'
 import { type Behaviour, behaviours } from '../harness/handler.ts'
-import { handlerTimeout, perKey, queueOptions } from '../jobs/generator.ts'
+import { handlerTimeout, perKey, queueOptions, type RetryLimits } from '../jobs/generator.ts'
 
 /** The cron expression that is equivalent to each interval. */
 export const CRON: Readonly<Record<number, string>> = {
@@ -19,13 +19,15 @@ export const CRON: Readonly<Record<number, string>> = {
 }
 
 /** The options of the workers that run the jobs of the stored schedule. */
-export const WORK_OPTIONS = { concurrency: 3, backoffMs: 100 } as const
+export const WORK_OPTIONS = { concurrency: 3 } as const
+
+type Retries = Pick<ScheduleOptions, 'attempts' | 'backoffMs' | keyof RetryLimits>
 
 export const setup = record({
   /** Intervals are two or three of these. */
   unitMs: fc.constantFrom(2_000, 10_000, 4 * HOUR_MS),
   isCron: fc.boolean(),
-  behaviour: options<Behaviour>({ ...behaviours, failures: [1] }, 3),
+  behaviour: options<Behaviour>({ ...behaviours, failures: [1, 1, 4] }, 3),
   queue: queueOptions,
   perKey,
   stored: options<Omit<PutScheduleOptions, keyof ScheduleWriteOptions | 'handlerTimeoutMs'>>({
@@ -40,7 +42,7 @@ export const setup = record({
     backoffMs: [0, 700],
   }),
   inCode: fc.option(
-    options<ScheduleOptions>({
+    options<Omit<ScheduleOptions, keyof Retries>>({
       catchUp: ['all', 'all', 'once', 'never'],
       graceMs: [0, 5_000],
       timeoutMs: [1_000],
@@ -58,7 +60,10 @@ export const operation = fc.oneof(
   variant(1, 'delete', {}),
 )
 
-export const recent = { 'schedules.stored': handlerTimeout }
+export const recent = {
+  'schedules.stored': handlerTimeout,
+  'schedules.inCode': options<Retries>({ attempts: [1, 3], retryForMs: [2_500], crashes: [1], backoffMs: [0, 700] }),
+}
 
-export type Setup = Drawn<typeof setup>
+export type Setup = Drawn<typeof setup> & { readonly inCode: Retries | undefined }
 export type Operation = Drawn<typeof operation>

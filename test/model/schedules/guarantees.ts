@@ -1,5 +1,5 @@
 import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
-import { earlyRetries, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
+import { earlyRetries, fixedBackoffMs, hasFailed, limitOf, mayHaveCrashed, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
 import { type Setup, WORK_OPTIONS } from './generator.ts'
@@ -27,6 +27,9 @@ export interface History {
   readonly runs: Map<number, Work>
   effects: ReadonlyMap<string, number>
 }
+
+const isCalm = ({ skewMs, downtimes }: World, atMs: number): boolean =>
+  skewMs === 0 && !downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
 
 export const guarantees = defineGuarantees<History>('schedules', {
   *'an occurrence takes effect once'({ runs, effects }) {
@@ -82,11 +85,35 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
     }
   },
 
+  *'a failed run is retried until the next occurrence, or as often as its attempts allow'({ runs, periods, options, world }) {
+    const { attempts: limit, retryForMs, spreadMs = 0 } = options
+    const marginMs = world.skewMs + spreadMs
+    // The interval may have changed meanwhile.
+    const nextOccurrences = (atMs: number): number[] =>
+      periods.map(({ everyMs }) => (Math.floor(atMs / everyMs) + 1) * everyMs)
+    for (const [dueMs, { name, attempts }] of runs) {
+      for (const [at, failed] of attempts.entries()) {
+        const next = attempts[at + 1]
+        if (!hasFailed(failed) || (next !== undefined && mayHaveCrashed(world, failed, next))) continue
+        // A run that catches up may be retried until the first occurrence after its start.
+        const latestMs = Math.max(...nextOccurrences(attempts[0]!.startMs + marginMs)) + marginMs
+        if (next !== undefined) {
+          yield APPLIED
+          if (failed.told.attempt! >= limitOf(options)) yield `${name} was retried without attempts left`
+          if (limit === undefined && failed.endMs > latestMs) yield `${name} was retried after the next occurrence`
+          continue
+        }
+        const retryMs = failed.endMs + (fixedBackoffMs(options) ?? 1_000 * 2 ** (failed.told.attempt! - 1))
+        const isAllowed =
+          limit === undefined ? retryMs + marginMs < Math.min(...nextOccurrences(dueMs)) : failed.told.attempt! < limit
+        const isRemoved = periods.every(({ toMs }) => toMs <= retryMs + marginMs + 1_000)
+        if (isAllowed && retryForMs === undefined && !isRemoved && isCalm(world, retryMs)) yield `${name} was not retried`
+      }
+    }
+  },
+
   *'an occurrence runs unless an option drops it'({ name, runs, periods, options, world }) {
     const marginMs = world.skewMs + (options.spreadMs ?? 0)
-    const isCalm = (atMs: number): boolean =>
-      world.skewMs === 0 &&
-      !world.downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
     // An earlier job that ended later existed at `dueMs`, unless no worker had been up to add it.
     const mayOverlap = (dueMs: number): boolean =>
       [...runs].some(([earlierMs, run]) => {
@@ -102,23 +129,23 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
           dueMs <= (run.attempts.at(-1)?.endMs ?? Infinity) + marginMs + 1_000
         )
       })
-    const attempts = [...runs.values()].flatMap((run) => run.attempts)
     for (const { everyMs, fromMs, toMs, droppedMs } of periods) {
       for (
         let dueMs = (Math.floor((fromMs + marginMs) / everyMs) + 1) * everyMs;
         dueMs < toMs - marginMs;
         dueMs += everyMs
       ) {
-        const own = runs.get(dueMs)?.attempts ?? []
-        const isBusy = attempts.some(
-          (each) => each.startMs <= dueMs + marginMs && dueMs <= each.endMs + 1_000 && !own.includes(each),
+        // Another run may also be waiting for its retry.
+        const isBusy = [...runs].some(
+          ([otherMs, { attempts }]) =>
+            otherMs !== dueMs && attempts[0] && attempts[0].startMs <= dueMs + marginMs && dueMs <= attempts.at(-1)!.endMs + 1_000,
         )
         const catchesUp =
           options.catchUp === 'all' &&
           options.expiresInMs === undefined &&
           !(options.overlap === 'skip' && mayOverlap(dueMs)) &&
           [...runs.keys()].some((laterMs) => dueMs < laterMs && laterMs < droppedMs - marginMs)
-        if (!catchesUp && (!isCalm(dueMs) || isBusy)) continue
+        if (!catchesUp && (!isCalm(world, dueMs) || isBusy)) continue
         yield APPLIED
         if (!runs.has(dueMs)) yield `${name} did not run for ${world.timeOf(dueMs)}`
       }
