@@ -6,8 +6,8 @@ import type { World } from './world.ts'
 
 export const DEFAULT_RETRY_FOR_MS = 23 * HOUR_MS
 const DEFAULT_CRASHES = 4
-/** A retry that starts this long after it was due, or a tenth of `retryForMs`, has been paused. */
-const PAUSE_MS_MIN = 5 * 60_000
+/** A retry that starts late, as after a pause, uses at most this much more of the time, or a tenth of `retryForMs`. */
+const LATE_MS_MAX = 5 * 60_000
 
 /** The options of a worker or a subscription, or of a job. */
 export interface Policy {
@@ -70,7 +70,7 @@ export function usedTimes(
   { isPrompt = true, isPunctual }: TimingOptions = {},
 ): UsedTime[] {
   const { skewMs } = world
-  const pauseMs = Math.min(PAUSE_MS_MIN, retryForMsOf(policy) / 10)
+  const lateMsMax = Math.min(LATE_MS_MAX, retryForMsOf(policy) / 10)
   let leastMs: number | undefined
   let mostMs: number | undefined
   return attempts.map((next, at) => {
@@ -85,15 +85,14 @@ export function usedTimes(
     if (maySnooze && isStored && outcome === 'throws' && abortMs === Infinity) mostMs = undefined
     else if (mostMs !== undefined || outcome !== 'is killed' || abortMs < Infinity) {
       const failingMs = (mostMs ?? 0) + endMs - startMs
-      const latestMs = isStored ? failingMs + longestBackoffMs(failingMs) + PAUSE_MS_MIN + 2 * skewMs : Infinity
+      const latestMs = isStored ? failingMs + longestBackoffMs(failingMs) + lateMsMax + 2 * skewMs : Infinity
       mostMs = Math.min((mostMs ?? 0) + spanMs, latestMs)
     }
 
     if (maySnooze) leastMs = undefined
     else if (isPrompt && isStored && hasFailed(attempt)) {
-      const dueMs = endMs + (fixedBackoffMs(policy) ?? 0)
-      const isCounted = next.startMs + skewMs <= dueMs + pauseMs || isPunctual?.(attempt, next)
-      leastMs = (leastMs ?? 0) + (isCounted ? spanMs : dueMs - startMs - skewMs)
+      const countedUntilMs = endMs + (fixedBackoffMs(policy) ?? 0) + lateMsMax - skewMs
+      leastMs = (leastMs ?? 0) + (isPunctual?.(attempt, next) ? spanMs : Math.min(spanMs, countedUntilMs - startMs))
     }
     // Times are stored in whole milliseconds.
     return { leastMs: (leastMs ?? 0) - skewMs - at, mostMs: mostMs === undefined ? 0 : mostMs + skewMs + at }

@@ -19,6 +19,7 @@ import { guarantees, timedGuarantees } from './guarantees.ts'
 import { handleJob } from './handle-job.ts'
 import { concurrencyAt, type History, type Job, type Observation, resultOf } from './history.ts'
 import { keyGuarantees, timedKeyGuarantees } from './key-guarantees.ts'
+import { laterAddGuarantees, recordReplacement, recordSuccessors } from './later-adds.ts'
 import { laws } from './laws.ts'
 
 const KEEPS_RECORD = new Guarantee('jobs', 'with history, an ended job keeps its record')
@@ -228,11 +229,12 @@ class JobsApplication implements Application<Operation> {
 
   async check(): Promise<void> {
     this.#history.effects = await readEffects(this.#world.observer)
+    recordSuccessors(this.#history)
     if (this.#world.environment.isVirtual) verify(laws, this.#history)
     verify([...keyGuarantees, ...attemptGuarantees, ...guarantees], this.#history)
     this.#checkFurther?.(this.#history)
     if (this.#world.environment.isVirtual)
-      verify([...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
+      verify([...laterAddGuarantees, ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
   }
 
   /** The guarantees recognize a dead letter by its data, which with history the other failed jobs keep too. */
@@ -296,6 +298,8 @@ class JobsApplication implements Application<Operation> {
     const job = this.#history.jobs.findLast(({ number }) => number === data)
     KEEPS_DATA.applied()
     if (job === undefined) throw new Violation(KEEPS_DATA, `${id} has ${data}`)
+    if (!job.isSeen) recordReplacement(this.#history, job, id)
+    job.isSeen = true
     // A dead letter gets another id when its idempotency key is reused.
     job.id = id
     return job
@@ -386,8 +390,8 @@ class JobsApplication implements Application<Operation> {
         const { name, attempts, backoffMs, handlerTimeoutMs } = earlier.options
         job.options = { ...job.options, name, attempts, backoffMs, handlerTimeoutMs }
       }
-    } else if (added.isDuplicate) job.duplicateOf = earlier
-    if (!added.isDuplicate) pending.push(job)
+    } else if (added.isDuplicate && !job.replaces) job.duplicateOf = earlier
+    if (!added.isDuplicate || job.replaces) pending.push(job)
     else if (job.options.uniqueKey)
       this.#history.refusals.push({ job, owner: earlier, pending: [...pending] })
     this.#world.log(`${job.name} is ${added.isDuplicate ? 'a duplicate of' : 'added as'} ${added.id}`)

@@ -203,6 +203,21 @@ export const deadLettersOperation: typeof operation = operation.map((drawn) =>
   drawn.kind === 'add' ? { ...drawn, count: 1, own: undefined } : drawn,
 )
 
+/** Failing jobs that share a unique key or a debounce key, so that adds meet their attempts and their retries. */
+export const laterAddsSetup: typeof setup = fc.tuple(setup, fc.boolean()).map(([drawn, isDebounced]) => ({
+  ...drawn,
+  usual: {
+    options: { ...drawn.usual.options, idempotencyKey: undefined },
+    uniqueKey: 'u',
+    debounce: isDebounced ? { ...drawn.usual.debounce } : undefined,
+    behaviour: { failures: 6, ...drawn.usual.behaviour },
+  },
+}))
+
+export const laterAddsOperation: typeof operation = operation.map((drawn) =>
+  drawn.kind === 'add' ? { ...drawn, count: Math.min(drawn.count, 2) } : drawn,
+)
+
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
 
 export type Setup = Drawn<typeof setup> & { readonly work: RetryLimits }

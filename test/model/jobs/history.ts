@@ -17,16 +17,20 @@ export interface Job extends Work {
   readonly addedMs: number
   dueMs: number
   /** `retry` makes a delayed job due earlier, and leaves this deadline as it is. */
-  readonly expiryMs: number
+  expiryMs: number
   /** Of two jobs, the one with the lower rank was enqueued first. Undefined if its order is not promised. */
   rank: number | undefined
   /** An add in a transaction returns nothing, so its id is known only once the job is seen. */
   id?: string
   reply?: Reply
   /** The job that had this one's idempotency key or unique key. */
-  duplicateOf?: Job
-  /** The add that replaced this one's data by debouncing. */
-  mergedInto?: Job
+  duplicateOf?: Job | undefined
+  /** The later add that replaced this one: by debouncing, or because this one had failed. */
+  mergedInto?: Job | undefined
+  /** The failed job whose unique key and id this one has taken over. */
+  replaces?: Job
+  /** Whether it was listed, or its handler was called. */
+  isSeen?: boolean
   /** The line of the trace at which `cancel` returned true. */
   cancelled?: number
   /** The line at which it was first listed as a dead letter. */

@@ -4,7 +4,7 @@ import type { Topic } from '../../../src/blocks/topic/topic.ts'
 import { verify } from '../../support/guarantee.ts'
 import { DAY_MS } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { addEffect, handle, readEffects } from '../harness/handler.ts'
+import { addEffect, handle, hasSucceeded, readEffects } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
 import { type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { type Delivery, guarantees } from './guarantees.ts'
@@ -71,7 +71,16 @@ class TopicsApplication implements Application<Operation> {
 
   async dueWork(): Promise<string[]> {
     // A member does not wait for the partitions of other members.
-    return this.#world.workers.length === 1 ? this.finish() : []
+    if (this.#world.workers.length > 1) return []
+    const backlogs = await this.finish()
+    return this.#groups.flatMap(({ name, deliveries }) => {
+      const failing = deliveries.filter(({ attempts }) => attempts.length > 0 && !hasSucceeded(attempts.at(-1)!))
+      if (failing.length === 0) return backlogs.includes(name) ? [name] : []
+      // Nor does it wait for a retry, or for the later events of that key.
+      const isHeld = ({ key }: Delivery): boolean => key !== undefined && failing.some((each) => each.key === key)
+      const unstarted = deliveries.filter(({ attempts, isDuplicate }) => attempts.length === 0 && !isDuplicate)
+      return unstarted.filter((each) => !isHeld(each)).map((each) => each.name)
+    })
   }
 
   async finish(): Promise<string[]> {
