@@ -86,7 +86,11 @@ export async function handle<Result>(
     Object.assign(attempt, { outcome, end: world.log(`${name} ${outcome}`), endMs: Date.now() })
   }
   signal.addEventListener('abort', aborted)
-  process.onExit.add(() => end('is killed'))
+  process.onExit.add(() => {
+    // The signal of a lost attempt has aborted already, so it does not show the shutdown.
+    if (process.hasClosed && attempt.lost && !attempt.outcome) attempt.shutDown ??= world.trace.length
+    end('is killed')
+  })
   try {
     const { durationMs = 0, obeysSignal, failures = 0 } = behaviour
     // Later attempts are quick, so that a timeout cannot repeat forever.

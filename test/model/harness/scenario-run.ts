@@ -136,6 +136,7 @@ export class ScenarioRun {
       return process.dure.close(options)
     })
     const hasCrashed = process.state === 'gone'
+    process.hasClosed = !hasCrashed
     if (!hasCrashed && this.#environment.isVirtual) this.#checkClose(process, sinceMs, options)
     world.exit(process)
     if (!options.whenIdle || hasCrashed || !this.#environment.isVirtual) return

@@ -19,6 +19,8 @@ export interface Process {
   requestsUntilCrash: number
   isCutOff?: boolean
   isPaused?: boolean
+  /** Whether its `close` has resolved. */
+  hasClosed?: boolean
   /** Called when the process has exited or crashed. */
   readonly onExit: Set<() => void>
 }

@@ -207,15 +207,16 @@ export const deadLettersOperation: typeof operation = operation.map((drawn) =>
 export const laterAddsSetup: typeof setup = fc.tuple(setup, fc.boolean()).map(([drawn, isDebounced]) => ({
   ...drawn,
   usual: {
-    options: { ...drawn.usual.options, idempotencyKey: undefined },
+    options: {},
     uniqueKey: 'u',
-    debounce: isDebounced ? { ...drawn.usual.debounce } : undefined,
-    behaviour: { failures: 6, ...drawn.usual.behaviour },
+    debounce: isDebounced ? { delayMs: 200 } : undefined,
+    behaviour: { durationMs: Math.min(drawn.usual.behaviour.durationMs ?? 0, 2_700), failures: 8 },
   },
+  work: { ...drawn.work, onError: undefined },
 }))
 
 export const laterAddsOperation: typeof operation = operation.map((drawn) =>
-  drawn.kind === 'add' ? { ...drawn, count: Math.min(drawn.count, 2) } : drawn,
+  drawn.kind === 'add' ? { ...drawn, count: 1, own: drawn.count > 2 ? drawn.own : undefined } : drawn,
 )
 
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
