@@ -44,8 +44,9 @@ export function recordSuccessors(history: History): void {
     if (!jobs[number]!.options.debounce || last === undefined || mergedInto || deadLettered || cancelled) continue
     if (effects.has(name) || reply?.value === resultOf(job) || attempts.every(hasSucceeded)) continue
     if (world.crashes.length === 0 && (hasSucceeded(last) || last.told.isLastAttempt)) continue
-    // A successor that was cancelled before the failure replaces nothing.
-    job.mergedInto = laterAdds(history, job).find((add) => (finalAdd(add).cancelled ?? Infinity) > last.start)
+    // A successor that is cancelled may not have replaced it yet. If it has, its callers get that end.
+    const mayBeCancelled = reply === undefined || reply.code === 'job-cancelled'
+    job.mergedInto = laterAdds(history, job).find((add) => mayBeCancelled || !finalAdd(add).cancelled)
   }
 }
 
