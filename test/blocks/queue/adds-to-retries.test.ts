@@ -72,6 +72,18 @@ describe.each(Object.entries(KINDS))('an add with a %s key', (_, options) => {
     })
   })
 
+  test('replaces a retry that an operator has made due', async () => {
+    const { dure, queue, runs } = await setUp()
+    const first = await queue.add('bad', options)
+    await dure.advance(MINUTE)
+    await queue.pause()
+    expect(await queue.get(first.id).retry()).toBe(true)
+    await queue.add('good', options)
+    await queue.resume()
+    await dure.advance(MINUTE)
+    expect(runs).toEqual(['bad 1', 'good 1'])
+  })
+
   test('does not wait for a retry behind other jobs of an ordered key', async () => {
     const { dure, queue, runs } = await setUp(1)
     await queue.add('bad', options)
