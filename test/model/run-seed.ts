@@ -14,7 +14,13 @@ import type { Scenario } from './harness/scenario.ts'
 import { ScenarioRun, show } from './harness/scenario-run.ts'
 import { indexes } from './indexes/application.ts'
 import { jobs } from './jobs/application.ts'
-import { busyKeysSetup, deadLettersOperation, deadLettersSetup, laterAddsOperation, laterAddsSetup } from './jobs/generator.ts'
+import {
+  busyKeysSetup,
+  deadLettersOperation,
+  deadLettersSetup,
+  laterAddsOperation,
+  laterAddsSetup,
+} from './jobs/generator.ts'
 import { keyControlsOfJobs, keyControlsOfSagas } from './key-controls/application.ts'
 import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'

@@ -30,10 +30,14 @@ const sagasOf = (dure: Dure, handle: Handle = never) => ({
     if (number % 2 === 1) await steps.sleep('briefly', 20)
     return steps.step('work', (step) => handle(number, step))
   }),
-  compensation: dure.saga('compensation', async (steps, number: number): Promise<number> => {
-    await steps.step('work', () => {}, { undo: (step) => handle(number, step) })
-    return steps.step('fail', () => Promise.reject(new Declined()))
-  }, { undoOn: [Declined] }),
+  compensation: dure.saga(
+    'compensation',
+    async (steps, number: number): Promise<number> => {
+      await steps.step('work', () => {}, { undo: (step) => handle(number, step) })
+      return steps.step('fail', () => Promise.reject(new Declined()))
+    },
+    { undoOn: [Declined] },
+  ),
 })
 
 /** Runs the same handlers in every block. The data of a job, run or event is the index of its task. */
@@ -69,9 +73,7 @@ class AttemptsApplication implements Application<Operation> {
       .queue<number, number>('batch')
       .workMany((jobs) => Promise.allSettled(jobs.map(handleData)), { ...options, size: 2 })
     for (const saga of Object.values(sagasOf(dure, handle))) await saga.work(this.#setup)
-    await dure
-      .topic<number>('events')
-      .subscribe('group', handleData, { concurrency: options.concurrency })
+    await dure.topic<number>('events').subscribe('group', handleData, { concurrency: options.concurrency })
     if (this.#isRemoved) return
     const schedule = dure.schedule('schedule', { everyMs: OUTAGE_AFTER_MS }, (run) => {
       const dueMs = Number(run.dueAt)

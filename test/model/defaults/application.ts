@@ -66,7 +66,8 @@ class DefaultsApplication implements Application<Operation> {
     }
     const { observer } = this.#world
     const { pauses } = this.#history
-    for (const block of [observer.queue('job'), ...Object.values(sagasOf(observer))]) await block[operation.kind]()
+    for (const block of [observer.queue('job'), ...Object.values(sagasOf(observer))])
+      await block[operation.kind]()
     if (operation.kind === 'pause') pauses.push({ fromMs: Date.now(), toMs: Infinity })
     else for (const pause of pauses) pause.toMs = Math.min(pause.toMs, Date.now())
   }

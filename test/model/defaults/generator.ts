@@ -22,7 +22,9 @@ const plan = fc.oneof(
 export const setup = record({ concurrency: fc.constantFrom(1, 20, 20) })
 
 export const operation = fc.oneof(
-  variant(5, 'add', { work: fc.array(record({ of: fc.constantFrom(...KINDS), plan }), { minLength: 1, maxLength: 3 }) }),
+  variant(5, 'add', {
+    work: fc.array(record({ of: fc.constantFrom(...KINDS), plan }), { minLength: 1, maxLength: 3 }),
+  }),
   /** Pauses the queue and the sagas. A consumer group pauses only by having no members. */
   variant(1, 'pause', {}),
   variant(1, 'resume', {}),

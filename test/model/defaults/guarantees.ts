@@ -101,7 +101,9 @@ function* slowHandlerIsKept(task: Task, history: History): Findings {
   const { name, attempts, end } = task
   for (const [at, attempt] of attempts.entries()) {
     const next = attempts[at + 1]
-    const isCrashed = history.world.crashes.some(({ line }) => attempt.start < line && line < (next?.start ?? Infinity))
+    const isCrashed = history.world.crashes.some(
+      ({ line }) => attempt.start < line && line < (next?.start ?? Infinity),
+    )
     // A close that runs out of time hands the work over, whatever its handler does.
     if (isCrashed || attempt.outcome === 'is killed' || attempt.shutDown !== undefined) continue
     if (attempt.endMs > attempt.startMs + DEFAULT_TIMEOUT_MS) yield APPLIED
@@ -136,10 +138,22 @@ const lawFor = (kinds: readonly Kind[], law: string, check: (task: Task, history
 
 export const guarantees = [
   ...lawFor(['step'], 'a run whose retries have ended is not compensated', onlyDecisionCompensates),
-  ...lawFor(KINDS, 'work is retried for 23 hours since its last snooze, without its pauses', outageOnlyDelays),
+  ...lawFor(
+    KINDS,
+    'work is retried for 23 hours since its last snooze, without its pauses',
+    outageOnlyDelays,
+  ),
   ...lawFor(KINDS, 'the retries end after that time', retriesEnd),
-  ...lawFor(KINDS, 'the backoff is at most five minutes, or a tenth of the time spent failing', backoffIsBounded),
+  ...lawFor(
+    KINDS,
+    'the backoff is at most five minutes, or a tenth of the time spent failing',
+    backoffIsBounded,
+  ),
   ...lawFor(KINDS, 'the signal of a handler aborts after an hour', abortedAfterAnHour),
-  ...lawFor(KINDS, 'a slow handler runs alone, and keeps its result unless it has seen an abort', slowHandlerIsKept),
+  ...lawFor(
+    KINDS,
+    'a slow handler runs alone, and keeps its result unless it has seen an abort',
+    slowHandlerIsKept,
+  ),
   ...lawFor(KINDS, 'the third default timeout ends the retries', thirdTimeoutEnds),
 ]

@@ -53,8 +53,8 @@ export interface UsedTime {
 }
 
 interface TimingOptions {
-  /** Whether failures are stored at once, and handlers start when their work is claimed. */
-  readonly isPrompt?: boolean
+  /** Whether each failure is stored at once, and only a snooze starts the time again. */
+  readonly isContinuous?: boolean
   /** Whether nothing can have delayed a retry beyond its due time. */
   readonly isPunctual?: (failed: Attempt, next: Attempt) => boolean
 }
@@ -67,7 +67,7 @@ export function usedTimes(
   world: World,
   attempts: readonly Attempt[],
   policy: Policy,
-  { isPrompt = true, isPunctual }: TimingOptions = {},
+  { isContinuous = true, isPunctual }: TimingOptions = {},
 ): UsedTime[] {
   const { skewMs } = world
   const lateMsMax = Math.min(LATE_MS_MAX, retryForMsOf(policy) / 10)
@@ -90,9 +90,10 @@ export function usedTimes(
     }
 
     if (maySnooze) leastMs = undefined
-    else if (isPrompt && isStored && hasFailed(attempt)) {
+    else if (isContinuous && isStored && hasFailed(attempt)) {
       const countedUntilMs = endMs + (fixedBackoffMs(policy) ?? 0) + lateMsMax - skewMs
-      leastMs = (leastMs ?? 0) + (isPunctual?.(attempt, next) ? spanMs : Math.min(spanMs, countedUntilMs - startMs))
+      leastMs =
+        (leastMs ?? 0) + (isPunctual?.(attempt, next) ? spanMs : Math.min(spanMs, countedUntilMs - startMs))
     }
     // Times are stored in whole milliseconds.
     return { leastMs: (leastMs ?? 0) - skewMs - at, mostMs: mostMs === undefined ? 0 : mostMs + skewMs + at }
@@ -169,4 +170,3 @@ export function* earlyRetries(world: World, work: Work, policy: Policy): Finding
     if (waitedMs < leastMs) yield `${name} was retried after ${waitedMs} ms`
   }
 }
-

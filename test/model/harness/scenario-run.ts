@@ -206,8 +206,7 @@ export class ScenarioRun {
     world.logOperation(`the faults end, and all workers get the ${release} release`)
     for (const [worker, process] of world.workers.entries()) {
       process.requestsUntilCrash = Infinity
-      if (process.release !== release)
-        await this.#disturb({ kind: 'deploy', worker, release, close: {} })
+      if (process.release !== release) await this.#disturb({ kind: 'deploy', worker, release, close: {} })
     }
     let unfinished: string[] = []
     for (const stepMs of this.#stepsOf(this.#environment.isVirtual ? LONG_AFTER_MS : REAL_FINISH_MS_MAX)) {

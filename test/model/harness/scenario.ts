@@ -20,11 +20,7 @@ const disturbance = fc.oneof(
   variant(3, 'deploy', {
     worker,
     release: fc.constantFrom<Release>('original', 'changed', 'faulty'),
-    close: fc.constantFrom<DureCloseOptions>(
-      {},
-      { timeoutMs: 100 },
-      { whenIdle: true, timeoutMs: 20_000 },
-    ),
+    close: fc.constantFrom<DureCloseOptions>({}, { timeoutMs: 100 }, { whenIdle: true, timeoutMs: 20_000 }),
   }),
 )
 

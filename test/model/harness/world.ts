@@ -126,7 +126,10 @@ export class World {
 
   /** Makes `callService` fail for this long from now on. */
   failService(durationMs: number): void {
-    this.#serviceOutage = { untilMs: Date.now() + this.shortened(durationMs), failuresLeft: OUTAGE_FAILURES_MAX }
+    this.#serviceOutage = {
+      untilMs: Date.now() + this.shortened(durationMs),
+      failuresLeft: OUTAGE_FAILURES_MAX,
+    }
   }
 
   /** Stands for a call to the service on which all handlers depend. */

@@ -234,7 +234,10 @@ class JobsApplication implements Application<Operation> {
     verify([...keyGuarantees, ...attemptGuarantees, ...guarantees], this.#history)
     this.#checkFurther?.(this.#history)
     if (this.#world.environment.isVirtual)
-      verify([...laterAddGuarantees, ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees], this.#history)
+      verify(
+        [...laterAddGuarantees, ...timedKeyGuarantees, ...timedAttemptGuarantees, ...timedGuarantees],
+        this.#history,
+      )
   }
 
   /** The guarantees recognize a dead letter by its data, which with history the other failed jobs keep too. */

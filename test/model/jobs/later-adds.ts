@@ -41,16 +41,18 @@ export function recordSuccessors(history: History): void {
   for (const job of jobs) {
     const { attempts, reply, deadLettered, cancelled, mergedInto, number, name } = job
     const last = attempts.at(-1)
-    if (!jobs[number]!.options.debounce || last === undefined || mergedInto || deadLettered || cancelled) continue
+    if (!jobs[number]!.options.debounce || last === undefined || mergedInto || deadLettered || cancelled)
+      continue
     if (effects.has(name) || reply?.value === resultOf(job) || attempts.every(hasSucceeded)) continue
     if (world.crashes.length === 0 && (hasSucceeded(last) || last.told.isLastAttempt)) continue
     // A successor that is cancelled may not have replaced it yet. If it has, its callers get that end.
-    const mayBeCancelled = reply === undefined || reply.code === 'job-cancelled'
+    const mayBeCancelled = reply === undefined || !('value' in reply)
     job.mergedInto = laterAdds(history, job).find((add) => mayBeCancelled || !finalAdd(add).cancelled)
   }
 }
 
-const finalAdd = (job: Job): Job => (job.mergedInto && job.attempts.length === 0 ? finalAdd(job.mergedInto) : job)
+const finalAdd = (job: Job): Job =>
+  job.mergedInto && job.attempts.length === 0 ? finalAdd(job.mergedInto) : job
 
 /** These need exact times. */
 export const laterAddGuarantees = defineGuarantees<History>('jobs', {
@@ -59,7 +61,9 @@ export const laterAddGuarantees = defineGuarantees<History>('jobs', {
       if (replaces === undefined) continue
       yield APPLIED
       // A timeout applies to the whole batch.
-      const batches = calls.filter((call) => call.some((attempt) => replaces.attempts.includes(attempt))).flat()
+      const batches = calls
+        .filter((call) => call.some((attempt) => replaces.attempts.includes(attempt)))
+        .flat()
       if (!replaces.attempts.some(hasFailed) && batches.every(({ abortMs }) => abortMs === Infinity))
         yield `${name} replaced ${replaces.name}`
     }
@@ -83,7 +87,12 @@ export const laterAddGuarantees = defineGuarantees<History>('jobs', {
       if (job.mergedInto) yield APPLIED
       for (const { line, open } of observations) {
         const failed = job.attempts.findLast(({ start }) => start <= line)
-        if (line > add.added && open.get(job)?.state === 'delayed' && failed !== undefined && hasFailed(failed))
+        if (
+          line > add.added &&
+          open.get(job)?.state === 'delayed' &&
+          failed !== undefined &&
+          hasFailed(failed)
+        )
           yield `${job.name} waits for its retry after the add of ${add.name}`
       }
     }

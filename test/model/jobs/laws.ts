@@ -6,13 +6,12 @@ import { type History, type Job, resultOf } from './history.ts'
 
 /** The laws for jobs. They need exact times. `attempts/` checks the law of `ifDisconnected`. */
 export const laws = defineGuarantees<History>('jobs', {
-  *'a job is retried until its time has passed or its attempts are used'({
-    jobs,
-    setup,
-    world,
-  }) {
-    // The failure of a job is stored when its batch ends.
-    for (const job of jobs) yield* retriedByTime(world, job, policyOf(setup.work, job.options), { isPrompt: !setup.batch })
+  *'a job is retried until its time has passed or its attempts are used'({ jobs, setup, world }) {
+    // The failure of a job is stored when its batch ends, and `retry` starts its time again.
+    for (const job of jobs)
+      yield* retriedByTime(world, job, policyOf(setup.work, job.options), {
+        isContinuous: !setup.batch && !job.isHurried,
+      })
   },
 
   *"a job's state shows how often its handler ran"({ runCounts, world, setup }) {

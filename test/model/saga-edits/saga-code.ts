@@ -53,9 +53,8 @@ export class SagaCode {
       },
     })
     await this.#child.work()
-    await this.#queue.work(
-      ({ id: key, signal, data: { run, step, cycle } }) =>
-        this.#service.charge(runs[run]!, { step, key, cycle, signal, hasUndo: true, durationMs: 300 }),
+    await this.#queue.work(({ id: key, signal, data: { run, step, cycle } }) =>
+      this.#service.charge(runs[run]!, { step, key, cycle, signal, hasUndo: true, durationMs: 300 }),
     )
   }
 

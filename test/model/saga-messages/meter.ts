@@ -83,28 +83,25 @@ interface Input {
 }
 
 function define({ dure, sleep }: Process, program: Program, { bills }: History): Saga<Input, never> {
-  return dure.saga(
-    'meter',
-    async (steps, { startMs, first }: Input) => {
-      const next = first + program.periodsPerGeneration
-      for (let period = first; period < next; period++) {
-        const ids: number[] = []
-        await steps.race(`period ${period}`, {
-          async usage() {
-            for await (const message of steps.messages<{ use: number }>(`usage ${period}`, ['use'])) {
-              await steps.step(`price ${period} ${message.number}`, () => sleep(program.priceMs))
-              ids.push(message.value)
-              await message.reply(period)
-            }
-          },
-          end: () => steps.sleepUntil(`end ${period}`, startMs + (period + 1) * program.periodMs),
-        })
-        await steps.step(`bill ${period}`, async () => {
-          await sleep(program.billMs)
-          bills[period] = [...ids]
-        })
-      }
-      return steps.continueAsNew({ startMs, first: next })
-    },
-  )
+  return dure.saga('meter', async (steps, { startMs, first }: Input) => {
+    const next = first + program.periodsPerGeneration
+    for (let period = first; period < next; period++) {
+      const ids: number[] = []
+      await steps.race(`period ${period}`, {
+        async usage() {
+          for await (const message of steps.messages<{ use: number }>(`usage ${period}`, ['use'])) {
+            await steps.step(`price ${period} ${message.number}`, () => sleep(program.priceMs))
+            ids.push(message.value)
+            await message.reply(period)
+          }
+        },
+        end: () => steps.sleepUntil(`end ${period}`, startMs + (period + 1) * program.periodMs),
+      })
+      await steps.step(`bill ${period}`, async () => {
+        await sleep(program.billMs)
+        bills[period] = [...ids]
+      })
+    }
+    return steps.continueAsNew({ startMs, first: next })
+  })
 }

@@ -103,9 +103,7 @@ export const subscription: Workload<Program, Operation> = {
     const client = await deployment.connect()
     if (program.invoice === 'child') await defineInvoice(client).work()
     if (program.invoice === 'jobs')
-      await client.dure
-        .queue<number>('invoices')
-        .work(({ data }) => client.sleep(data))
+      await client.dure.queue<number>('invoices').work(({ data }) => client.sleep(data))
     const run = await define(client, program, messages).start(null, { id: 'run' })
     await deployment.play<Operation>([{ kind: 'up' }, ...operations, { kind: 'up' }], async (operation) => {
       switch (operation.kind) {
@@ -146,41 +144,38 @@ function define(
 ): Saga<null, void> {
   const child = defineInvoice(process)
   const queue = process.dure.queue<number>('invoices')
-  return process.dure.saga(
-    'subscription',
-    async (steps, _: null) => {
-      const send = {
-        child: (name: string) => steps.call(name, child, invoiceMs, { ifAbandoned: 'stop' }),
-        jobs: (name: string) => steps.jobs(name, queue, [invoiceMs]),
-        step: (name: string) => steps.step(name, () => process.sleep(invoiceMs)),
-      }[invoice]
-      let invoices = 0
-      const changes = async (): Promise<void> => {
-        for await (const { value, number, reply } of steps.messages<{ plan: number }>('changes', ['plan'])) {
-          const message = messages[value]!
-          message.invoicesSeen = invoices
-          if (message.via === 'send' && message.answer.atMs === undefined)
-            Object.assign(message.answer, { atMs: Date.now(), reply: number })
-          await reply(number)
-        }
+  return process.dure.saga('subscription', async (steps, _: null) => {
+    const send = {
+      child: (name: string) => steps.call(name, child, invoiceMs, { ifAbandoned: 'stop' }),
+      jobs: (name: string) => steps.jobs(name, queue, [invoiceMs]),
+      step: (name: string) => steps.step(name, () => process.sleep(invoiceMs)),
+    }[invoice]
+    let invoices = 0
+    const changes = async (): Promise<void> => {
+      for await (const { value, number, reply } of steps.messages<{ plan: number }>('changes', ['plan'])) {
+        const message = messages[value]!
+        message.invoicesSeen = invoices
+        if (message.via === 'send' && message.answer.atMs === undefined)
+          Object.assign(message.answer, { atMs: Date.now(), reply: number })
+        await reply(number)
       }
-      const billing = async (): Promise<void> => {
-        for (let period = 1; ; period++) {
-          await steps.sleep(`period ${period}`, periodMs)
-          await send(`invoice ${period}`)
-          invoices++
-        }
+    }
+    const billing = async (): Promise<void> => {
+      for (let period = 1; ; period++) {
+        await steps.sleep(`period ${period}`, periodMs)
+        await send(`invoice ${period}`)
+        invoices++
       }
-      const reminders = async (): Promise<void> => {
-        for (let count = 1; ; count++) await steps.sleep(`reminder ${count}`, 37 * MINUTE_MS)
-      }
-      const branches: Record<string, () => Promise<void>> = {
-        changes,
-        billing,
-        ...(hasReminders && { reminders }),
-      }
-      if (join === 'race') await steps.race('life', branches)
-      else await Promise.all(Object.values(branches).map((branch) => branch()))
-    },
-  )
+    }
+    const reminders = async (): Promise<void> => {
+      for (let count = 1; ; count++) await steps.sleep(`reminder ${count}`, 37 * MINUTE_MS)
+    }
+    const branches: Record<string, () => Promise<void>> = {
+      changes,
+      billing,
+      ...(hasReminders && { reminders }),
+    }
+    if (join === 'race') await steps.race('life', branches)
+    else await Promise.all(Object.values(branches).map((branch) => branch()))
+  })
 }

@@ -157,31 +157,28 @@ type Messages = Record<'credit' | 'pay', { readonly id: number; readonly payee: 
 function define(process: Process, { program, transfers, handlers }: History): Saga<null, void>[] {
   const { dure, sleep } = process
   const sagas: Saga<null, void>[] = times(program.sagas, (at) =>
-    dure.saga(
-      `bank-${at}`,
-      async (steps, _: null) => {
-        for await (const { name, value, number, reply } of steps.messages<Messages>('requests', [
-          'pay',
-          'credit',
-        ])) {
-          const receipt = await steps.step(`${name} ${number}`, async ({ key }) => {
-            const payee = sagas[(at + 1) % sagas.length]!.get(`payee ${value.payee}`)
-            const transfer = transfers[value.id]!
-            if (name === 'pay') {
-              const handler = { transfer, process, fromMs: Date.now(), toMs: Infinity }
-              handlers.push(handler)
-              return payee
-                .ask<string>('credit', value, { idempotencyKey: key, waitMs: program.waitMs })
-                .finally(() => (handler.toMs = Date.now()))
-            }
-            await sleep(program.creditMs)
-            transfer.credits.add(key)
-            return key
-          })
-          await reply(receipt)
-        }
-      },
-    ),
+    dure.saga(`bank-${at}`, async (steps, _: null) => {
+      for await (const { name, value, number, reply } of steps.messages<Messages>('requests', [
+        'pay',
+        'credit',
+      ])) {
+        const receipt = await steps.step(`${name} ${number}`, async ({ key }) => {
+          const payee = sagas[(at + 1) % sagas.length]!.get(`payee ${value.payee}`)
+          const transfer = transfers[value.id]!
+          if (name === 'pay') {
+            const handler = { transfer, process, fromMs: Date.now(), toMs: Infinity }
+            handlers.push(handler)
+            return payee
+              .ask<string>('credit', value, { idempotencyKey: key, waitMs: program.waitMs })
+              .finally(() => (handler.toMs = Date.now()))
+          }
+          await sleep(program.creditMs)
+          transfer.credits.add(key)
+          return key
+        })
+        await reply(receipt)
+      }
+    }),
   )
   return sagas
 }

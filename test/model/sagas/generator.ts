@@ -62,7 +62,10 @@ export const setup = record({
   queue: queueOptions,
   queuePerKey: perKey,
   queueWork: workOptions,
-  undoOn: options<Record<'parent' | 'child', readonly [typeof Declined]>>({ parent: [[Declined]], child: [[Declined]] }, 3),
+  undoOn: options<Record<'parent' | 'child', readonly [typeof Declined]>>(
+    { parent: [[Declined]], child: [[Declined]] },
+    3,
+  ),
 }).map(({ undoOn, parent, child, ...rest }) => ({
   parent: { ...parent, undoOn: undoOn.parent },
   child: { ...child, undoOn: undoOn.child },

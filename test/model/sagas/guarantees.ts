@@ -159,6 +159,7 @@ function mayFail({ world, setup }: History, { instruction, behaviour, attempts }
   const failures = attempts.filter((attempt) => !hasSucceeded(attempt)).length
   if (isFinal) return failures + world.crashes.length > 0
   return (
-    mayBeUsedUp(policy, failures, world.crashes.length) || (failures > 0 && isOutOfTime(world, { attempts }, policy))
+    mayBeUsedUp(policy, failures, world.crashes.length) ||
+    (failures > 0 && isOutOfTime(world, { attempts }, policy))
   )
 }

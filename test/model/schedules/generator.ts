@@ -62,7 +62,12 @@ export const operation = fc.oneof(
 
 export const recent = {
   'schedules.stored': handlerTimeout,
-  'schedules.inCode': options<Retries>({ attempts: [1, 3], retryForMs: [2_500], crashes: [1], backoffMs: [0, 700] }),
+  'schedules.inCode': options<Retries>({
+    attempts: [1, 3],
+    retryForMs: [2_500],
+    crashes: [1],
+    backoffMs: [0, 700],
+  }),
 }
 
 export type Setup = Drawn<typeof setup> & { readonly inCode: Retries | undefined }

@@ -1,5 +1,14 @@
 import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
-import { earlyRetries, fixedBackoffMs, hasFailed, limitOf, mayHaveCrashed, misinformed, policyOf, repeatedLastAttempts } from '../harness/attempt-rules.ts'
+import {
+  earlyRetries,
+  fixedBackoffMs,
+  hasFailed,
+  limitOf,
+  mayHaveCrashed,
+  misinformed,
+  policyOf,
+  repeatedLastAttempts,
+} from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
 import { type Setup, WORK_OPTIONS } from './generator.ts'
@@ -29,7 +38,8 @@ export interface History {
 }
 
 const isCalm = ({ skewMs, downtimes }: World, atMs: number): boolean =>
-  skewMs === 0 && !downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
+  skewMs === 0 &&
+  !downtimes.some(({ fromMs, toMs }) => fromMs - RECOVERY_MS <= atMs && atMs <= toMs + RECOVERY_MS)
 
 export const guarantees = defineGuarantees<History>('schedules', {
   *'an occurrence takes effect once'({ runs, effects }) {
@@ -85,7 +95,12 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
     }
   },
 
-  *'a failed run is retried until the next occurrence, or as often as its attempts allow'({ runs, periods, options, world }) {
+  *'a failed run is retried until the next occurrence, or as often as its attempts allow'({
+    runs,
+    periods,
+    options,
+    world,
+  }) {
     const { attempts: limit, retryForMs, spreadMs = 0 } = options
     const marginMs = world.skewMs + spreadMs
     // The interval may have changed meanwhile.
@@ -100,14 +115,18 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
         if (next !== undefined) {
           yield APPLIED
           if (failed.told.attempt! >= limitOf(options)) yield `${name} was retried without attempts left`
-          if (limit === undefined && failed.endMs > latestMs) yield `${name} was retried after the next occurrence`
+          if (limit === undefined && failed.endMs > latestMs)
+            yield `${name} was retried after the next occurrence`
           continue
         }
         const retryMs = failed.endMs + (fixedBackoffMs(options) ?? 1_000 * 2 ** (failed.told.attempt! - 1))
         const isAllowed =
-          limit === undefined ? retryMs + marginMs < Math.min(...nextOccurrences(dueMs)) : failed.told.attempt! < limit
+          limit === undefined
+            ? retryMs + marginMs < Math.min(...nextOccurrences(dueMs))
+            : failed.told.attempt! < limit
         const isRemoved = periods.every(({ toMs }) => toMs <= retryMs + marginMs + 1_000)
-        if (isAllowed && retryForMs === undefined && !isRemoved && isCalm(world, retryMs)) yield `${name} was not retried`
+        if (isAllowed && retryForMs === undefined && !isRemoved && isCalm(world, retryMs))
+          yield `${name} was not retried`
       }
     }
   },
@@ -138,7 +157,10 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
         // Another run may also be waiting for its retry.
         const isBusy = [...runs].some(
           ([otherMs, { attempts }]) =>
-            otherMs !== dueMs && attempts[0] && attempts[0].startMs <= dueMs + marginMs && dueMs <= attempts.at(-1)!.endMs + 1_000,
+            otherMs !== dueMs &&
+            attempts[0] &&
+            attempts[0].startMs <= dueMs + marginMs &&
+            dueMs <= attempts.at(-1)!.endMs + 1_000,
         )
         const catchesUp =
           options.catchUp === 'all' &&

@@ -74,11 +74,16 @@ class TopicsApplication implements Application<Operation> {
     if (this.#world.workers.length > 1) return []
     const backlogs = await this.finish()
     return this.#groups.flatMap(({ name, deliveries }) => {
-      const failing = deliveries.filter(({ attempts }) => attempts.length > 0 && !hasSucceeded(attempts.at(-1)!))
+      const failing = deliveries.filter(
+        ({ attempts }) => attempts.length > 0 && !hasSucceeded(attempts.at(-1)!),
+      )
       if (failing.length === 0) return backlogs.includes(name) ? [name] : []
       // Nor does it wait for a retry, or for the later events of that key.
-      const isHeld = ({ key }: Delivery): boolean => key !== undefined && failing.some((each) => each.key === key)
-      const unstarted = deliveries.filter(({ attempts, isDuplicate }) => attempts.length === 0 && !isDuplicate)
+      const isHeld = ({ key }: Delivery): boolean =>
+        key !== undefined && failing.some((each) => each.key === key)
+      const unstarted = deliveries.filter(
+        ({ attempts, isDuplicate }) => attempts.length === 0 && !isDuplicate,
+      )
       return unstarted.filter((each) => !isHeld(each)).map((each) => each.name)
     })
   }

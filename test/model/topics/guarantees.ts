@@ -43,11 +43,7 @@ const roundsOf = ({ attempts, replays }: Delivery): Map<number, Attempt[]> =>
   Map.groupBy(attempts, ({ start }) => replays.filter((line) => line < start).length)
 
 export const guarantees = defineGuarantees<History>('topics', {
-  *'an event is retried until its time has passed or its attempts are used'({
-    deliveries,
-    options,
-    world,
-  }) {
+  *'an event is retried until its time has passed or its attempts are used'({ deliveries, options, world }) {
     if (!world.environment.isVirtual) return
     for (const delivery of deliveries)
       for (const attempts of roundsOf(delivery).values())

@@ -94,21 +94,18 @@ export function defineCart(
     return false
   }
 
-  return dure.saga(
-    'cart',
-    async (steps, { generation, ...input }: Input) => {
-      const life = history.lives.at(-1)!
-      const ids = [...input.ids]
-      const changes = (): Promise<boolean> => loop(steps, generation, ids)
-      const expiry = (): Promise<void> => steps.sleep('expiry', 60 * DAY_MS)
-      const hasCheckedOut = program.isInRace
-        ? (await steps.race('life', { changes, expiry })).value
-        : await changes()
-      if (!hasCheckedOut) return steps.continueAsNew({ generation: generation + 1, ids })
-      if (code.hasExit && (await steps.step('is sold out', () => true))) return ids
-      await steps.sleep('time to withdraw', LAST_WAIT_MS)
-      await steps.step('ship', () => (life.isShipped = true))
-      return ids
-    },
-  )
+  return dure.saga('cart', async (steps, { generation, ...input }: Input) => {
+    const life = history.lives.at(-1)!
+    const ids = [...input.ids]
+    const changes = (): Promise<boolean> => loop(steps, generation, ids)
+    const expiry = (): Promise<void> => steps.sleep('expiry', 60 * DAY_MS)
+    const hasCheckedOut = program.isInRace
+      ? (await steps.race('life', { changes, expiry })).value
+      : await changes()
+    if (!hasCheckedOut) return steps.continueAsNew({ generation: generation + 1, ids })
+    if (code.hasExit && (await steps.step('is sold out', () => true))) return ids
+    await steps.sleep('time to withdraw', LAST_WAIT_MS)
+    await steps.step('ship', () => (life.isShipped = true))
+    return ids
+  })
 }
