@@ -24,6 +24,8 @@ test('the jobs and dead letters of each queue are counted in full', async () => 
     'dure_queue_jobs{queue="mails",state="waiting"} 0',
     'dure_queue_jobs{queue="mails",state="delayed"} 1',
     'dure_queue_jobs{queue="mails",state="running"} 0',
+    'dure_queue_retrying_jobs{queue="bills"} 0',
+    'dure_queue_retrying_jobs{queue="mails"} 0',
     'dure_queue_dead_letters{queue="bills"} 0',
     'dure_queue_dead_letters{queue="mails"} 1',
     expect.stringMatching(/^dure_queue_oldest_wait_seconds\{queue="bills"\} \d/),

@@ -63,7 +63,7 @@ test('the store counts waiting, delayed and expired jobs without returning a row
     using count = vi.spyOn(dure.store as Required<KeyValueStore>, 'count')
     using range = vi.spyOn(dure.store, 'range')
     const { oldestWaitMs, ...counts } = await queue.count()
-    expect(counts).toEqual({ waiting: 4, delayed: 2, running: 0, failed: 0, isPaused: false })
+    expect(counts).toEqual({ waiting: 4, delayed: 2, retrying: 0, running: 0, failed: 0, isPaused: false })
     expect(Math.round(oldestWaitMs / 1_000)).toBe(5)
     expect(range).not.toHaveBeenCalled()
     const results = await Promise.all(count.mock.results.map(({ value }) => value))
