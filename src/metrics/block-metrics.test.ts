@@ -66,9 +66,14 @@ test('a schedule reports its failed run until the next succeeds, and is overdue 
     (name) => () => readGauge(dure, `dure_schedule_${name}{schedule="report"}`),
   )
   let runs = 0
-  const schedule = await dure.schedule('report', { everyMs: HOUR_MS }, () => {
-    if (++runs === 1) throw new Error('no printer')
-  })
+  const schedule = await dure.schedule(
+    'report',
+    { everyMs: HOUR_MS },
+    () => {
+      if (++runs === 1) throw new Error('no printer')
+    },
+    { attempts: 1 },
+  )
   await dure.advance(HOUR_MS)
   expect([runs, await failed!(), await overdue!()]).toEqual([1, 1, 0])
   await dure.advance(HOUR_MS)

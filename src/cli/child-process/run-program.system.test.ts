@@ -10,10 +10,30 @@ test('a paused program still receives the signal to terminate', async () => {
   skipWithout('posix')
   const ending = new AbortController()
   let program: ChildProcess | undefined
-  const ended = runProgram(['sleep', '60'], {}, [ending.signal], (child) => (program = child))
+  const ended = runProgram(['sleep', '60'], {}, { graceful: ending.signal }, (child) => (program = child))
   program!.kill('SIGSTOP')
   ending.abort()
   expect(await ended).toBe(128 + 15)
+})
+
+test('a graceful stop outlasts five seconds, unless an urgent one follows', async () => {
+  skipWithout('posix')
+  const directory = temporaryDirectory('program')
+  const SCRIPT = 'trap "" TERM; : > "$BEGUN"; sleep 8'
+  const stop = async (isLost: boolean): Promise<number> => {
+    const [graceful, urgent] = [new AbortController(), new AbortController()]
+    const BEGUN = join(directory, String(isLost))
+    const ended = runProgram(
+      ['sh', '-c', SCRIPT],
+      { BEGUN },
+      { graceful: graceful.signal, urgent: urgent.signal },
+    )
+    await expect.poll(() => existsSync(BEGUN), { timeout: 20_000 }).toBe(true)
+    graceful.abort()
+    if (isLost) urgent.abort()
+    return ended
+  }
+  expect(await Promise.all([stop(false), stop(true)])).toEqual([0, 128 + 9])
 })
 
 test('the command that a script was running is signalled too, and is awaited', async () => {
@@ -21,9 +41,11 @@ test('the command that a script was running is signalled too, and is awaited', a
   const directory = temporaryDirectory('program')
   const ending = new AbortController()
   const STEP = 'cd "$DIRECTORY"; trap "sleep 0.2; : > told; exit" TERM; sleep 20 & : > begun; wait'
-  const ended = runProgram(['sh', '-c', 'sh -c "$STEP"; true'], { STEP, DIRECTORY: directory }, [
-    ending.signal,
-  ])
+  const ended = runProgram(
+    ['sh', '-c', 'sh -c "$STEP"; true'],
+    { STEP, DIRECTORY: directory },
+    { graceful: ending.signal },
+  )
   await expect.poll(() => existsSync(join(directory, 'begun')), { timeout: 20_000 }).toBe(true)
   ending.abort()
   await ended

@@ -143,15 +143,20 @@ test('a job that waited for its turn behind a long block uses no attempt', () =>
   }))
 
 describe('a scheduled run that blocks its event loop for 15 s', () => {
-  const runsOf = async (processCount: number, handler: Handler) => {
+  const runsOf = async (processCount: number, handler: Handler, attempts?: number) => {
     const counts = new Map<string, number>()
     await withProcesses(async ({ start, sleep }) => {
       for (let started = 0; started < processCount; started++) {
         const worker = start({ logger: recordingLogger() })
-        worker.dure.schedule('report', { everyMs: 5 * MINUTE_MS }, (run) => {
-          counts.set(run.id, (counts.get(run.id) ?? 0) + 1)
-          return handler(run.id, run, worker)
-        })
+        worker.dure.schedule(
+          'report',
+          { everyMs: 5 * MINUTE_MS },
+          (run) => {
+            counts.set(run.id, (counts.get(run.id) ?? 0) + 1)
+            return handler(run.id, run, worker)
+          },
+          { attempts },
+        )
       }
       await sleep(19 * MINUTE_MS)
     })
@@ -178,16 +183,16 @@ describe('a scheduled run that blocks its event loop for 15 s', () => {
       count = 0
       await sleep(59 * MINUTE_MS)
     })
-    expect(count).toBe(6)
+    expect(count).toBe(5)
     expect(logger.events()).toContain('handler-error')
   })
 
-  test('is recorded if it fails', async () => {
+  test('uses its attempts if it fails', async () => {
     const fail: Handler = (_id, _run, { process }) => {
       process.compute(15_000)
       throw new Error('out of paper')
     }
-    expect(await runsOf(1, fail)).toEqual([1, 1, 1])
+    expect(await runsOf(1, fail, 2)).toEqual([2, 2, 2])
   })
 
   test('can still confirm its work', async () => {
