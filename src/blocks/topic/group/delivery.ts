@@ -155,6 +155,8 @@ export class Delivery<Data> {
     const { failures } = this.#slot
     const { event } = this.#entry
     const request = failures.requestOf(event)
+    // The retry stays due even if this attempt reaches no remote consumer.
+    this.#isRowOutdated ||= request !== undefined
     const delayMs = await this.#attemptOnce(request)
     if (this.#isDone && failures.get(event) !== undefined) await this.#deleteRow()
     else if (this.#isRowOutdated && !this.#isDone) await this.#writeRow(this.#attempts.row)

@@ -148,9 +148,8 @@ class Member {
     if (this.#subscription !== undefined) return
     const joined = this.#topic.subscribe(GROUP, (event) => this.#handle(event), {
       concurrency: 4,
-      attempts: 1_000,
-      // The time is never up, but each failure is stored.
-      ...(this.#context.runtime.random.next() < 0.5 && { retryForMs: 3_600_000, crashes: 1_000 }),
+      // Neither limit is ever reached. The faults crash more processes than the default allows for one event.
+      ...(this.#context.runtime.random.next() < 0.5 ? { crashes: 1_000 } : { attempts: 1_000 }),
       timeoutMs: TIMEOUT_MS,
       // Without a grace period, a handler that has timed out overlaps with its retry, which tests the fence.
       graceMs: 0,
