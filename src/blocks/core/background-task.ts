@@ -210,11 +210,16 @@ export class BackgroundTask {
     monitorOf(this.#context).workers.delete(this)
   }
 
+  /** Why the task is `degraded`, if it is. */
+  get handlerProblem(): HandlerProblem | undefined {
+    return this.#degraded ?? this.#handlerProblem?.()
+  }
+
   get health(): WorkerHealth {
     const worker = this.#options.worker!
     const failure = [this, ...this.#children].map((task) => task.#failure).find((each) => each?.reported)
     const state = failure?.reported
-    const problem = failure ?? this.#degraded ?? this.#handlerProblem?.()
+    const problem = failure ?? this.handlerProblem
     if (problem === undefined)
       return { ...worker, state: 'running', sinceMs: Math.round(this.#runningSinceMs) }
     const sinceMs = Math.round(problem.sinceMs)

@@ -31,6 +31,11 @@ export interface BlockRuntime extends EventLoopShare, HandlerObserver {
    */
   readonly backoffTimer?: Runtime['timer']
   /**
+   * Wraps a wait for a result. If a test awaits it while its virtual clock stands still, it rejects with the error that
+   * `explain` returns, if there is one.
+   */
+  readonly unlessStalled?: <Value>(wait: Promise<Value>, explain: () => Promise<unknown>) => Promise<Value>
+  /**
    * Schedules optional writes, without keeping the process alive: statistics, and the end of an idle session.
    * Simulations and crash tests omit it to avoid those writes.
    */

@@ -23,6 +23,7 @@ export class Monitor {
   readonly log: Log
   readonly workers = new Set<{
     readonly health: WorkerHealth
+    readonly handlerProblem?: { readonly error: unknown } | undefined
     /** Reads the part of `health` that is in the store. */
     refresh?(call: CallOptions): Promise<void>
   }>()

@@ -216,10 +216,14 @@ class ScenarioRun<World, Result> {
           this.#fail({ problem: `${name === 'run' ? 'run threw: ' : ''}${reasonOf(cause)}`, cause }),
       )
     const isOver = (): boolean => ended !== undefined || this.#failure !== undefined
-    if (!(await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs, isOver)))
+    if (!(await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs, isOver))) {
+      const cause = this.#world.handlerFailure?.error
+      const thrown = cause === undefined ? '' : `. The last error of a handler was: ${errorText(cause)}`
       this.#fail({
-        problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens; check that app starts a worker for each queue and saga, under the same name`,
+        problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens; check that app starts a worker for each queue and saga, under the same name${thrown}`,
+        cause,
       })
+    }
     if (name === 'run' && ended !== undefined) this.#timeline.add('test', 'run has returned')
     return ended?.value
   }

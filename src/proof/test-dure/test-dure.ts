@@ -45,12 +45,19 @@ const optionNames: Names<TestDureOptions> = {
  *
  * Due work runs automatically, but time passes only in `advance`. Until the result is closed, `Date.now()` and
  * `new Date()` follow the virtual clock. `setTimeout` and `performance.now()` stay real.
+ *
+ * If the test only awaits a `result()` while a handler waits for its retry, that call rejects after half a second of real
+ * time, with the handler's error as its `cause`.
  */
 export async function testDure(options: TestDureOptions = {}): Promise<TestDure> {
   checkNames('the options of testDure', options, optionNames)
   const database = options.sql === undefined ? undefined : await TestDatabase.open(options.sql, 'any')
   const world = new TestWorld(options, database)
-  const process = new TestProcess(world, { name: 'test', logger: options.logger ?? stderrLogger() })
+  const process = new TestProcess(world, {
+    name: 'test',
+    canStall: true,
+    logger: options.logger ?? stderrLogger(),
+  })
   return new TestDure(world, process, 'owns the clock')
 }
 

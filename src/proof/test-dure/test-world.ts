@@ -9,6 +9,7 @@ import { RunningCode } from './running-code.ts'
 import { SqlSession } from './sql/sql-session.ts'
 import type { OpenPGlite } from './sql/sql-types.ts'
 import type { TestDatabase } from './sql/test-database.ts'
+import { StallWatch } from './stall-watch.ts'
 import { VirtualClock } from './virtual-clock.ts'
 import { installDate } from './virtual-date.ts'
 
@@ -48,6 +49,9 @@ export class TestWorld {
   readonly model: ReferenceModel
   readonly random: SeededRandom
   readonly running: RunningCode
+  readonly stalls: StallWatch
+  /** What a handler has thrown most recently. */
+  handlerFailure: { readonly error: unknown } | undefined
   readonly around: Around | undefined
   readonly sql: SqlSession | undefined
   readonly #realWaitMs: number
@@ -73,9 +77,14 @@ export class TestWorld {
       nowMs: () => clock.nowMs,
       timer: (delayMs, fire) => clock.timer(delayMs, fire),
     })
-    this.model.listen(() => clock.storeChanged())
+    this.model.listen(() => {
+      clock.storeChanged()
+      this.stalls.active()
+    })
     this.random = new SeededRandom(seed)
     this.running = new RunningCode(realWaitMs)
+    const stallMs = Math.max(realWaitMs, DEFAULT_REAL_WAIT_MS) / 2
+    this.stalls = new StallWatch(stallMs, () => clock.isBusy || this.running.mayAwaitRealIo)
     this.#realWaitMs = realWaitMs
     this.sql =
       database && new SqlSession(database, this.model, (delayMs, fire) => this.#deadline(delayMs, fire))
@@ -92,6 +101,7 @@ export class TestWorld {
     for (;;) {
       await nextIteration()
       this.#steps++
+      this.stalls.active()
       if (isDone()) return true
       if (clock.isBusy) continue
       if (this.running.mayAwaitRealIo) await realMillisecond()
@@ -108,6 +118,7 @@ export class TestWorld {
 
   close(): void {
     this.clock.clear()
+    this.stalls.stop()
     this.#restoreDate()
     this.sql?.close()
   }

@@ -53,7 +53,7 @@ describe.each(Object.entries(KINDS))('an add with a %s key', (_, options) => {
       else await dure.transact((tx) => tx.add(queue, 'good', options))
       await dure.advance(3_000)
       expect(await first.result({ waitMs: 0 })).toBe('good')
-      expect(dure.health()).not.toContainEqual(expect.objectContaining({ state: 'degraded' }))
+      expect((await dure.health()).workers).not.toContainEqual(expect.objectContaining({ state: 'degraded' }))
       await dure.advance(DAY)
       expect(runs).toEqual(['bad 1', 'good 1'])
       expect(await rowsLeft()).toBe(0)

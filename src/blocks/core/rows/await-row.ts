@@ -15,6 +15,7 @@ import {
   unlessAborted,
 } from '../block-context.ts'
 import { isTransient } from '../classify-error.ts'
+import { errorText } from '../error-text.ts'
 import { monitorOf } from '../monitor.ts'
 import { retry } from '../retry.ts'
 import type { Listener } from './shared-watch.ts'
@@ -154,7 +155,24 @@ export async function awaitRange<Value>(
       return waitTask(context).failed(error)
     },
   })
-  return await monitorOf(context).calls.waitFor(waiting)
+  const explainStall = async (): Promise<DureError | undefined> => {
+    if ((await poll({ signal })) !== undefined) return undefined
+    await timeoutMessage(0)
+    return stallError(context, timeoutCause?.())
+  }
+  return await monitorOf(context).calls.waitFor(runtime.unlessStalled?.(waiting, explainStall) ?? waiting)
+}
+
+/** The awaited work may have no error of its own, if it waits for other work that fails. */
+function stallError(context: BlockContext, own: unknown): DureError | undefined {
+  const problems = [...monitorOf(context).workers].map(({ handlerProblem }) => handlerProblem)
+  const cause = own ?? problems.find(Boolean)?.error
+  if (cause === undefined) return undefined
+  return new DureError(
+    'not-acquired',
+    `the test awaits a result, but a handler has failed with ${errorText(cause)}. Its retries wait for the virtual clock: fix the handler, or call dure.advance before you await the result`,
+    { cause },
+  )
 }
 
 const waitTasks = new WeakMap<object, BackgroundTask>()
