@@ -100,7 +100,7 @@ test('a debounce key waits for every attempt that has timed out', () =>
       { concurrency: 9, timeoutMs: 1_000, backoffMs: 0 },
     )
     for (const data of ['old', 'new'])
-      await queue.add(data, { debounce: { key: 'a', delayMs: 100 } }).then(() => sleep(500))
+      await queue.add(data, { debounce: { key: 'a', delayMs: 100 } }).then(() => sleep(2_500))
     await sleep(25_000)
     expect(written).toEqual(['old', 'old', 'old', 'new'])
   }))
