@@ -129,6 +129,8 @@ class ScenarioRun<World, Result> {
   #recoveredAtMs = 0
   #requests = { atMs: 0, count: 0 }
   #isChecking = false
+  /** The latest error in the log, such as that of a step whose run now waits for an operator. */
+  #loggedError: unknown
   #failure: RunFailure | undefined
 
   constructor(world: TestWorld, scenario: Scenario<World, Result>, plan: RunPlan) {
@@ -217,8 +219,8 @@ class ScenarioRun<World, Result> {
       )
     const isOver = (): boolean => ended !== undefined || this.#failure !== undefined
     if (!(await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs, isOver))) {
-      const cause = this.#world.handlerFailure?.error
-      const thrown = cause === undefined ? '' : `. The last error of a handler was: ${errorText(cause)}`
+      const cause = this.#loggedError
+      const thrown = cause === undefined ? '' : `. The last logged error was: ${errorText(cause)}`
       this.#fail({
         problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens; check that app starts a worker for each queue and saga, under the same name${thrown}`,
         cause,
@@ -374,8 +376,11 @@ class ScenarioRun<World, Result> {
   }
 
   #loggerOf(process: string, isSilent = (): boolean => false): Logger {
-    const log = (_fields: unknown, message: string): void =>
-      void (isSilent() || this.#timeline.add(process, `logs: ${message}`))
+    const log = (fields: object, message: string): void => {
+      if (isSilent()) return
+      if ('err' in fields) this.#loggedError = fields.err
+      this.#timeline.add(process, `logs: ${message}`)
+    }
     return { warn: log, error: log }
   }
 

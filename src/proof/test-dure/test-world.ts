@@ -50,8 +50,6 @@ export class TestWorld {
   readonly random: SeededRandom
   readonly running: RunningCode
   readonly stalls: StallWatch
-  /** What a handler has thrown most recently. */
-  handlerFailure: { readonly error: unknown } | undefined
   readonly around: Around | undefined
   readonly sql: SqlSession | undefined
   readonly #realWaitMs: number
