@@ -217,6 +217,7 @@ export const pureUses: Readonly<Record<string, string>> = {
   // These only hash.
   'src/blocks/blob/download.ts': 'node:crypto',
   'src/blocks/blob/upload.ts': 'node:crypto',
+  'src/blocks/core/saved-keys.ts': 'node:crypto',
   'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/queue/keys/long-keys.ts': 'node:crypto',
   'src/blocks/saga/storage/derived-ids.ts': 'node:crypto',
