@@ -61,7 +61,7 @@ describe('the outbox', () => {
     setLeader(-1)
     for (const hundreds of upTo(12)) await first.commit(...upTo(100).map((number) => 100 * hundreds + number))
     await elapse(1_000)
-    await within(3_000, end === 'closes' ? first.dure.close() : first.kill())
+    await within(3_000, end === 'closes' ? first.dure.close({ timeoutMs: 2_000 }) : first.kill())
     if (end === 'closes')
       expect(first.logger.entries).toMatchObject([{ event: 'outbox-not-drained', events: 600 }])
 
@@ -86,7 +86,7 @@ describe('the outbox', () => {
       const second = start()
       setLeader(-1)
       await first.commit(0)
-      const closed = first.dure.close()
+      const closed = first.dure.close({ timeoutMs: 2_000 })
       const numbers = upTo(40).map((half) => 2 * half + 1)
       for (const number of numbers) {
         await second.commit(number)
