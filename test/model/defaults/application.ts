@@ -10,14 +10,15 @@ import { guarantees, type History, type Task } from './guarantees.ts'
 import { Busy, type Delivery, runHandler, SNOOZE_MS } from './run-handler.ts'
 
 /** A day of retries takes about 60 attempts. */
-const TASKS_MAX = 8
+const TASKS_MAX = 6
 
 type Handle = (number: number, delivery: Delivery) => Promise<void>
 
 export const defaults: Feature<Setup, Operation> = {
   setup,
   operation,
-  permanentRows: attempts.permanentRows,
+  hasRarePolls: true,
+  permanentRows: new RegExp(`${attempts.permanentRows.source}|^\\+saga/\\w+/instruction/control\\b`),
   create: (world, drawn) => new DefaultsApplication(world, drawn),
 }
 
@@ -38,7 +39,7 @@ const sagasOf = (dure: Dure, handle: Handle = never) => ({
   ),
 })
 
-/** Runs the same handlers in every block, without retry or timeout options. The data of a job, run or event is the index of its task. */
+/** Runs the same handlers in any block, without retry or timeout options. The data of a job, run or event is the index of its task. */
 class DefaultsApplication implements Application<Operation> {
   readonly #world: World
   readonly #history: History
@@ -52,22 +53,18 @@ class DefaultsApplication implements Application<Operation> {
     const { dure } = process
     const { setup, tasks } = this.#history
     const handle: Handle = (number, delivery) => runHandler(this.#world, process, tasks[number]!, delivery)
-    await dure.queue<number>('job').work((job) => handle(job.data, job), setup)
-    for (const saga of Object.values(sagasOf(dure, handle))) await saga.work(setup)
-    await dure
-      .topic<number>('events')
-      .subscribe('group', (event) => handle(event.data, event), { ...setup, onError })
+    const { kind, concurrency } = setup
+    if (kind === 'job') await dure.queue<number>('job').work((job) => handle(job.data, job), { concurrency })
+    else if (kind !== 'event') await sagasOf(dure, handle)[kind].work({ concurrency })
+    else await dure.topic<number>('events').subscribe('group', (event) => handle(event.data, event), { concurrency, onError })
   }
 
   async apply(operation: Operation): Promise<void> {
-    if (operation.kind === 'add') {
-      for (const { of, plan } of operation.work) await this.#add(of, plan)
-      return
-    }
     const { observer } = this.#world
-    const { pauses } = this.#history
-    for (const block of [observer.queue('job'), ...Object.values(sagasOf(observer))])
-      await block[operation.kind]()
+    const { setup, pauses } = this.#history
+    if (operation.kind === 'add') for (const plan of operation.plans) await this.#add(setup.kind, plan)
+    if (operation.kind === 'add' || setup.kind === 'event') return
+    await (setup.kind === 'job' ? observer.queue('job') : sagasOf(observer)[setup.kind])[operation.kind]()
     if (operation.kind === 'pause') pauses.push({ fromMs: Date.now(), toMs: Infinity })
     else for (const pause of pauses) pause.toMs = Math.min(pause.toMs, Date.now())
   }

@@ -15,17 +15,16 @@ const plan = fc.oneof(
     durationMs: fc.constantFrom(20_000, 35_000, 50 * 60_000, 90 * 60_000, 90 * 60_000),
     signal: fc.constantFrom('is ignored', 'ends it', 'ends it', 'is read'),
     /** This many attempts are slow. */
-    attempts: fc.constantFrom(1, 2, 3),
+    attempts: fc.constantFrom(1, 2, 3, 3),
   }),
 )
 
-export const setup = record({ concurrency: fc.constantFrom(1, 20, 20) })
+/** A scenario has one kind of handler, because the polls of idle workers would be most of its cost. */
+export const setup = record({ kind: fc.constantFrom(...KINDS), concurrency: fc.constantFrom(1, 20, 20) })
 
 export const operation = fc.oneof(
-  variant(5, 'add', {
-    work: fc.array(record({ of: fc.constantFrom(...KINDS), plan }), { minLength: 1, maxLength: 3 }),
-  }),
-  /** Pauses the queue and the sagas. A consumer group pauses only by having no members. */
+  variant(5, 'add', { plans: fc.array(plan, { minLength: 1, maxLength: 3 }) }),
+  /** Pauses the queue or the saga. A consumer group pauses only by having no members. */
   variant(1, 'pause', {}),
   variant(1, 'resume', {}),
 )

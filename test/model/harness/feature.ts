@@ -12,6 +12,8 @@ export interface Feature<Setup = unknown, Operation = unknown> {
   readonly recent?: Readonly<Record<string, fc.Arbitrary<object>>>
   /** Whether most of its scenarios leave out all retry and timeout options, and some have outages of the handlers' service. */
   readonly prefersDefaults?: boolean
+  /** Makes its processes poll less often, which days of activity need. */
+  readonly hasRarePolls?: true
   /** Whether its guarantees cover an outage of the store. */
   readonly checksOutages?: true
   /** The rows, as `part/part = value`, that outlast retention. Their number must not grow with use. */

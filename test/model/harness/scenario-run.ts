@@ -57,6 +57,7 @@ export class ScenarioRun {
   async #play({ workers, setups, operations, around }: Scenario): Promise<void> {
     const { world } = this
     world.around = around && aroundOf(around)
+    world.hasRarePolls = Object.values(this.#features).every(({ hasRarePolls }) => hasRarePolls)
     world.observer = (await world.spawn('observer')).dure
     for (const name of ['producer 0', 'producer 1']) world.producers.push((await world.spawn(name)).dure)
     for (const [name, feature] of Object.entries(this.#features))

@@ -2,6 +2,7 @@ import { Dure } from '../../../src/app/dure.ts'
 import type { Around } from '../../../src/blocks/core/around.ts'
 import type { BlockRuntime } from '../../../src/blocks/core/block-context.ts'
 import type { Connection, Environment } from '../../support/virtual-environment.ts'
+import { withRarePolls } from './rare-polls.ts'
 
 const REAL_DURATION_MS_MAX = 1_300
 /** Ends an outage of the service early. Without a backoff, work would fail thousands of times. */
@@ -77,6 +78,7 @@ export class World {
   /** Every call of `result()`. */
   readonly replies: { readonly name: string; readonly reply: object }[] = []
   around: Around | undefined
+  hasRarePolls = false
   /** The handlers that ran outside `around`. */
   readonly unwrapped: string[] = []
   /** The network, for an application that sends requests. `runtime` is that of the sender. */
@@ -151,7 +153,7 @@ export class World {
     const fetch: BlockRuntime['fetch'] = (...request) => this.fetch!(runtime, ...request)
     const dure = new Dure(
       store,
-      { ...runtime, clock, fetch },
+      { ...(this.hasRarePolls ? withRarePolls(runtime) : runtime), clock, fetch },
       { logger: { warn: log, error: log }, around: this.around },
     )
     const process: Process = {

@@ -100,7 +100,7 @@ class SagaEditsApplication implements Application<Operation> {
     if (hasStoreChanged) await this.#readStates()
   }
 
-  /** The operator leaves alone the runs that must continue by themselves: after an outage, and under compatible code. */
+  /** The operator leaves alone the runs that must continue by themselves: with retries left, and under compatible code. */
   async finish(): Promise<string[]> {
     const history = this.#history
     if (this.#finishingSinceMs === undefined) {
@@ -113,6 +113,8 @@ class SagaEditsApplication implements Application<Operation> {
       if (state.state === 'waiting') await this.#send(run, state)
       if (state.state !== 'stuck' || Date.now() < this.#finishingSinceMs + REPLAYED_AFTER_MS) continue
       if (cleanupSteps !== undefined) await this.#retry(run, state, 0, false)
+      // A step has used its `attempts`.
+      else if (state.awaitsRepair && !state.retryAtMs && !isHeldByCode(error)) await this.#retry(run, state, undefined, false)
       else if (!isHeldByCode(error) || run.prediction?.isCompatible) continue
       // Consent cannot bring back an `undo` that the code has removed, or that it no longer reaches because it throws.
       else if (MISSING_UNDO.test(error) || (this.#accepted.has(run) && error.includes('the replay failed')))

@@ -1,6 +1,6 @@
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import { APPLIED, defineGuarantees, verify } from '../../support/guarantee.ts'
-import { HOUR_MS, pick } from '../harness/draw.ts'
+import { pick } from '../harness/draw.ts'
 import type { Answer, Process } from './deployment.ts'
 import { drawDowntime, type Operation } from './downtime.ts'
 import { MINUTE_MS, SECOND_MS, times, type Workload } from './workload.ts'

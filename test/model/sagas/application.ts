@@ -2,19 +2,19 @@ import type { Dure } from '../../../src/app/dure.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { verify } from '../../support/guarantee.ts'
+import { isOutOfTime, mayBeUsedUp } from '../harness/attempt-rules.ts'
 import { DAY_MS, HOUR_MS, pick } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
-import { follow, hasSucceeded, isPending, never, readEffects } from '../harness/handler.ts'
+import { follow, isPending, never, readEffects } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
 import { checkLists, purgeAndCheck } from './find-and-purge.ts'
 import { holds, type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { guarantees } from './guarantees.ts'
-import { addProgram, type History, type Run } from './history.ts'
+import { addProgram, type History, mayThrow, type Run } from './history.ts'
 import { SagaCode } from './saga-code.ts'
 
 const NAMES = ['child', 'order', 'trip']
 const REPAIRS_MAX = 4
-const UNDO_RETRIED_FOR_MS = DAY_MS - 5 * 60_000
 
 export const sagas: Feature<Setup, Operation> = {
   setup,
@@ -26,12 +26,10 @@ export const sagas: Feature<Setup, Operation> = {
   create: (world, drawn) => new SagasApplication(world, drawn),
 }
 
-/** Only a compensation that still fails after a day may need an operator. */
-function needsOperator({ actions }: Run): boolean {
-  return actions.some(({ undo }) =>
-    undo?.attempts.some(
-      (each) => !hasSucceeded(each) && each.endMs >= undo.attempts[0]!.startMs + UNDO_RETRIED_FOR_MS,
-    ),
+/** A compensation needs an operator only once its time or its crashes are used up. */
+function needsOperator({ actions }: Run, world: World): boolean {
+  return actions.some(
+    ({ undo }) => undo && (isOutOfTime(world, undo, {}) || mayBeUsedUp({}, 0, world.crashes.length)),
   )
 }
 
@@ -50,13 +48,12 @@ class SagasApplication implements Application<Operation> {
 
   /**
    * A run is retried every minute while the code cannot replay it, so days of that are not idle. Neither are the 23 hours
-   * for which `undoOn` retries a run.
+   * for which a run is retried after its function has thrown.
    */
   get waitMsMax(): number {
     const { workers, finalRelease } = this.#world
     if (workers.some(({ state, release }) => state === 'up' && release !== finalRelease)) return 600_000
-    const { parent, child } = this.#history.setup
-    return (parent.undoOn ?? child.undoOn) ? HOUR_MS : Infinity
+    return this.#history.runs.some((run) => isPending(run.reply) && mayThrow(run)) ? HOUR_MS : Infinity
   }
 
   start(process: Process): Promise<void> {
@@ -98,7 +95,7 @@ class SagasApplication implements Application<Operation> {
     const open = this.#history.runs.filter(({ reply }) => isPending(reply))
     for (const run of open) if (!run.isDuplicate) await this.#send(run)
     for (const run of open) if (!run.isDuplicate) await this.#repair(run)
-    if (open.some(needsOperator)) {
+    if (open.some((run) => needsOperator(run, this.#world))) {
       for (const name of NAMES) {
         const saga = this.#sagaOf(this.#world.observer, name)
         for await (const { id } of saga.list({ state: 'stuck' })) await saga.get(id).retry()
@@ -194,9 +191,9 @@ class SagasApplication implements Application<Operation> {
     const hasCall = steps.some(
       ({ name, state }) => state === 'waiting' && run.start.program[Number(name)]?.kind === 'child',
     )
-    const mayHoldChild = hasCall && (holds(setup.child) || setup.parent.undoOn !== undefined)
-    if (!isHeld && !(mayHoldChild && (await Array.fromAsync(child.list({ state: 'stuck' }))).length > 0))
-      return
+    const mayHoldChild = hasCall && holds(setup.child)
+    const children = mayHoldChild ? await Array.fromAsync(child.list({ state: 'stuck' })) : []
+    if (!isHeld && !children.some(({ awaitsRepair }) => awaitsRepair)) return
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
     else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
@@ -205,7 +202,7 @@ class SagasApplication implements Application<Operation> {
 
   async #isHeld({ handle, isCancelled }: Run): Promise<boolean> {
     if (!holds(this.#history.setup.parent) || isCancelled) return false
-    return (await handle.state())?.state === 'stuck'
+    return (await handle.state())?.awaitsRepair === true
   }
 
   #producerOf({ start }: Run): Dure {

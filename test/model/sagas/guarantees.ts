@@ -11,7 +11,7 @@ import {
 import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import { failAtOnce, holds, undoesDeclined } from './generator.ts'
-import type { Action, History, Run } from './history.ts'
+import { type Action, type History, mayThrow, type Run } from './history.ts'
 
 export const guarantees = defineGuarantees<History>('sagas', {
   *'after done, every effect has happened once, and the run has its own results'(history) {
@@ -43,11 +43,9 @@ export const guarantees = defineGuarantees<History>('sagas', {
   },
 
   *'a run is compensated only if it fails or is cancelled, and never because of a deploy'(history) {
-    for (const { name, reply, actions, instructions, isCancelled } of accepted(history)) {
-      const mayThrow = instructions.some(
-        (each) => each.kind === 'throw' || (each.kind === 'receive' && each.options.waitMs),
-      )
-      const hasReason = isCancelled || mayThrow || actions.some((action) => mayFail(history, action))
+    for (const run of accepted(history)) {
+      const { name, reply, actions, isCancelled } = run
+      const hasReason = isCancelled || mayThrow(run) || actions.some((action) => mayFail(history, action))
       if (!hasReason) yield APPLIED
       if (reply.code !== undefined && !(reply.code === 'undone' && hasReason))
         yield `${name} ended as ${reply.code}`

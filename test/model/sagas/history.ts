@@ -60,6 +60,10 @@ export interface History {
   readonly effects: Map<string, number>
 }
 
+/** Whether the function of a run or of its child may throw, although no step has failed. */
+export const mayThrow = ({ instructions }: Run): boolean =>
+  instructions.some((each) => each.kind === 'throw' || (each.kind === 'receive' && each.options.waitMs))
+
 /** Records a program with its actions and children, and returns the input that makes a saga run it. */
 export function addProgram(
   history: History,
