@@ -70,3 +70,13 @@ test('declared schedules are listed with their runs', async () => {
   })
   expect(await page('cursor=clean')).toMatchObject({ items: [{ name: 'report', runs: [] }], next: null })
 })
+
+test('a declared schedule shows the error of a run that waits for its retry', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const fail = () => Promise.reject(new Error('no printer'))
+  dure.schedule('report', { everyMs: 60_000 }, fail, { backoffMs: 600_000, attempts: 2 })
+  await dure.advance(61_000)
+  expect((await callApi(dure)('GET /v1/declared-schedules')).body).toMatchObject({
+    items: [{ attempts: 1, error: 'no printer', retry_at_ms: expect.any(Number), runs: [] }],
+  })
+})
