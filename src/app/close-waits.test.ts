@@ -116,6 +116,17 @@ test.for(['reachable', 'unreachable'])(
     }),
 )
 
+test('a worker without running handlers waits only briefly for a store that does not respond', () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const { dure, store } = start({ logger: recordingLogger() })
+    await kinds.event!(dure, async () => {})
+    await sleep(3_000)
+    store.commit = () => new Promise(() => {})
+    const startMs = runtime.clock.monotonicMs()
+    await dure.close()
+    expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(7_000)
+  }))
+
 test('a request that awaits a result delays close() by two seconds, and gets the error closed', () =>
   inVirtualTime(async ({ start, sleep, runtime }) => {
     const { dure } = start()

@@ -180,8 +180,11 @@ export class Components {
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options ?? {}
     const { clock } = this.context.runtime
     const startMs = clock.monotonicMs()
+    const idleTimeoutMs = options === undefined ? CLOSE_STEP_MS : undefined
     if (timeoutMs > 0)
-      await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
+      await Promise.all(
+        [...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs }, idleTimeoutMs)),
+      )
     // This follows the workers, whose handlers may start calls.
     await this.awaitCalls(startMs + timeoutMs - clock.monotonicMs(), timeoutMs)
     if (this.caches.size > 0) await Promise.all([...this.caches.values()].map((cache) => cache.close()))

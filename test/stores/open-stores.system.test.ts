@@ -1,5 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { migrate } from 'drizzle-orm/node-postgres/migrator'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
@@ -194,6 +195,25 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     await migrateAll()
     expect(await order('cup')).toEqual({ id: 2, item: 'cup' })
     expect(await stores.each(async ({ mails }) => (await mails.count()).waiting)).toEqual([2, 0])
+  })
+
+  test('close waits for a job and a lock, which can still use every store', async () => {
+    const stores = await openTestStores(await createServers(server.url, 'a'))
+    const [first, second] = stores.all.map(({ dure }) => dure)
+    let started = 0
+    const written: string[] = []
+    const work = async (name: string, delayMs: number): Promise<void> => {
+      started++
+      await sleep(delayMs)
+      await second!.keyspace('settings').put(name, 'done')
+      written.push(name)
+    }
+    await first!.queue('slow').work(() => work('job', 3_000))
+    await first!.queue('slow').add(1)
+    const locked = first!.lock('slow', () => work('lock', 5_000))
+    await expect.poll(() => started, SLOW).toBe(2)
+    await Promise.all([stores.close(), locked])
+    expect(written.toSorted()).toEqual(['job', 'lock'])
   })
 
   test('a server that is down affects only its stores, also in a process that starts meanwhile', async () => {

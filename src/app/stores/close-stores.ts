@@ -34,7 +34,11 @@ export async function closeStores(
   const endMs = timeoutMs === undefined ? clock.monotonicMs() + CLOSE_TIMEOUT_MS : startMs + timeoutMs
   const leftMs = (): number => Math.max(0, Math.ceil(endMs - clock.monotonicMs()))
   const workers = timeoutMs === 0 ? [] : contexts.flatMap((context) => [...monitorOf(context).closables])
-  await within(leftMs(), Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() }))))
+  const idleTimeoutMs = timeoutMs === undefined ? CLOSE_STEP_MS : undefined
+  await within(
+    leftMs(),
+    Promise.all(workers.map((worker) => worker.close({ timeoutMs: leftMs() }, idleTimeoutMs))),
+  )
   await Promise.all(
     members.map(({ store }) => store.dure[internal].awaitCalls(leftMs(), timeoutMs ?? CLOSE_TIMEOUT_MS)),
   )

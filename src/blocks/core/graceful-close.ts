@@ -14,11 +14,21 @@ const OTHER_HANDLER_WARNING_MS = 10_000
 /** A call of application code for which the shutdown of `owner` waits. */
 export class HandlerCall {
   readonly owner: object | undefined
-  /** Whoever has called `run` clears this when the code has ended. */
-  isRunning = true
+  #isRunning = true
 
   constructor(owner: object | undefined) {
     this.owner = owner
+    if (owner !== undefined) runningCounts.getOrInsertComputed(owner, noCalls).count++
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
+  /** Whoever has called `run` calls this once, when the code has ended. */
+  end(): void {
+    this.#isRunning = false
+    if (this.owner !== undefined) runningCounts.get(this.owner)!.count--
   }
 
   run<Result>(code: () => Result): Result {
@@ -27,6 +37,9 @@ export class HandlerCall {
 }
 
 const handlerCalls = new AsyncLocalStorage<HandlerCall>()
+/** The running calls of each owner. */
+const runningCounts = new WeakMap<object, { count: number }>()
+const noCalls = (): { count: number } => ({ count: 0 })
 
 /** Runs application code as a `HandlerCall`. The default owner is that of the enclosing call. */
 export function asHandler<Result>(
@@ -34,10 +47,15 @@ export function asHandler<Result>(
   owner: object | undefined = handlerCalls.getStore()?.owner,
 ): Promise<Result> {
   const call = new HandlerCall(owner)
-  const end = (): void => void (call.isRunning = false)
-  const running = Promise.resolve(call.run(run))
-  running.then(end, end)
-  return running
+  const end = (): void => call.end()
+  try {
+    const running = Promise.resolve(call.run(run))
+    running.then(end, end)
+    return running
+  } catch (error) {
+    end()
+    throw error
+  }
 }
 
 /** Whether the caller is a handler that is running. */
@@ -96,7 +114,8 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
   const stopped = new AbortController()
   let stopping: Promise<void> | undefined
   let isReleased = false
-  const close = async (options?: CloseOptions): Promise<void> => {
+  const isIdle = (): boolean => shutdown.owner !== undefined && !runningCounts.get(shutdown.owner)?.count
+  const close = async (options?: CloseOptions, idleTimeoutMs?: number): Promise<void> => {
     if ((options as { readonly whenIdle?: unknown } | undefined)?.whenIdle)
       refuseArgument(
         `${where}: a worker's close has no option whenIdle`,
@@ -123,10 +142,15 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
       }
       return awaitOwnShutdown(context, stopping, () => caller.isRunning)
     }
-    await Promise.race([stopping, pause(runtime, options.timeoutMs, stopped.signal)])
+    const waitFor = (delayMs: number) => Promise.race([stopping, pause(runtime, delayMs, stopped.signal)])
+    const idleMs = idleTimeoutMs !== undefined && isIdle() ? Math.min(idleTimeoutMs, options.timeoutMs) : 0
+    if (idleMs > 0) await waitFor(idleMs)
+    // Ask again, because a claim that was in flight may have started a handler.
+    const hasNoWork = idleMs > 0 && isIdle()
+    if (!hasNoWork) await waitFor(options.timeoutMs - idleMs)
     if (stopped.signal.aborted) return stopping
     if (!isReleased) {
-      if (shutdown.owner !== undefined && options.timeoutMs > 0)
+      if (shutdown.owner !== undefined && options.timeoutMs > 0 && !hasNoWork)
         logOf(context).warn(
           { event: 'close-timed-out', where },
           `${where}: close stopped waiting after ${options.timeoutMs} ms. Handlers that still run are aborted, and their work is left to other processes. If they need more time, pass a longer timeoutMs`,
@@ -136,7 +160,7 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
     isReleased = true
     // Wait only briefly for the release. If the store is unreachable, other workers get the work when this process's
     // lease ends.
-    await Promise.race([stopping, pause(runtime, RELEASE_TIMEOUT_MS, stopped.signal)])
+    await waitFor(RELEASE_TIMEOUT_MS)
   }
   const worker: Closable = { close, [Symbol.asyncDispose]: () => close() }
   closables.add(worker)

@@ -27,8 +27,10 @@ export class Monitor {
     /** Reads the part of `health` that is in the store. */
     refresh?(call: CallOptions): Promise<void>
   }>()
-  /** The workers that `dure.close` shuts down. */
-  readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
+  /** The workers that `dure.close` shuts down. One that runs no handler waits only for the store, for `idleTimeoutMs` at most. */
+  readonly closables = new Set<{
+    close(options: { readonly timeoutMs: number }, idleTimeoutMs?: number): Promise<void>
+  }>()
   /** The owners of the `HandlerCall`s of those workers. */
   readonly handlerOwners = new WeakSet<object>()
   readonly idleProbes = new Set<IdleProbe>()
