@@ -4,7 +4,8 @@ import { inVirtualTime } from '../blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../blocks/core/testing/recording-logger.ts'
 import type { Dure } from './dure.ts'
 
-const fail = (): Promise<never> => Promise.reject(new Error('no paper'))
+class PaperError extends Error {}
+const fail = (): Promise<never> => Promise.reject(new PaperError('no paper'))
 
 /** Each starts a worker that calls `handle` once. */
 const workers: Record<string, (dure: Dure, handle: () => Promise<undefined>) => Promise<Closable>> = {
@@ -32,7 +33,9 @@ const workers: Record<string, (dure: Dure, handle: () => Promise<undefined>) => 
     return saga.work()
   },
   async compensation(dure, undo) {
-    const saga = dure.saga('s', (steps) => steps.step('a', () => 1, { undo }).then(fail))
+    const saga = dure.saga('s', (steps) => steps.step('a', () => 1, { undo }).then(fail), {
+      undoOn: [PaperError],
+    })
     await saga.start(1, { id: 'a' })
     return saga.work()
   },
