@@ -86,7 +86,7 @@ test('an event whose handler always throws holds up neither drain, advance nor c
 
 test('a result that is awaited while the test moves the clock survives the failed attempts', async () => {
   await using dure = await testDure({ logger })
-  const queue = dure.queue('mails')
+  const queue = dure.queue<number, string>('mails')
   await queue.work(({ attempt }) => (attempt < 3 ? broken() : 'sent'))
   const result = (await queue.add(1)).result()
   await dure.advance(MINUTE)

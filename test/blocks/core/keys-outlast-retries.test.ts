@@ -68,7 +68,7 @@ describe.each(Object.entries(CALLS))('a keyed %s takes effect once in a job', (_
   test('that fails for a day after a long first attempt, and whose last attempt is long too', async () => {
     const { dure } = await start()
     const { call, count } = await prepare(dure)
-    const queue = dure.queue('orders')
+    const queue = dure.queue<number, unknown>('orders')
     await queue.work(
       async (job) => {
         if (job.isLastAttempt) await dure.sleep(3 * HOUR)
@@ -87,7 +87,7 @@ describe.each(Object.entries(CALLS))('a keyed %s takes effect once in a job', (_
   test('whose queue is paused for 48 hours, and again for any other caller a day later', async () => {
     const { dure } = await start()
     const { call, count } = await prepare(dure)
-    const queue = dure.queue('orders')
+    const queue = dure.queue<number, unknown>('orders')
     await queue.work((job) => call().then(() => (job.attempt === 1 ? fail() : 'done')))
     const job = await queue.add(1)
     await dure.drain()
@@ -107,7 +107,7 @@ describe.each(Object.entries(CALLS))('a keyed %s takes effect once in a job', (_
   test('that snoozes for 40 hours', async () => {
     const { dure } = await start()
     const { call, count } = await prepare(dure)
-    const queue = dure.queue('orders')
+    const queue = dure.queue<number, unknown>('orders')
     let runs = 0
     await queue.work((job) => call().then(() => (runs++ === 0 ? job.snooze(40 * HOUR) : 'done')))
     await queue.add(1)
@@ -117,9 +117,9 @@ describe.each(Object.entries(CALLS))('a keyed %s takes effect once in a job', (_
 })
 
 const SLOW_RETRY = { backoffMs: 2 * DAY, attempts: 5 }
-const HANDLERS: Record<string, (dure: TestDure, handler: () => Promise<void>) => Promise<unknown>> = {
+const HANDLERS: Record<string, (dure: TestDure, handler: () => Promise<void>) => unknown> = {
   async 'a batch'(dure, handler) {
-    const queue = dure.queue('orders')
+    const queue = dure.queue<number, unknown>('orders')
     await queue.workMany(handler, { size: 2, ...SLOW_RETRY })
     await queue.add(1)
   },
@@ -170,7 +170,7 @@ test.each(Object.entries(HANDLERS))(
 test('a keyed transact commits once if its handler has timed out before it', async () => {
   const { dure } = await start()
   const { call, count } = transact(dure)
-  const queue = dure.queue('orders')
+  const queue = dure.queue<number, unknown>('orders')
   await queue.work((job) => dure.sleep(job.attempt === 1 ? 2_000 : 0).then(call), {
     timeoutMs: 1_000,
     ...SLOW_RETRY,
@@ -183,7 +183,11 @@ test('a keyed transact commits once if its handler has timed out before it', asy
 
 test('a renewed key still leads to the original event, and to the result of the original job', async () => {
   const { dure } = await start()
-  const [paid, mails, queue] = [dure.topic('paid'), dure.queue('mails'), dure.queue('orders')]
+  const [paid, mails, queue] = [
+    dure.topic('paid'),
+    dure.queue<number, string>('mails'),
+    dure.queue<number, unknown>('orders'),
+  ]
   const answers = new Set<string>()
   await paid.publish('before')
   await mails.work(() => 'sent')
@@ -204,7 +208,7 @@ test('a renewed key still leads to the original event, and to the result of the 
 
 test('a first attempt that succeeds saves nothing', async () => {
   const { dure } = await start()
-  const queue = dure.queue('orders')
+  const queue = dure.queue<number, unknown>('orders')
   await queue.work(transact(dure).call)
   await (await queue.add(1)).result()
   expect(await savedRecords(dure)).toEqual([])

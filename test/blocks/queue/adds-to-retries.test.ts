@@ -23,7 +23,7 @@ async function setUp(concurrency?: number, backoffMs = HOUR) {
     await dure.sleep(1_000)
     if (job.data === 'snoozes' && runs.length === 1) job.snooze(HOUR)
     if (!job.data.startsWith('bad')) return job.data
-    await job.setProgress(1)
+    await job.report(1)
     return fail()
   }
   await queue.work(handler, { backoffMs, concurrency: 3 })
@@ -120,6 +120,20 @@ describe.each(Object.entries(KINDS))('an add with a %s key', (_, options) => {
     expect(await first.result()).toBe('snoozes')
   })
 
+  test('replaces a job whose worker has died, when its next attempt is claimed', async () => {
+    const { dure } = await start()
+    const queue = dure.queue<string>('syncs')
+    await queue.add('bad', { ...options, backoffMs: 0 })
+    await dure.advance(200)
+    await queue.remote.fail([{ ...(await queue.remote.claim())[0]!, error: 'it failed' }])
+    expect(await queue.remote.claim({ leaseMs: 1_000 })).toHaveLength(1)
+    await queue.add('good', options)
+    const runs: string[] = []
+    await queue.work(({ data, attempt }) => void runs.push(`${data} ${attempt}`))
+    await dure.advance(5 * MINUTE)
+    expect(runs).toEqual(['good 1'])
+  })
+
   test('replaces a job whose remote attempt fails afterwards', async () => {
     const { dure } = await start()
     const queue = dure.queue<string>('syncs')
@@ -137,7 +151,7 @@ test('a unique job takes the options of the add that replaces it, and frees its 
   const { dure } = await start()
   const queue = dure.queue<string>('syncs', { perKey: { concurrency: 1 } })
   const runs: string[] = []
-  await queue.work(({ data }) => (data === 'bad' ? fail() : runs.push(data)), { backoffMs: HOUR })
+  await queue.work(({ data }) => (data === 'bad' ? fail() : void runs.push(data)), { backoffMs: HOUR })
   const { id } = await queue.add('bad', { uniqueKey: 'a', key: 'old' })
   await queue.add('behind', { key: 'old' })
   await dure.advance(MINUTE)

@@ -60,7 +60,7 @@ export const healthIdOf = ({ id, debounce }: StoredJob): string =>
   debounce ? `debounce ${debounce.key}` : id
 
 /** A job that is replayed or replaced has a new `addedAt`, and so does the next one with its idempotency key. */
-export const retriedWorkOf = (job: ClaimedJob): RetriedWork => ({
+export const retriedWorkOf = (job: StoredJob): RetriedWork => ({
   id: () => `${job.id} ${job.addedAt}`,
   sinceMs: runsOf(job) > 1 ? job.addedAt : undefined,
 })

@@ -5,7 +5,7 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import { LAST_ATTEMPT_LOG } from './failing-jobs.ts'
-import { isConfirmed, KEY_LOG, limitOf, SEQUENCE_LENGTH, UNIQUE_LOG } from './job-process.ts'
+import { ID_LOG, isConfirmed, KEY_LOG, limitOf, SEQUENCE_LENGTH, UNIQUE_LOG } from './job-process.ts'
 
 const ANOMALIES = [
   'lost-job',
@@ -96,13 +96,18 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
   const taken = found.get('taken')?.length ?? 0
   if (taken > 0)
     report('unique-key-left-taken', `All jobs have ended, but ${counted(taken, 'unique key')} stayed taken.`)
+  const hasEnded = (job: number): boolean =>
+    dead.has(job) || found.get(`${job}`)?.some((entry) => entry < 0) === true
   for (const operation of calls) {
     const { f, outcome, answer, call } = operation
-    const isAdded = outcome === 'ok' && (f !== 'unique' || answer === 'added')
+    const [verdict, id] = f === 'unique' && typeof answer === 'string' ? answer.split(' ') : []
+    const isAdded = outcome === 'ok' && (f !== 'unique' || verdict === 'added')
+    // A duplicate may replace a job that has failed. It then runs under that job's id, and must end in its place.
+    const values = found.get(`${ID_LOG}${id}`) ?? []
     for (const job of jobsOf(operation)) {
       const log = found.get(`${job}`)
       const exists = log !== undefined || dead.has(job)
-      if (isAdded && !dead.has(job) && !log?.some((entry) => entry < 0))
+      if (isAdded && !hasEnded(values.at(-1) ?? job))
         report(
           'lost-job',
           `Operation ${call} added job ${job}, which is neither done nor a dead letter.`,
@@ -110,8 +115,12 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
         )
       if (exists && !mayExist.has(job))
         report('failed-job', `Operation ${call} failed, but its job ${job} was started.`, call)
-      if (exists && answer === 'duplicate')
-        report('failed-job', `Operation ${call} reported a duplicate, but its job ${job} was started.`, call)
+      if (exists && verdict === 'duplicate' && !values.includes(job))
+        report(
+          'failed-job',
+          `Operation ${call} reported a duplicate, but its job ${job} was started under another id.`,
+          call,
+        )
       if (f === 'change' && exists !== changed.has(job)) {
         const stored = exists ? `job ${job}` : 'change'
         report('torn-transaction', `The transaction of operation ${call} stored only the ${stored}.`, call)

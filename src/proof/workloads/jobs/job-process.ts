@@ -77,6 +77,8 @@ const tenantOf = ({ value }: JobData): string | undefined =>
 export const KEY_LOG = 'key '
 /** The name prefix of each unique key's log. */
 export const UNIQUE_LOG = 'unique '
+/** The name prefix of the log of a job with a unique key, by its id. It has several values if later adds have replaced the job. */
+export const ID_LOG = 'id '
 
 /**
  * A process that adds jobs, and runs four workers. Handlers write two kinds of logs for the checker. A job's log has
@@ -155,13 +157,15 @@ export class JobProcess {
     await this.#ordered.addMany(all, { key: `client ${this.#context.worker}`, timeoutMs })
   }
 
-  /** Adds a job with one of a few unique keys. A transaction does not report whether it has added the job. */
-  async addUnique(value: number, timeoutMs: number): Promise<'added' | 'duplicate' | 'unreported'> {
+  /** Adds a job with one of a few unique keys. It answers `added` or `duplicate` with the id, which a transaction does not report. */
+  async addUnique(value: number, timeoutMs: number): Promise<string> {
     const { random } = this.#context.runtime
     const data = { value, uniqueKey: `${random.integer(1, UNIQUE_KEYS)}` }
     const options = { uniqueKey: data.uniqueKey, backoffMs: UNIQUE_BACKOFF_MS }
-    if (random.next() < 0.7)
-      return (await this.#queue.add(data, { ...options, timeoutMs })).isDuplicate ? 'duplicate' : 'added'
+    if (random.next() < 0.7) {
+      const { id, isDuplicate } = await this.#queue.add(data, { ...options, timeoutMs })
+      return `${isDuplicate ? 'duplicate' : 'added'} ${id}`
+    }
     await this.#transactions.run((tx) => tx.add(this.#queue, data, options), { timeoutMs })
     return 'unreported'
   }
@@ -207,7 +211,12 @@ export class JobProcess {
     for await (const { key } of this.#changed.list({ timeoutMs })) changed.push(Number(key))
     const dead: number[] = []
     for (const queue of queues)
-      for await (const { data } of queue.deadLetters({ timeoutMs })) dead.push(data.value)
+      for await (const { id, data } of queue.deadLetters({ timeoutMs })) {
+        dead.push(data.value)
+        // Its attempts may have failed before they could log anything.
+        if (data.uniqueKey !== undefined)
+          found.set(`${ID_LOG}${id}`, [...(found.get(`${ID_LOG}${id}`) ?? []), data.value])
+      }
     const taken = (await this.#uniqueRows(timeoutMs)).filter((version) => uniqueRows.includes(version))
     return found.set('changed', changed).set('dead', dead).set('left', [left]).set('taken', taken)
   }
@@ -241,6 +250,7 @@ export class JobProcess {
         this.#append(tx, `${value}`, entry),
         key !== undefined && this.#append(tx, `${KEY_LOG}${key}`, slotHolderOf(key, value, token)),
         uniqueKey !== undefined && this.#append(tx, `${UNIQUE_LOG}${uniqueKey}`, value),
+        uniqueKey !== undefined && this.#append(tx, `${ID_LOG}${job.id}`, value),
       ])
     await this.#transactions.run((tx) => log(tx, token), { holding: job, timeoutMs: TRANSACTION_MS })
     if (isHopeless(value) || runtime.random.next() < FAILS_BEFORE) throw new Error('before the effect')

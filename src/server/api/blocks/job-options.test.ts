@@ -59,6 +59,17 @@ test('a duplicate by unique key gets the id of the pending job', async () => {
   expect(await send('POST /v1/commit', { jobs: [{ ...job, queue: 'media' }] })).toEqual({ job_ids: [null] })
 })
 
+test('an add with the unique key of a job that waits for a retry replaces its data', async () => {
+  await using world = await setUp()
+  const { send } = world
+  const claim = async () => (await send(`POST ${QUEUE}/claim`, { backoff_ms: 90_000 })).jobs
+  await send(`POST ${JOBS}`, { unique_key: 'a', data: 'old' })
+  const [{ id, token }] = await claim()
+  await send(`POST ${QUEUE}/fail`, { jobs: [{ id, token, error: { message: 'down' } }] })
+  expect(await send(`POST ${JOBS}`, { unique_key: 'a', data: 'new' })).toEqual({ id, is_duplicate: true })
+  expect(await claim()).toMatchObject([{ id, data: 'new', attempt: 1 }])
+})
+
 test.for([
   [{ name: '' }, 'name'],
   [{ name: 'n'.repeat(129) }, 'name'],
