@@ -1,6 +1,8 @@
 /** Small applications. `crashTest` must detect the mistake in each, and pass its corrected twin. */
+
 import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
+import { undoAlways } from '../../src/blocks/saga/testing/undo-always.ts'
 import { type CrashTest, crashTest, type TestDure } from '../../src/entries/testing.ts'
 
 const DAY = 86_400_000
@@ -149,12 +151,16 @@ mistake('a compensation that assumes its step happened', 'crash before the commi
           tx.put(stock, 'lamp', (await tx.get(stock, 'lamp')).value! + (isHeld ? -1 : 1))
         tx.put(holds, 'o-1', isHeld)
       })
-    return dure.saga('order', async (steps, { offerEndsAtMs }: { offerEndsAtMs: number }) => {
-      const take = () => (Date.now() < offerEndsAtMs ? hold(true) : Promise.reject(new Error('too late')))
-      // The compensation also runs for a step that has failed, because an attempt may have had an effect.
-      await steps.step('hold', take, { undo: () => hold(false), attempts: 1 })
-      await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
-    })
+    return dure.saga(
+      'order',
+      async (steps, { offerEndsAtMs }: { offerEndsAtMs: number }) => {
+        const take = () => (Date.now() < offerEndsAtMs ? hold(true) : Promise.reject(new Error('too late')))
+        // The compensation also runs for a step that has failed, because an attempt may have had an effect.
+        await steps.step('hold', take, { undo: () => hold(false), attempts: 1 })
+        await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
+      },
+      undoAlways,
+    )
   }
   return {
     app: (dure) => order(dure).work(),

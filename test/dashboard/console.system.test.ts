@@ -8,6 +8,7 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
+import { undoAlways } from '../../src/blocks/saga/testing/undo-always.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
@@ -160,10 +161,14 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
 
   test('failed runs are shown apart from cancelled ones, and are restarted and purged by key', async () => {
     let isFixed = false
-    const bill = dure.saga('bill', async (steps, waits: boolean) => {
-      if (waits) await steps.receive('approval')
-      if (!isFixed) throw new Error('no tax rate')
-    })
+    const bill = dure.saga(
+      'bill',
+      async (steps, waits: boolean) => {
+        if (waits) await steps.receive('approval')
+        if (!isFixed) throw new Error('no tax rate')
+      },
+      undoAlways,
+    )
     await using _worker = await bill.work()
     const runs = await Promise.all(
       ['acme', 'acme', 'globex', 'acme', 'acme'].map((key, i) => bill.start(i > 2, { id: `b-${i}`, key })),

@@ -6,6 +6,7 @@ import axe from 'axe-core'
 import { Hono } from 'hono'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { undoAlways } from '../../src/blocks/saga/testing/undo-always.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -22,10 +23,15 @@ test.runIf(requireChromium())(
     })
     const effects = new Map<string, string>()
     let isSoldOut = true
-    const order = dure.saga('order', async (steps) => {
-      for (const name of ['credit', MARKUP]) await steps.step(name, ({ key }) => void effects.set(key, name))
-      if (isSoldOut) throw new Error('sold out')
-    })
+    const order = dure.saga(
+      'order',
+      async (steps) => {
+        for (const name of ['credit', MARKUP])
+          await steps.step(name, ({ key }) => void effects.set(key, name))
+        if (isSoldOut) throw new Error('sold out')
+      },
+      undoAlways,
+    )
     await using _worker = await order.work({ onTrouble() {} })
     for (const id of ['a', 'b'])
       await expect((await order.start(undefined, { id, key: 'acme' })).result()).rejects.toThrow()

@@ -50,19 +50,17 @@ test.runIf(requireChromium())(
     const dure = new Dure(new ReferenceStore(new ReferenceModel()), undefined, { logger })
     let release = 1
     const mail = () => (release < 3 ? Promise.reject(new Error('the mail server is down')) : 'sent')
-    const order = dure.saga(
-      'order',
-      async (steps) => {
-        await steps.step('charge', () => 'ch_1', { undo() {} })
-        await steps.patched('gift wrap')
-        if (steps.id === 'changed') return release > 1 ? 'early' : steps.receive('go')
-        return steps.step('mail', mail, { attempts: 2, backoffMs: 0 }).catch(async (error) => {
-          if (steps.id === 'caught') await steps.step('release', () => {})
-          throw error
-        })
-      },
-      { undoOn: [] },
-    )
+    const order = dure.saga('order', async (steps) => {
+      await steps.step('charge', () => 'ch_1', { undo() {} })
+      await steps.patched('gift wrap')
+      if (steps.id === 'changed') return release > 1 ? 'early' : steps.receive('go')
+      return steps.step('mail', mail, { attempts: 2, backoffMs: 0 }).catch(async (error) => {
+        if (steps.id === 'held')
+          await steps.step('fallback', () => {}).then(() => Promise.reject(new TypeError('a bug')))
+        if (steps.id === 'caught') await steps.step('release', () => {})
+        throw error
+      })
+    })
     await using _worker = await order.work()
     const reach = (id: string, state: string) =>
       vi.waitUntil(async () => (await order.get(id).state())?.state === state, 10_000)
@@ -104,25 +102,21 @@ test.runIf(requireChromium())(
     const dure = new Dure(new ReferenceStore(new ReferenceModel()), undefined, { logger })
     let attempts = 0
     const charge = () => Promise.reject(new Error(`the bank is down (attempt ${++attempts})`))
-    const order = dure.saga(
-      'order',
-      async (steps) => {
-        await steps.step('reserve', () => 'r-1', { undo() {} })
-        const items: unknown[] = []
-        const listen = async () => {
-          for await (const message of steps.messages('changes', ['add', 'later'])) {
-            if (message.name === 'later') await steps.receive('go')
-            items.push(message.value)
-            await steps.report({ items })
-            await message.reply(`${items.length} in the cart`)
-          }
+    const order = dure.saga('order', async (steps) => {
+      await steps.step('reserve', () => 'r-1', { undo() {} })
+      const items: unknown[] = []
+      const listen = async () => {
+        for await (const message of steps.messages('changes', ['add', 'later'])) {
+          if (message.name === 'later') await steps.receive('go')
+          items.push(message.value)
+          await steps.report({ items })
+          await message.reply(`${items.length} in the cart`)
         }
-        const backoffMs = (attempt: number) => (attempt < 5 ? 0 : 600_000)
-        const pay = () => steps.step('charge', charge, { backoffMs })
-        return (await steps.race('end', { listen, pay })).value
-      },
-      { undoOn: [], retryForMs: 3_600_000 },
-    )
+      }
+      const backoffMs = (attempt: number) => (attempt < 5 ? 0 : 600_000)
+      const pay = () => steps.step('charge', charge, { backoffMs })
+      return (await steps.race('end', { listen, pay })).value
+    })
     await using _worker = await order.work()
     const run = await order.start(undefined, { id: 'a' })
     const { page, dialog, see, confirm } = await openConsole(dure)

@@ -2,6 +2,8 @@
 import { type Dure, open, type Tx } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 
+class Declined extends Error {}
+
 /** Short, so that a run covers many retention periods. */
 const KEEP_MS = 180_000
 export const PARCELS = 2
@@ -60,13 +62,13 @@ export function shop(dure: Dure, release = 0) {
         tx.publish(sales, order)
       })
       await steps.step('charge', charge, { undo: refund })
-      if (order.isDeclined) throw new Error('declined')
+      if (order.isDeclined) throw new Declined('declined')
       if (release % 2 === 1)
         await steps.step('profile', () => profiles.getOrCompute(order.customer, () => order.customer))
       await steps.jobs('pack', parcels, Array(PARCELS).fill(order))
       await steps.step('announce', announce)
     },
-    { keepMs: KEEP_MS },
+    { keepMs: KEEP_MS, undoOn: [Declined] },
   )
 
   async function work(): Promise<void> {

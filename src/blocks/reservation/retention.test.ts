@@ -5,6 +5,7 @@ import { text } from '../../foundation/bytes.ts'
 import { participant } from '../../integrations/hono.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { undoAlways } from '../saga/testing/undo-always.ts'
 import { holdHeaders } from './hold-handler.ts'
 import type { Reserving } from './reservations.ts'
 
@@ -61,7 +62,7 @@ test('no row remains of a reservation with keepMs, or of the saga that made it',
           () => dure.reserve(`r-${steps.id}`, body === 'hold' ? hold : holdAndFail, { keepMs }),
           { attempts: 1 },
         ),
-      { keepMs },
+      { ...undoAlways, keepMs },
     )
     await using _worker = await order.work()
     const round = async (name: string): Promise<string[]> => {

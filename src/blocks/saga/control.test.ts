@@ -4,6 +4,7 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { ListSagasOptions } from './inspect.ts'
 import type { StepOptions } from './steps.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const YEAR_MS = 365 * 86_400_000
 const hang = (): Promise<never> => new Promise(() => {})
@@ -52,7 +53,7 @@ test.each<[string, StepOptions, number[], number[]]>([
 
 test('an invalid backoffMs fails the saga before the step runs', () =>
   inVirtualTime(async ({ start }) => {
-    const saga = start().dure.saga('call', (steps) => steps.step('call', hang, { backoffMs: -1 }))
+    const saga = start().dure.saga('call', (steps) => steps.step('call', hang, { backoffMs: -1 }), undoAlways)
     await using _worker = await saga.work()
     await expect((await saga.start(undefined, { id: 'a' })).result()).rejects.toThrow('backoffMs is -1')
   }))
@@ -96,7 +97,7 @@ test.each(['step', 'undo'])(
             await steps.step('work', () => 1, { undo: handler })
             throw new Error('failed')
           },
-          { key: () => 'tenant', perKey: { concurrency: 1 } },
+          { ...undoAlways, key: () => 'tenant', perKey: { concurrency: 1 } },
         )
       const saga = define(start({ logger }).dure)
       const run = await saga.start(undefined, { id: 'a' })

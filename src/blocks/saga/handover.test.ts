@@ -3,6 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const bug = (): never => {
   throw new TypeError('cannot read properties of null')
@@ -15,8 +16,8 @@ async function deploy(
   end = 'shutdown',
 ) {
   const old = start()
-  const worker = await old.dure.saga('order', (steps) => body(steps, false)).work()
-  const saga = start().dure.saga('order', (steps) => body(steps, true))
+  const worker = await old.dure.saga('order', (steps) => body(steps, false), undoAlways).work()
+  const saga = start().dure.saga('order', (steps) => body(steps, true), undoAlways)
   const run = await saga.start(undefined, { id: '1' })
   await sleep(2_000)
   if (end === 'crash') old.kill()
@@ -89,8 +90,10 @@ test('the jobs that a step and its undo add to two queues have different ids', (
       (name: string) =>
       async ({ key }: { key: string }) =>
         void ids.add((await dure.queue(name).add(1, { idempotencyKey: key })).id)
-    const saga = dure.saga('order', (steps) =>
-      steps.step('pay', add('charges'), { undo: add('refunds') }).then(bug),
+    const saga = dure.saga(
+      'order',
+      (steps) => steps.step('pay', add('charges'), { undo: add('refunds') }).then(bug),
+      undoAlways,
     )
     await saga.work()
     await expect((await saga.start(undefined, { id: '1' })).result()).rejects.toMatchObject({
@@ -110,10 +113,10 @@ test('a step that crashes its process does not use up the only attempt of its ne
         await startWorker()
       }
       await new Dure(store, { ...runtime })
-        .saga('order', (steps) => steps.step('work', () => work(steps.id), { attempts: 1 }))
+        .saga('order', (steps) => steps.step('work', () => work(steps.id), { attempts: 1 }), undoAlways)
         .work()
     }
-    const saga = start().dure.saga('order', () => {})
+    const saga = start().dure.saga('order', () => {}, undoAlways)
     const runs = await Promise.all(['a', 'bad', 'c'].map((id) => saga.start(undefined, { id })))
     await startWorker()
     const ends = await Promise.allSettled(runs.map((run) => run.result({ waitMs: 120_000 })))
@@ -155,7 +158,11 @@ test('an undo that repeats the start of its step gets a second saga, and a warni
     const payment = dure.saga('payment', (_, amount: number) => amount)
     const begin = async ({ key }: { key: string }) =>
       duplicates.push((await payment.start(5, { id: key })).isDuplicate)
-    const saga = dure.saga('order', (steps) => steps.step('pay', begin, { undo: begin }).then(bug))
+    const saga = dure.saga(
+      'order',
+      (steps) => steps.step('pay', begin, { undo: begin }).then(bug),
+      undoAlways,
+    )
     await saga.work()
     await expect((await saga.start(undefined, { id: '1' })).result()).rejects.toMatchObject({
       code: 'undone',

@@ -7,6 +7,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { JobsOptions } from './steps.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const hang = (): Promise<never> => new Promise(() => {})
@@ -20,8 +21,10 @@ async function fanOutRows(store: KeyValueStore): Promise<string[]> {
 
 const define = (dure: Dure, options?: JobsOptions) => {
   const queue = dure.queue<number, number>('squares', { keepMs: 0 })
-  const saga = dure.saga('sum', (steps, count: number) =>
-    steps.jobs('square', queue, upTo(count), options as never),
+  const saga = dure.saga(
+    'sum',
+    (steps, count: number) => steps.jobs('square', queue, upTo(count), options as never),
+    undoAlways,
   )
   return { queue, saga }
 }
@@ -143,10 +146,14 @@ test.each([
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
-    const saga = dure.saga('pay', async (steps) => {
-      const results = await steps.jobs('pay', define(dure).queue, [1, 2])
-      return reads ? [...results] : results.length
-    })
+    const saga = dure.saga(
+      'pay',
+      async (steps) => {
+        const results = await steps.jobs('pay', define(dure).queue, [1, 2])
+        return reads ? [...results] : results.length
+      },
+      undoAlways,
+    )
     await using _sagas = await saga.work()
     const worker = start()
     await define(worker.dure).queue.work(async (job) => {
@@ -170,6 +177,7 @@ test('a result that cannot be stored fails the step', () =>
     const saga = dure.saga(
       'extract',
       async (steps) => void (await steps.jobs('read', pages, [10, 1_200_000])),
+      undoAlways,
     )
     await saga.work()
     await expect((await saga.start(undefined, { id: 'a' })).result()).rejects.toThrow(

@@ -6,6 +6,7 @@ import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-vi
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
 import { logRange } from './storage/saga-rows.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const DAY_MS = 24 * 3_600_000
 
@@ -20,13 +21,17 @@ async function suspended(
   const logger = recordingLogger()
   const { dure } = start({ logger })
   const calls: string[] = []
-  const saga = dure.saga('order', async (steps) => {
-    const reserve = () =>
-      steps.step('reserve', () => calls.push('reserve'), { undo: () => calls.push('release') })
-    if ((await around(reserve, dure, steps)) !== 1) return 'diverged'
-    await steps.receive('paid')
-    return 'done'
-  })
+  const saga = dure.saga(
+    'order',
+    async (steps) => {
+      const reserve = () =>
+        steps.step('reserve', () => calls.push('reserve'), { undo: () => calls.push('release') })
+      if ((await around(reserve, dure, steps)) !== 1) return 'diverged'
+      await steps.receive('paid')
+      return 'done'
+    },
+    undoAlways,
+  )
   await saga.work()
   const run = await saga.start(undefined, { id: 'a' })
   await sleep(1_000)

@@ -6,6 +6,7 @@ import type { Trouble } from '../../foundation/trouble.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { rowKey } from './storage/saga-rows.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const put = ({ store }: Dure, key: Uint8Array, value: string) =>
   store.commit({ operations: [{ kind: 'put', key, value: utf8(value) }] })
@@ -28,8 +29,11 @@ test('a saga that fails is logged and reported, and keeps the stack and the caus
     function chargeCard(): never {
       throw new TypeError('fetch failed', { cause: new Error('ECONNRESET') })
     }
-    const saga = start({ logger }).dure.saga('trip', (steps, fails: boolean) =>
-      fails ? steps.step('pay', chargeCard, { attempts: 2, onError() {} }) : steps.receive('go'),
+    const saga = start({ logger }).dure.saga(
+      'trip',
+      (steps, fails: boolean) =>
+        fails ? steps.step('pay', chargeCard, { attempts: 2, onError() {} }) : steps.receive('go'),
+      undoAlways,
     )
     await using _working = await saga.work({ onTrouble: (trouble) => troubles.push(trouble) })
     const [failed, cancelled] = [await saga.start(true, { id: 'a' }), await saga.start(false, { id: 'b' })]
@@ -44,7 +48,7 @@ test('a saga that fails is logged and reported, and keeps the stack and the caus
       errorDetails: { cause: original },
       steps: [{ errorDetails: original }],
     })
-    expect(logger.events()).toEqual(['step-retrying', 'step-failed', 'handler-error', 'undo-on-missing'])
+    expect(logger.events()).toEqual(['step-retrying', 'step-failed', 'handler-error'])
     expect(troubles).toMatchObject([{ kind: 'handler-error', where: 'saga trip/a' }])
   }))
 
@@ -61,13 +65,17 @@ test('any value may be thrown by a function, a step, a compensation or onError',
       Object.assign(new Error(), { message: {} }),
       revoked.proxy,
     ]
-    const saga = start().dure.saga('trip', async (steps, at: number) => {
-      const fail = (): never => {
-        throw values[at]
-      }
-      const undo = ({ attempt }: { readonly attempt: number }) => attempt > 1 || fail()
-      await steps.step('a', fail, { attempts: 1, onError: fail, undo }).catch(fail)
-    })
+    const saga = start().dure.saga(
+      'trip',
+      async (steps, at: number) => {
+        const fail = (): never => {
+          throw values[at]
+        }
+        const undo = ({ attempt }: { readonly attempt: number }) => attempt > 1 || fail()
+        await steps.step('a', fail, { attempts: 1, onError: fail, undo }).catch(fail)
+      },
+      undoAlways,
+    )
     await using _working = await saga.work()
     const runs = await Promise.all(values.map((_, at) => saga.start(at, { id: `${at}` })))
     for (const run of runs)

@@ -2,21 +2,28 @@ import { expect, onTestFinished, test } from 'vitest'
 import { testDure } from '../../entries/testing.ts'
 import { internal } from '../../foundation/internal.ts'
 import { type RestartSelection, stepsInDoubt } from './steps-in-doubt.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 /** Each run has one step without an `undo`, named after the run. A run with the input `call` has it in a child. */
 async function setUp() {
   const dure = await testDure({ logger: { warn() {}, error() {} } })
   onTestFinished(() => dure.close())
-  const child = dure.saga('child', (steps) =>
-    steps.step('inner', () => {}).then(() => Promise.reject(new Error('no'))),
+  const child = dure.saga(
+    'child',
+    (steps) => steps.step('inner', () => {}).then(() => Promise.reject(new Error('no'))),
+    undoAlways,
   )
-  const order = dure.saga('order', async (steps, kind: string) => {
-    await steps.step('room', () => {}, { undo() {} })
-    if (kind === 'call') await steps.call('call', child, undefined)
-    await steps.step(`mail ${steps.id}`, () => {})
-    if (kind === 'wait') await steps.receive('go')
-    throw new Error('sold out')
-  })
+  const order = dure.saga(
+    'order',
+    async (steps, kind: string) => {
+      await steps.step('room', () => {}, { undo() {} })
+      if (kind === 'call') await steps.call('call', child, undefined)
+      await steps.step(`mail ${steps.id}`, () => {})
+      if (kind === 'wait') await steps.receive('go')
+      throw new Error('sold out')
+    },
+    undoAlways,
+  )
   for (const saga of [child, order]) await saga.work({ onTrouble() {} })
   const names = async (selection: RestartSelection, saga = 'order') => {
     const { steps, isComplete } = await stepsInDoubt(dure[internal].context, saga, selection)

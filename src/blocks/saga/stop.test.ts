@@ -3,6 +3,7 @@ import { text } from '../../foundation/bytes.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Step, Steps } from './steps.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const HOUR_MS = 3_600_000
 const stopped = { code: 'stopped', message: expect.stringContaining('without compensation: account deleted') }
@@ -163,7 +164,7 @@ test.each([false, true])('children are stopped and jobs are cancelled (in a tran
 test('a child that is stopped fails the step of its parent, which a bulk restart passes over', () =>
   inVirtualTime(async (processes) => {
     const { dure, saga: child, refunds } = billing(processes, (steps) => steps.receive('never'))
-    const parent = dure.saga('account', (steps) => steps.call('bill', child, undefined))
+    const parent = dure.saga('account', (steps) => steps.call('bill', child, undefined), undoAlways)
     await using _children = await child.work()
     await using _parents = await parent.work()
     const run = await parent.start(undefined, { id: 'a' })
@@ -181,15 +182,18 @@ test('a stuck run shows whether it retries by itself', () =>
     const { saga } = billing(processes, (steps) =>
       steps.step('mail', outage, { attempts: 2, backoffMs: 0 }).catch(async (error) => {
         if (steps.id === 'caught') await steps.step('release', () => {})
-        throw error
+        if (steps.id !== 'own') throw error
+        await steps.step('fallback', () => {})
+        throw new TypeError('a bug')
       }),
     )
     await using _worker = await saga.work()
-    for (const id of ['caught', 'plain']) await saga.start(undefined, { id })
+    for (const id of ['caught', 'own', 'plain']) await saga.start(undefined, { id })
     await processes.sleep(1_000)
     const runs = await Array.fromAsync(saga.list({ state: 'stuck' }))
     expect(runs.map(({ retryAtMs, cleanupSteps }) => [retryAtMs, cleanupSteps])).toEqual([
       [undefined, ['release']],
       [expect.any(Number), undefined],
+      [undefined, undefined],
     ])
   }))

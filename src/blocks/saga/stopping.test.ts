@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 test.for([
   [30_000, ['begin', 'end', 'begin', 'end', 'undo']],
@@ -12,8 +13,10 @@ test.for([
       const logger = recordingLogger()
       const calls: string[] = []
       const slow = () => calls.push('begin') && sleep(20_000).then(() => calls.push('end'))
-      const saga = start({ logger }).dure.saga('order', (steps) =>
-        steps.step('pay', slow, { timeoutMs: 100, attempts: 2, undo: () => calls.push('undo') }),
+      const saga = start({ logger }).dure.saga(
+        'order',
+        (steps) => steps.step('pay', slow, { timeoutMs: 100, attempts: 2, undo: () => calls.push('undo') }),
+        undoAlways,
       )
       await saga.work({ graceMs })
       await expect((await saga.start(null, { id: 'a' })).result()).rejects.toThrow(
@@ -48,14 +51,18 @@ test('no compensation runs before a child that lost a race has stopped', () =>
     const child = dure.saga('child', (steps) =>
       steps.step('slow', () => sleep(10_000).then(() => calls.push('end'))),
     )
-    const saga = dure.saga('order', async (steps) => {
-      await steps.race('race', {
-        child: () => steps.call('call', child, null),
-        late: () => steps.sleep('late', 1_000),
-      })
-      await steps.step('note', () => 1, { undo: () => calls.push('undo') })
-      throw new Error('too late')
-    })
+    const saga = dure.saga(
+      'order',
+      async (steps) => {
+        await steps.race('race', {
+          child: () => steps.call('call', child, null),
+          late: () => steps.sleep('late', 1_000),
+        })
+        await steps.step('note', () => 1, { undo: () => calls.push('undo') })
+        throw new Error('too late')
+      },
+      undoAlways,
+    )
     await Promise.all([child.work(), saga.work()])
     await expect((await saga.start(null, { id: 'a' })).result()).rejects.toThrow('too late')
     expect(calls).toEqual(['end', 'undo'])

@@ -3,6 +3,7 @@ import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Step, Steps } from './steps.ts'
+import { undoAlways } from './testing/undo-always.ts'
 
 const HOUR_MS = 3_600_000
 const failsOnce = ({ attempt }: Step): number => {
@@ -72,7 +73,11 @@ test('a lock around steps is held through retries and short sleeps', () =>
 test('a long wait inside a lock is refused, and the lock is released', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
-    const saga = dure.saga('pay', (steps) => dure.lock('account', () => steps.receive('approval')))
+    const saga = dure.saga(
+      'pay',
+      (steps) => dure.lock('account', () => steps.receive('approval')),
+      undoAlways,
+    )
     await using _working = await saga.work()
     await expect((await saga.start(undefined, { id: 'a' })).result()).rejects.toThrow(
       /step approval may wait .* inside dure.lock/,
@@ -171,15 +176,19 @@ test.for([false, true])(
     inVirtualTime(async ({ start }) => {
       const logger = recordingLogger()
       let calls = 0
-      const saga = start({ logger }).dure.saga('trip', async (steps, fails: boolean) => {
-        const result = await steps.step('outer', async (step) => {
-          const first = await steps.step('inner', () => ++calls, { undo() {} })
-          return [first, await steps.step('second', failsOnce), failsOnce(step)]
-        })
-        await steps.sleep('pause', 90_000)
-        if (fails) throw new Error('no flight')
-        return result
-      })
+      const saga = start({ logger }).dure.saga(
+        'trip',
+        async (steps, fails: boolean) => {
+          const result = await steps.step('outer', async (step) => {
+            const first = await steps.step('inner', () => ++calls, { undo() {} })
+            return [first, await steps.step('second', failsOnce), failsOnce(step)]
+          })
+          await steps.sleep('pause', 90_000)
+          if (fails) throw new Error('no flight')
+          return result
+        },
+        undoAlways,
+      )
       await using _working = await saga.work({ replayEachStep })
       expect(await (await saga.start(false, { id: 'a' })).result({ waitMs: 100_000 })).toEqual([1, 2, 2])
       expect(logger.events().filter((event) => event === 'nested-step')).toHaveLength(1)
@@ -191,11 +200,15 @@ test.for([false, true])(
 
 test('a compensation gets the timeout of its step, and cannot call steps', () =>
   inVirtualTime(async ({ start, sleep }) => {
-    const saga = start().dure.saga('server', async (steps, isNested: boolean) => {
-      const undo = () => (isNested ? steps.step('inner', () => 1) : sleep(32_000))
-      await steps.step('create', () => 'vm-1', { timeoutMs: 120_000, undo })
-      throw new Error('no address left')
-    })
+    const saga = start().dure.saga(
+      'server',
+      async (steps, isNested: boolean) => {
+        const undo = () => (isNested ? steps.step('inner', () => 1) : sleep(32_000))
+        await steps.step('create', () => 'vm-1', { timeoutMs: 120_000, undo })
+        throw new Error('no address left')
+      },
+      undoAlways,
+    )
     await using _working = await saga.work()
     const nested = await saga.start(true, { id: 'b' })
     await expect((await saga.start(false, { id: 'a' })).result({ waitMs: 33_000 })).rejects.toMatchObject({

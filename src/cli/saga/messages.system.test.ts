@@ -7,22 +7,18 @@ async function setUp() {
   const dure = await testDure({ logger: { warn() {}, error() {} } })
   onTestFinished(() => dure.close())
   const pay = () => Promise.reject(new Error('the bank is down'))
-  const cart = dure.saga(
-    'cart',
-    async (steps) => {
-      const items: unknown[] = []
-      for await (const message of steps.messages('changes', ['add', 'later', 'pay', 'leave'])) {
-        if (message.name === 'leave') break
-        if (message.name === 'pay') return steps.step('pay card', pay)
-        if (message.name === 'later') await steps.receive('go')
-        items.push(message.value)
-        await steps.report({ items })
-        await message.reply(items)
-      }
-      return 'left'
-    },
-    { undoOn: [], retryForMs: 3_600_000 },
-  )
+  const cart = dure.saga('cart', async (steps) => {
+    const items: unknown[] = []
+    for await (const message of steps.messages('changes', ['add', 'later', 'pay', 'leave'])) {
+      if (message.name === 'leave') break
+      if (message.name === 'pay') return steps.step('pay card', pay)
+      if (message.name === 'later') await steps.receive('go')
+      items.push(message.value)
+      await steps.report({ items })
+      await message.reply(items)
+    }
+    return 'left'
+  })
   await cart.work()
   const run = await cart.start(undefined, { id: 'a' })
   const saga = (...args: string[]) => commandOn(dure.store, ['saga', ...args])

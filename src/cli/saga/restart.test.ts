@@ -1,5 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
+import { undoAlways } from '../../blocks/saga/testing/undo-always.ts'
 import type { Steps } from '../../entries/index.ts'
 import { testDure } from '../../entries/testing.ts'
 import { commandOn } from '../testing/command-on.ts'
@@ -20,13 +21,17 @@ async function setUp({ names = STEPS, pay }: { names?: readonly string[]; pay?: 
   })
   const child = dure.saga('child', () => 1, { keepMs: 1_000 })
   await child.work()
-  const order = dure.saga('order', async (steps: Steps) => {
-    await steps.step('room', () => {}, { undo() {} })
-    for (const name of names) await steps.step(name, ({ key }) => void effects.set(key, name))
-    if (pay === 'child') await steps.call('pay', child, undefined)
-    if (pay === 'jobs') await steps.jobs('pay', payouts, [1])
-    throw new Error('sold out')
-  })
+  const order = dure.saga(
+    'order',
+    async (steps: Steps) => {
+      await steps.step('room', () => {}, { undo() {} })
+      for (const name of names) await steps.step(name, ({ key }) => void effects.set(key, name))
+      if (pay === 'child') await steps.call('pay', child, undefined)
+      if (pay === 'jobs') await steps.jobs('pay', payouts, [1])
+      throw new Error('sold out')
+    },
+    undoAlways,
+  )
   await order.work({ onTrouble() {} })
   const run = await order.start(undefined, { id: 'a' })
   await dure.advance(60_000)

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { undoAlways } from '../../blocks/saga/testing/undo-always.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -18,11 +19,15 @@ test('sagas are listed, and shown step by step', async () => {
   const declined = Object.assign(new Error('no\nmoney'), {
     stack: 'Error: no\nmoney\n    at pay (/app/pay.js:1:1)',
   })
-  const trip = dure.saga('trip', async (steps, price: number) => {
-    await steps.step('room', () => 'booked', { undo: () => undefined })
-    if (price > 40) await steps.step('pay', () => Promise.reject(declined), { attempts: 1 })
-    await steps.sleep('departure', 3_600_000)
-  })
+  const trip = dure.saga(
+    'trip',
+    async (steps, price: number) => {
+      await steps.step('room', () => 'booked', { undo: () => undefined })
+      if (price > 40) await steps.step('pay', () => Promise.reject(declined), { attempts: 1 })
+      await steps.sleep('departure', 3_600_000)
+    },
+    undoAlways,
+  )
   await using _working = await trip.work()
   const dear = await trip.start(50, { id: 'o-1', key: 'acme' })
   await expect(dear.result()).rejects.toThrow('no\nmoney')
@@ -63,7 +68,11 @@ test('a saga is shown without the stack frames of Dure and Node', async () => {
     `    at ${join(import.meta.dirname, '../../../dist/chunks/dure.cjs')}:1:1`,
     '    at AsyncLocalStorage.run (node:async_hooks:1:1)',
   ].join('\n')
-  const refusal = dure.saga('refusal', () => Promise.reject(Object.assign(new Error('declined'), { stack })))
+  const refusal = dure.saga(
+    'refusal',
+    () => Promise.reject(Object.assign(new Error('declined'), { stack })),
+    undoAlways,
+  )
   await using _working = await refusal.work()
   await expect((await refusal.start(undefined, { id: 'a' })).result()).rejects.toThrow('declined')
   expect((await run('saga', 'show', 'refusal/a')).stdout).toMatch(/declined\n +at charge .*\n$/)
@@ -175,22 +184,18 @@ test("a queue's ended jobs are purged by key", async () => {
 test('an operator sees what each stuck saga needs, accepts changed code, and stops a saga', async () => {
   const dure = new Dure(new ReferenceStore(model), undefined, { logger: { warn() {}, error() {} } })
   let isChanged = false
-  const order = dure.saga(
-    'order',
-    async (steps) => {
-      await steps.patched('gift wrap')
-      if (steps.id === 'changed') return isChanged ? 'early' : steps.receive('go')
-      try {
-        return await steps.step('mail', () => Promise.reject(new Error('down')), {
-          attempts: 2,
-          backoffMs: 0,
-        })
-      } finally {
-        if (steps.id === 'caught') await steps.step('release', () => {})
-      }
-    },
-    { undoOn: [] },
-  )
+  const order = dure.saga('order', async (steps) => {
+    await steps.patched('gift wrap')
+    if (steps.id === 'changed') return isChanged ? 'early' : steps.receive('go')
+    try {
+      return await steps.step('mail', () => Promise.reject(new Error('down')), {
+        attempts: steps.id === 'held' ? undefined : 2,
+        backoffMs: (attempt) => (attempt < 5 ? 0 : 600_000),
+      })
+    } finally {
+      if (steps.id === 'caught') await steps.step('release', () => {})
+    }
+  })
   await using _working = await order.work()
   for (const id of ['caught', 'changed', 'held']) await order.start(undefined, { id })
   await expect.poll(async () => (await order.get('changed').state())?.state).toBe('waiting')

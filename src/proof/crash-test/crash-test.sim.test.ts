@@ -1,5 +1,6 @@
 import assert from 'node:assert'
 import { describe, expect, test, vi } from 'vitest'
+import { undoAlways } from '../../blocks/saga/testing/undo-always.ts'
 import type { TestDure } from '../test-dure/test-dure.ts'
 import { type CrashTest, crashTest } from './crash-test.ts'
 
@@ -34,11 +35,15 @@ describe('correct applications pass', () => {
 
   test('a saga that sleeps, fails and is compensated passes', async () => {
     const trip = (dure: TestDure, booked: Set<string>) =>
-      dure.saga('trip', async (steps) => {
-        await steps.step('room', ({ key }) => void booked.add(key), { undo: () => booked.clear() })
-        await steps.sleep('wait', 3 * DAY)
-        await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
-      })
+      dure.saga(
+        'trip',
+        async (steps) => {
+          await steps.step('room', ({ key }) => void booked.add(key), { undo: () => booked.clear() })
+          await steps.sleep('wait', 3 * DAY)
+          await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
+        },
+        undoAlways,
+      )
     await crashTest({
       ...QUICK,
       faults: ['crash-before', 'crash-after', 'lose-response'],

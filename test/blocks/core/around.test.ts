@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import { type Around, open } from '../../../src/entries/index.ts'
 import { crashTest, type TestDure, testDure } from '../../../src/entries/testing.ts'
 import { handlerKinds } from '../../support/block-suites/around-suite.ts'
@@ -114,13 +115,17 @@ test("around sees neither suspensions, replays, nor Dure's own steps and compens
   const undo = (): void => {}
   const queue = dure.queue('q')
   const child = dure.saga('child', (steps) => steps.step('a', () => 1, { undo }))
-  const parent = dure.saga('parent', async (steps) => {
-    await steps.call('call', child, 1)
-    await steps.jobs('none', queue, [])
-    await steps.jobs('one', queue, [1], { undo })
-    await steps.sleep('rest', 3_600_000)
-    fail()
-  })
+  const parent = dure.saga(
+    'parent',
+    async (steps) => {
+      await steps.call('call', child, 1)
+      await steps.jobs('none', queue, [])
+      await steps.jobs('one', queue, [1], { undo })
+      await steps.sleep('rest', 3_600_000)
+      fail()
+    },
+    undoAlways,
+  )
   await Promise.all([queue.work(() => {}), child.work(), parent.work(), parent.start(1, { id: 'p' })])
   await dure.advance(4_000_000)
   expect(seen).toEqual(['step child/a', 'job q/', 'undo parent/one', 'undo child/a'])

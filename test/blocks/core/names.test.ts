@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { testDure } from '../../../src/entries/testing.ts'
 import { text } from '../../../src/foundation/bytes.ts'
@@ -74,12 +75,16 @@ test('the key of a step differs from the key of a compensation in another saga',
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const keys: string[] = []
   for (const name of ['mail', 'undo:mail']) {
-    const saga = dure.saga(name, async (steps) => {
-      await steps.step('send', ({ key }) => void keys.push(key), {
-        undo: ({ undoKey }) => keys.push(undoKey),
-      })
-      throw new Error('declined')
-    })
+    const saga = dure.saga(
+      name,
+      async (steps) => {
+        await steps.step('send', ({ key }) => void keys.push(key), {
+          undo: ({ undoKey }) => keys.push(undoKey),
+        })
+        throw new Error('declined')
+      },
+      undoAlways,
+    )
     await using _worker = await saga.work()
     await expect((await saga.start(null, { id: '1' })).result()).rejects.toThrow('declined')
   }

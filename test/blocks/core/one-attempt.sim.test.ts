@@ -170,20 +170,20 @@ test.each([
         if (call > 1) signal.throwIfAborted()
         return `booking ${call}`
       }
-      const saga = dure.saga(
-        'trip',
-        (steps) =>
-          Promise.all([
-            steps.step('book', book, { undo: ({ result }) => void seen.undone.push(result) }),
-            steps.step('notify', () => void expect(isDown).toBe(false)),
-          ]),
-        { undoOn: [] },
+      const saga = dure.saga('trip', (steps) =>
+        Promise.all([
+          steps.step('book', book, { undo: ({ result }) => void seen.undone.push(result) }),
+          steps.step('notify', () => void expect(isDown).toBe(false), { attempts: 5 }),
+        ]),
       )
       await saga.work()
       const run = await saga.start(0, { id: 'a' })
-      while (seen.calls < 2) await sleep(500)
-      await (downMs === 0 ? run.cancel() : sleep(downMs))
+      while (seen.calls < 2) await sleep(500).then(() => run.retry())
+      if (downMs === 0) await run.cancel()
+      for (let waitedMs = 0; waitedMs < downMs; waitedMs += 60_000)
+        await sleep(60_000).then(() => run.retry())
       isDown = false
+      await run.retry()
       await sleep(60_000)
       expect(seen).toEqual(expected)
     }),

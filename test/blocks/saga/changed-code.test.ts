@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Steps } from '../../../src/entries/index.ts'
 import { DAY, fail, HOUR, MINUTE, range } from '../../support/virtual-dure.ts'
 import { type Body, releases, stateOf } from './releases.ts'
@@ -281,7 +282,7 @@ test('an added step and a return hold a run that has done more than wait after t
 })
 
 test('a shutdown during the replay for a compensation leaves the run to the next worker', async () => {
-  const { dure, deploy, logged } = await releases()
+  const { dure, deploy, logged } = await releases(undoAlways)
   const effects: string[] = []
   let loadSettings = async () => {}
   const order: Body = async (steps) => {

@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest'
+import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import type { SagaOptions, SagaRun, Step, Steps } from '../../../src/entries/index.ts'
 import type { TestDure } from '../../../src/entries/testing.ts'
 import { DAY, fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
@@ -219,6 +221,41 @@ describe('the retries of a compensation', () => {
     await expect(resultAfter(dure, run, HOUR)).rejects.toMatchObject({ code: 'undone' })
   })
 })
+
+test.for(['step', 'undo'])('the fifth crash ends the retries of a %s, and an operator resumes it', (where) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    let crashes = 0
+    let isFixed = false
+    const startWorker = async (): Promise<void> => {
+      const { dure, kill } = start({ logger: recordingLogger() })
+      const crash = async (): Promise<void> => {
+        if (isFixed) return
+        crashes++
+        kill()
+        await startWorker()
+        await new Promise(() => {})
+      }
+      const body = (steps: Steps) =>
+        where === 'step'
+          ? steps.step('ship', crash)
+          : steps.step('ship', () => Promise.reject(new Declined()), { undo: crash })
+      await dure.saga('order', body, { undoOn: [Declined] }).work()
+    }
+    const run = await start()
+      .dure.saga('order', () => {})
+      .start(null, { id: 'a' })
+    await startWorker()
+    await sleep(20 * MINUTE)
+    expect([crashes, await run.state()]).toMatchObject([
+      5,
+      { state: 'stuck', error: expect.stringMatching(/lost (the|their) claim/) },
+    ])
+    isFixed = true
+    await run.retry()
+    await sleep(MINUTE)
+    expect(await stateOf(run)).toBe(where === 'step' ? 'done' : 'undone')
+  }),
+)
 
 describe('without timeoutMs', () => {
   test.for([35_000, 90 * MINUTE])('a step and an undo of %i ms run once', async (durationMs) => {

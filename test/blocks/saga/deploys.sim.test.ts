@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { SagaOptions, Steps } from '../../../src/entries/index.ts'
 import { testDure } from '../../../src/entries/testing.ts'
 
@@ -34,7 +35,7 @@ async function suspended() {
             ...(schema && { schema }),
           }),
         ),
-      options,
+      { ...undoAlways, ...options },
     )
     worker = await saga.work({ onTrouble: ({ kind }) => troubles.push(kind) })
     return saga

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Saga, Steps } from '../../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../../src/entries/testing.ts'
 
@@ -15,7 +16,7 @@ async function open() {
 }
 
 async function working(dure: TestDure, body: (steps: Steps) => unknown) {
-  const saga = dure.saga('s', body)
+  const saga = dure.saga('s', body, undoAlways)
   await saga.work()
   return saga
 }

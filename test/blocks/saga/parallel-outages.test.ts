@@ -31,10 +31,8 @@ const shapes: Readonly<Record<string, (send: Send) => Promise<unknown>>> = {
 test.for(Object.keys(shapes))('steps that run in parallel in %s recover from an outage', async (name) => {
   const { dure, deploy } = await releases({ undoOn: [] })
   let isDown = true
-  // With allSettled, a step that succeeds after another has failed permanently counts as cleanup.
-  const options = name.includes('allSettled') ? { attempts: 2, backoffMs: 0 } : {}
   const saga = await deploy((steps: Steps) =>
-    shapes[name]!((step) => steps.step(step, () => isDown && fail('503'), options)),
+    shapes[name]!((step) => steps.step(step, () => isDown && fail('503'))),
   )
   const runs = await Promise.all(range(5).map((id) => saga.start(0, { id: `${id}` })))
   await dure.advance(10 * MINUTE)

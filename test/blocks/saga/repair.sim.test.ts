@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Claim, SagaOptions, Step, Steps } from '../../../src/entries/index.ts'
 import { crashTest, type TestDure, testDure } from '../../../src/entries/testing.ts'
 
@@ -62,8 +63,10 @@ test('a failed child is repeated as a new one, and `from` compensates a child fi
   await using dure = await open()
   const undone: string[] = []
   const [work, last] = [failsOnce(), failsOnce()]
-  const child = dure.saga('c', (steps) =>
-    steps.step('w', work, { ...once, undo: ({ key }) => undone.push(key) }),
+  const child = dure.saga(
+    'c',
+    (steps) => steps.step('w', work, { ...once, undo: ({ key }) => undone.push(key) }),
+    undoAlways,
   )
   await child.work()
   const { saga, run, result } = await held(dure, async (steps) => [
@@ -144,7 +147,7 @@ test('a stuck run frees its slot, and one without the step `from` does not stop 
 
 test('retryMany restarts failed runs, but not cancelled ones', async () => {
   await using dure = await open()
-  const saga = dure.saga('s', (steps) => steps.sleep('wait', 1_000).then(bug))
+  const saga = dure.saga('s', (steps) => steps.sleep('wait', 1_000).then(bug), undoAlways)
   await saga.work()
   for (const id of ['a', 'b', 'c']) await saga.start(null, { id })
   await saga.get('a').cancel()
@@ -225,7 +228,11 @@ test.for(['step', 'call', 'jobs'] as const)(
       calls++
       return isFixed ? n : bug()
     }
-    const child = dure.saga('child', (steps, n: number) => steps.sleep('wait', n * 1_000).then(() => work(n)))
+    const child = dure.saga(
+      'child',
+      (steps, n: number) => steps.sleep('wait', n * 1_000).then(() => work(n)),
+      undoAlways,
+    )
     const queue = dure.queue<number, number>('q')
     await child.work()
     await queue.work(({ data }) => work(data), once)
@@ -305,7 +312,7 @@ test.for([
 test('a cancellation in a transaction does not reach a later restart', async () => {
   await using dure = await open()
   const step = failsOnce()
-  const saga = dure.saga('s', (steps) => steps.step('a', step, once))
+  const saga = dure.saga('s', (steps) => steps.step('a', step, once), undoAlways)
   const worker = await saga.work()
   const run = await saga.start(null, { id: 'x' })
   await expect(run.result()).rejects.toMatchObject({ code: 'undone' })
@@ -318,8 +325,8 @@ test('a cancellation in a transaction does not reach a later restart', async () 
 
 test.for([
   { first: 'fails after its effect', heldMs: DAY / 2, effects: 1 },
-  { first: 'fails after its effect', heldMs: 3 * DAY, effects: 2 },
-  { first: 'is aborted after its effect', heldMs: 3 * DAY, effects: 2 },
+  { first: 'fails after its effect', heldMs: 31 * DAY, effects: 2 },
+  { first: 'is aborted after its effect', heldMs: 31 * DAY, effects: 2 },
   { first: 'fails at once', heldMs: 3 * DAY, effects: 1 },
 ])(
   'a retry warns only if it can repeat an effect: $first, held for $heldMs ms',
@@ -362,7 +369,7 @@ test.for(['function', 'step', 'job', 'child'] as const)(
     const fail = (isBug: boolean) => (isBug ? bug() : Promise.reject(new Rejected('empty')))
     const queue = dure.queue<boolean>('q')
     const step = (steps: Steps, isBug: boolean) => steps.step('a', () => fail(isBug), once)
-    const child = dure.saga('c', step)
+    const child = dure.saga('c', step, undoAlways)
     const bodies: Record<typeof origin, (steps: Steps, isBug: boolean) => unknown> = {
       function: (_, isBug) => fail(isBug),
       step,
@@ -404,11 +411,11 @@ test.for([
   },
 )
 
-test('a failing undo is stuck before its idempotency key expires', async () => {
+test('a failing undo keeps its idempotency key and its time through a day without a worker', async () => {
   await using dure = await open()
   let refunds = 0
   const undo = ({ undoKey }: Step) => dure.transact(() => ++refunds, { idempotencyKey: undoKey }).then(bug)
-  const saga = dure.saga('s', (steps) => steps.step('pay', bug, { ...once, undo }))
+  const saga = dure.saga('s', (steps) => steps.step('pay', bug, { ...once, undo }), undoAlways)
   const worker = await saga.work()
   const run = await saga.start(null, { id: 'x' })
   await dure.advance(MINUTE)
@@ -417,6 +424,6 @@ test('a failing undo is stuck before its idempotency key expires', async () => {
   await saga.work()
   await dure.advance(13 * MINUTE)
   expect(await run.state()).toMatchObject({ state: 'waiting' })
-  await dure.advance(17 * MINUTE)
+  await dure.advance(DAY)
   expect([(await run.state())?.state, refunds]).toEqual(['stuck', 1])
 })

@@ -1,15 +1,16 @@
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Steps } from '../../../src/entries/index.ts'
 import { fail, HOUR, MINUTE } from '../../support/virtual-dure.ts'
 import { releases, stateOf } from './releases.ts'
 
 test('a restart keeps the key of a step that was not compensated, and renews the others', async () => {
-  const { dure, deploy } = await releases()
+  const { dure, deploy } = await releases(undoAlways)
   const [rooms, charges] = [new Set<string>(), new Set<string>()]
   let losesResponses = true
   const saga = await deploy(async (steps) => {
     await steps.step('room', ({ key }) => rooms.add(key).size, { undo() {} })
-    await steps.step('pay', ({ key }) => charges.add(key) && losesResponses && fail('504'))
+    await steps.step('pay', ({ key }) => charges.add(key) && losesResponses && fail('504'), { attempts: 5 })
   })
   const run = await saga.start(0, { id: 'a' })
   for (const isLast of [false, true]) {
@@ -64,6 +65,7 @@ test('a step that ran beside the failed one does not prevent a retry', async () 
   const run = await saga.start(0, { id: 'a' })
   await dure.advance(10_000)
   isBroken = false
+  await run.retry()
   await dure.advance(5 * MINUTE)
   expect(await run.result({ waitMs: 0 })).toEqual([true, 'sent'])
 })

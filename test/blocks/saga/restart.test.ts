@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Job, RestartSagaOptions, Step, Steps } from '../../../src/entries/index.ts'
 import { fail, MINUTE } from '../../support/virtual-dure.ts'
 import { type Body, releases, stateOf } from './releases.ts'
 
 /** A saga that runs `body` and then fails. `restartTwice` lets it fail once more, and then complete. */
 async function failing() {
-  const { dure, deploy, logged } = await releases()
+  const { dure, deploy, logged } = await releases(undoAlways)
   const points = dure.keyspace<number>('points')
   let isSoldOut = true
   const start = async (body: Body) => {
@@ -277,7 +278,7 @@ test.for([
 )
 
 test('a bulk restart refuses a run in which an undo may have reversed confirmed jobs', async () => {
-  const { dure } = await releases()
+  const { dure } = await releases(undoAlways)
   const [seats, holds] = [dure.keyspace('seats'), dure.queue<string>('holds')]
   await holds.work((job) =>
     dure.transact((tx) => {
@@ -286,11 +287,15 @@ test('a bulk restart refuses a run in which an undo may have reversed confirmed 
     }),
   )
   let isDown = true
-  const saga = dure.saga('booking', async (steps) => {
-    await steps.step('cart', () => {}, { undo: () => seats.delete('a') })
-    await steps.jobs('hold', holds, ['a'])
-    if (isDown) throw new Error('the bank is down')
-  })
+  const saga = dure.saga(
+    'booking',
+    async (steps) => {
+      await steps.step('cart', () => {}, { undo: () => seats.delete('a') })
+      await steps.jobs('hold', holds, ['a'])
+      if (isDown) throw new Error('the bank is down')
+    },
+    undoAlways,
+  )
   await saga.work()
   await saga.start(null, { id: 'b-1' })
   await dure.advance(5_000)

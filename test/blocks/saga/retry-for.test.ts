@@ -9,7 +9,7 @@ class Declined extends Error {}
 type Body = (steps: Steps, mail: () => unknown, dure: TestDure) => unknown
 
 /** Starts a run whose mail server is down for `outageMs`. `calls` has the time of each call, from the start. */
-async function inOutage(outageMs: number, body: Body, options: SagaOptions = { retryForMs: 23 * HOUR }) {
+async function inOutage(outageMs: number, body: Body, options: SagaOptions = {}) {
   const { dure, logged } = await start()
   const startMs = Date.now()
   const calls: number[] = []
@@ -135,15 +135,12 @@ test.for([
     'business error',
     (steps: Steps) => steps.step('tip', () => Promise.reject(new Declined()), { attempts: 1 }),
   ],
-] as const)(
-  'without retryForMs, a handled %s does not end the retries of another branch',
-  async ([, tip]) => {
-    const body: Body = (steps, mail) => Promise.all([tip(steps).catch(() => null), steps.step('mail', mail)])
-    const { dure, run } = await inOutage(20 * MINUTE, body, {})
-    await dure.advance(HOUR)
-    expect(await run.result({ waitMs: 0 })).toEqual([null, 'sent'])
-  },
-)
+] as const)('a handled %s does not end the retries of another branch', async ([, tip]) => {
+  const body: Body = (steps, mail) => Promise.all([tip(steps).catch(() => null), steps.step('mail', mail)])
+  const { dure, run } = await inOutage(20 * MINUTE, body)
+  await dure.advance(HOUR)
+  expect(await run.result({ waitMs: 0 })).toEqual([null, 'sent'])
+})
 
 test('retryForMs must be a duration', async () => {
   const { dure, run } = await inOutage(0, (steps, mail) =>

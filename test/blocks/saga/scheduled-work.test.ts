@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Steps } from '../../../src/entries/index.ts'
-import { fail, HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
+import { HOUR, MINUTE, range, start } from '../../support/virtual-dure.ts'
 import { releases, stateOf } from './releases.ts'
 
 test('a run that is late for its computed delay continues at once', async () => {
@@ -46,18 +46,6 @@ test.for([
     expect(logged('start-ignored')).toHaveLength(1)
   },
 )
-
-test('a stuck run does not retry before the time that onError chose for the last attempt', async () => {
-  const { dure, deploy } = await releases({ undoOn: [] })
-  const startMs = Date.now()
-  const minutes: number[] = []
-  const publish = () => minutes.push(Math.round((Date.now() - startMs) / MINUTE)) && fail('429')
-  const onError = () => ({ retryInMs: 15 * MINUTE })
-  const saga = await deploy((steps) => steps.step('publish', publish, { attempts: 2, onError }))
-  await saga.start(0, { id: 'a' })
-  await dure.advance(50 * MINUTE)
-  expect(minutes).toEqual([0, 15, 30, 45])
-})
 
 test.for([
   ['step', 'jobs', 'url', 'stuck'],

@@ -34,9 +34,12 @@ test.for(['all', 'allSettled'] as const)(
     const saga = dure.saga('order', body, { undoOn: [] })
     await saga.work()
     const run = await saga.start(null, { id: 'a' })
-    await dure.advance(HOUR)
-    isDown = false
-    await dure.advance(HOUR)
+    for (const isLast of [false, false, true]) {
+      await dure.advance(MINUTE)
+      isDown = !isLast
+      expect(await run.retry()).toBe(true)
+    }
+    await dure.advance(MINUTE)
     expect(await stateOf(run)).toBe('done')
   },
 )

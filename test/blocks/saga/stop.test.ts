@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import { fail, MINUTE } from '../../support/virtual-dure.ts'
 import { releases, stateOf } from './releases.ts'
 
@@ -32,7 +33,7 @@ test('a cancellation is refused after a stop that no worker has seen', async () 
 })
 
 test('no undo begins after a stop has committed, and the run says that its compensation had begun', async () => {
-  const { dure, deploy } = await releases()
+  const { dure, deploy } = await releases(undoAlways)
   let refunds = 0
   const saga = await deploy(async (steps) => {
     await steps.step('pay', () => 1, { undo: () => refunds++ })

@@ -122,6 +122,11 @@ test('a repetition that fails before the retried step returns is not taken for c
     Promise.all([steps.step('a', cutShort, options), steps.step('b', retried, options)]),
   )
   const run = await saga.start(0, { id: 'a' })
+  for (const _ of [1, 2]) {
+    await dure.advance(HOUR)
+    expect(await run.state()).toMatchObject({ state: 'stuck', awaitsRepair: true })
+    await run.retry()
+  }
   await dure.advance(HOUR)
   expect(await stateOf(run)).toBe('done')
 })

@@ -21,17 +21,14 @@ test.for([20_000, 3 * HOUR])('runs finish by themselves after an outage of %d ms
   expect(logged('stuck')).toHaveLength(3)
 })
 
-test('a stuck run stops retrying before the keys of its steps expire, and waits for an operator', async () => {
+test('a run whose function keeps throwing stops retrying after 23 hours, and waits for an operator', async () => {
   const { dure, deploy } = await releases({ undoOn: [] })
   const attemptsAtMs: number[] = []
   let isBroken = true
   const mail = () => attemptsAtMs.push(Date.now()) && isBroken && fail('a bug')
-  const run = await (await deploy((steps) => steps.step('mail', mail, { attempts: 2, backoffMs: 0 }))).start(
-    0,
-    { id: 'a' },
-  )
+  const run = await (await deploy(mail)).start(0, { id: 'a' })
   await dure.advance(2 * DAY)
-  expect(attemptsAtMs[2]! - attemptsAtMs[0]!).toBeLessThan(MINUTE)
+  expect(attemptsAtMs[1]! - attemptsAtMs[0]!).toBeLessThan(MINUTE)
   expect(attemptsAtMs.at(-1)! - attemptsAtMs[0]!).toSatisfy((ms) => ms > 22 * HOUR && ms < DAY)
   isBroken = false
   expect(await stateOf(run)).toBe('stuck')
@@ -76,7 +73,7 @@ test.for(['job', 'child'] as const)('an outage in a %s holds the run until it ha
   let refunds = 0
   const mail = () => isDown && fail('503')
   const queue = dure.queue<number, unknown>('mail')
-  await queue.work(mail, { attempts: 2 })
+  await queue.work(mail)
   const child = dure.saga('mail', async (steps) => {
     await steps.step('render', () => true, { undo: () => refunds++ })
     await steps.step('send', mail)
@@ -123,14 +120,6 @@ test('a run that outgrows the size of an input is warned first, and then held', 
   const run = await saga.start([], { id: 'a' })
   await dure.advance(10_000)
   expect([await stateOf(run), undone, logged('saga-near-limit').length]).toEqual(['stuck', 0, 1])
-})
-
-test('a saga without undoOn or onError names the option when it first compensates', async () => {
-  const { dure, deploy, logged } = await releases()
-  const saga = await deploy(() => fail())
-  for (const id of ['a', 'b']) await saga.start(0, { id })
-  await dure.advance(MINUTE)
-  expect(logged('undo-on-missing')).toMatchObject([{ message: expect.stringContaining('undoOn') }])
 })
 
 test('undoOn refuses anything but classes', async () => {

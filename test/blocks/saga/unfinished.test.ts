@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Step, Steps } from '../../../src/entries/index.ts'
 import { type TestDure, testDure } from '../../../src/entries/testing.ts'
 
@@ -11,7 +12,7 @@ const bug = (): never => {
 async function started(body: (steps: Steps, dure: TestDure) => unknown) {
   const logger = recordingLogger()
   const dure = await testDure({ logger })
-  const saga = dure.saga('s', (steps) => body(steps, dure))
+  const saga = dure.saga('s', (steps) => body(steps, dure), undoAlways)
   const worker = await saga.work()
   const run = await saga.start(null, { id: 'x' })
   await dure.advance(1_000)

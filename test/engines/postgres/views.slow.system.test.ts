@@ -290,6 +290,17 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     expect(await ask(server.url, `select from dure.jobs where queue like '%Trip%'`)).toEqual([])
   })
 
+  test('a run shows the first failure of a step or of a compensation', async () => {
+    const saga = dure.saga('Parcel', (steps) => steps.step('ship', fail, { backoffMs: HOUR_MS, undo: fail }))
+    await using _worker = await saga.work()
+    const run = await saga.start(undefined, { id: 'a' })
+    const error = async () =>
+      (await ask(server.url, `select error from dure.saga_runs where saga = 'Parcel'`))[0]!.error
+    await expect.poll(error, PATIENT).toMatch(/^the step ship has failed once/)
+    await run.cancel('withdrawn')
+    await expect.poll(error, PATIENT).toMatch(/^withdrawn \(the compensation of ship has failed/)
+  })
+
   test('a run that retries a step is stuck until its retry, and its replies and reports are not runs or results', async () => {
     const saga = dure.saga('Cart', async (steps) => {
       for await (const message of steps.messages('changes', ['add'])) {

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Around, Closable, Dure, HandlerCall } from '../../../src/entries/index.ts'
 import { eventually } from '../waiting.ts'
 
@@ -64,7 +65,7 @@ export const handlerKinds: Readonly<Record<string, Kind>> = {
       const saga = dure.saga(
         name,
         (steps) => steps.step('charge', () => Promise.reject(new Error('declined')), { attempts: 1, undo }),
-        { key },
+        { ...undoAlways, key },
       )
       await saga.start(1, { id: 'run' })
       return saga.work()

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { recentFailures } from '../../../src/blocks/saga/inspect.ts'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Dure, ListSagasOptions, Saga } from '../../../src/entries/index.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { internal } from '../../../src/foundation/internal.ts'
@@ -53,9 +54,13 @@ export async function documentPipeline(dure: Dure) {
 export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
   test('runs are listed by key and state, newest first', async () => {
     const [dure] = clients()
-    const saga = dure.saga('listed', async (steps) => {
-      if (await steps.receive('fails')) throw new Error('bug')
-    })
+    const saga = dure.saga(
+      'listed',
+      async (steps) => {
+        if (await steps.receive('fails')) throw new Error('bug')
+      },
+      undoAlways,
+    )
     await using _worker = await saga.work()
     for (const id of 'abcde') await saga.start(null, { id, key: id === 'c' ? 'other' : 'acme' })
     for (const id of 'bcda') {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Dure } from '../../../src/entries/index.ts'
 import { eventually, waitMs } from '../waiting.ts'
 import { sagaRepairSuite } from './saga-repair-suite.ts'
@@ -40,8 +41,10 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
 
   test('the metrics of another process count failed sagas, but not cancelled ones', async () => {
     const [dure, other] = clients()
-    const saga = dure.saga('measured', (steps, fails: boolean) =>
-      fails ? Promise.reject(new Error('bug')) : steps.receive('never'),
+    const saga = dure.saga(
+      'measured',
+      (steps, fails: boolean) => (fails ? Promise.reject(new Error('bug')) : steps.receive('never')),
+      undoAlways,
     )
     await using _sagas = await saga.work()
     const [failed, cancelled] = [await saga.start(true, { id: 'a' }), await saga.start(false, { id: 'b' })]
@@ -56,7 +59,11 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
   test('a dead letter fails the step, and a cancelled saga cancels its jobs', async () => {
     const [dure, other] = clients()
     const queue = dure.queue<number>('parts')
-    const saga = dure.saga('assembly', (steps, parts: number[]) => steps.jobs('parts', queue, parts))
+    const saga = dure.saga(
+      'assembly',
+      (steps, parts: number[]) => steps.jobs('parts', queue, parts),
+      undoAlways,
+    )
     await using _sagas = await saga.work()
     await using _jobs = await other
       .queue<number>('parts')

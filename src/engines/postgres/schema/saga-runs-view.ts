@@ -21,6 +21,7 @@ const DUE_MS = msSql(
 )
 const IS_WAITING = `run->>'phase' in ('running', 'undoing') and jsonb_typeof(run->'waitsFor') = 'array' and ${DUE_MS} > ${NOW_MS}`
 const IS_STOPPED = `run->'stoppedIn' = coalesce(run->'generation', '0')`
+const FAILING = `(run->'failing'->>'reason')`
 const PARENT = `coalesce(run->'owner', run->'parent')`
 
 /** Returns the SQL that creates the view `saga_runs`. Its columns are public API. `schema` is a quoted identifier. */
@@ -36,7 +37,8 @@ export const sagaRunsViewSql = (schema: string): string =>
     when ${IS_VALID} then run->>'phase' else 'stuck' end as state,
   ${schema}.decode_json(${valueSql(schema, `${kindSql('log')} || rest || ${NUL}`)})->'input' as input,
   ${schema}.decode_json(${storedSql(schema, 'value', `${kindSql('end')} || rest`)})->'result' as result,
-  case when ${IS_VALID} then coalesce(run->'stuck'->>'reason', run->'replayFailures'->>'reason', run->>'error')
+  case when ${IS_VALID} then coalesce(run->'stuck'->>'reason', run->'replayFailures'->>'reason',
+      case when ${IS_WAITING} then coalesce((run->>'error') || ' (' || ${FAILING} || ')', ${FAILING}) end, run->>'error')
     else 'the row is malformed: something other than Dure wrote it' end as error,
   case when ${IS_WAITING} then array(select jsonb_array_elements_text(run->'waitsFor')) else '{}' end as waits_for,
   ${timeSql(msSql(`run->'startedAt'`))} as started_at,

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { undoAlways } from '../../../blocks/saga/testing/undo-always.ts'
 import { testDure } from '../../../entries/testing.ts'
 import { callApi } from './testing/call-api.ts'
 
@@ -70,10 +71,14 @@ test('an ended run lists the signals that it never received', async () => {
 test('a step is flagged while its compensation fails', async () => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const call = callApi(dure)
-  const trip = dure.saga('trip', async (steps) => {
-    await steps.step('book', () => 1, { undo: () => Promise.reject(new Error('no refund')) })
-    throw new Error('rain')
-  })
+  const trip = dure.saga(
+    'trip',
+    async (steps) => {
+      await steps.step('book', () => 1, { undo: () => Promise.reject(new Error('no refund')) })
+      throw new Error('rain')
+    },
+    undoAlways,
+  )
   await using _worker = await trip.work({ onTrouble() {} })
   await trip.start(undefined, { id: 'a' })
   const failures = async () => (await call(`GET ${RUNS}/a`)).body.steps[0]?.compensation_failures
@@ -154,11 +159,15 @@ test('the steps in doubt are listed, and a restart repeats the chosen ones', asy
   const call = callApi(dure)
   const keys = new Set<string>()
   const child = dure.saga('child', () => 1, { keepMs: 1_000 })
-  const trip = dure.saga('trip', async (steps) => {
-    await steps.step('credit', ({ key }) => void keys.add(key))
-    if (steps.id === 'b') await steps.call('pay', child, undefined)
-    throw new Error('rain')
-  })
+  const trip = dure.saga(
+    'trip',
+    async (steps) => {
+      await steps.step('credit', ({ key }) => void keys.add(key))
+      if (steps.id === 'b') await steps.call('pay', child, undefined)
+      throw new Error('rain')
+    },
+    undoAlways,
+  )
   for (const saga of [child, trip]) await saga.work({ onTrouble() {} })
   for (const id of ['a', 'b']) await trip.start(undefined, { id, key: id })
   await dure.advance(60_000)
@@ -190,18 +199,22 @@ test('the steps in doubt are listed, and a restart repeats the chosen ones', asy
 async function startCounter() {
   const dure = await testDure({ logger: { warn() {}, error() {} } })
   onTestFinished(() => dure.close())
-  const trip = dure.saga('trip', async (steps) => {
-    let runningTotal = 0
-    for await (const message of steps.messages('input', ['add', 'slow', 'return', 'throw', 'renew'])) {
-      if (message.name === 'renew') return steps.continueAsNew(undefined)
-      if (message.name === 'return') return
-      if (message.name === 'throw') throw new Error('declined')
-      if (message.name === 'slow') await steps.sleep(`pause ${message.number}`, 60_000)
-      runningTotal += message.value as number
-      await steps.report({ runningTotal })
-      await message.reply({ runningTotal })
-    }
-  })
+  const trip = dure.saga(
+    'trip',
+    async (steps) => {
+      let runningTotal = 0
+      for await (const message of steps.messages('input', ['add', 'slow', 'return', 'throw', 'renew'])) {
+        if (message.name === 'renew') return steps.continueAsNew(undefined)
+        if (message.name === 'return') return
+        if (message.name === 'throw') throw new Error('declined')
+        if (message.name === 'slow') await steps.sleep(`pause ${message.number}`, 60_000)
+        runningTotal += message.value as number
+        await steps.report({ runningTotal })
+        await message.reply({ runningTotal })
+      }
+    },
+    undoAlways,
+  )
   await trip.work()
   const run = await trip.start(undefined, { id: 'a' })
   const call = callApi(dure)
@@ -266,7 +279,7 @@ test('an aborted wait does not claim that the message was not sent', async () =>
 test('a run whose step is being retried is marked, and counted once as stuck', async () => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const pay = () => Promise.reject(new Error('the bank is down'))
-  const trip = dure.saga('trip', (steps) => steps.step('pay', pay), { retryForMs: 3_600_000 })
+  const trip = dure.saga('trip', (steps) => steps.step('pay', pay))
   await trip.work()
   await trip.start(undefined, { id: 'a' })
   await dure.advance(600_000)
@@ -279,6 +292,18 @@ test('a run whose step is being retried is marked, and counted once as stuck', a
   ])
 })
 
+test('a run shows the first failure of its step', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const saga = dure.saga('trip', (steps) => steps.step('pay', () => Promise.reject(new Error('503'))))
+  await saga.work()
+  await saga.start(null, { id: 'a' })
+  await dure.advance(100)
+  const failing = { state: 'waiting', error: 'the step pay has failed once, and is being retried: 503' }
+  expect((await call(`GET ${RUNS}/a`)).body).toMatchObject({ ...failing, error_details: { message: '503' } })
+  expect((await call(`GET ${RUNS}`)).body.items).toMatchObject([failing])
+})
+
 test('a failure is unexpected unless `undoOn` lists its error', async () => {
   await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const call = callApi(dure)
@@ -286,7 +311,7 @@ test('a failure is unexpected unless `undoOn` lists its error', async () => {
   const policies = {
     listed: { undoOn: [SoldOut] },
     mixed: { undoOn: [SoldOut], onError: () => 'undo' as const },
-    plain: {},
+    plain: undoAlways,
   }
   for (const [name, options] of Object.entries(policies)) {
     const saga = dure.saga(

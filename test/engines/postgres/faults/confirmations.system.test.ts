@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { recordingLogger } from '../../../../src/blocks/core/testing/recording-logger.ts'
+import { undoAlways } from '../../../../src/blocks/saga/testing/undo-always.ts'
 import { type Claim, type Dure, DureError, open } from '../../../../src/entries/index.ts'
 import { postgres } from '../../../../src/entries/postgres.ts'
 import { stagingOf } from '../../../../src/ports/key-value/sql-transaction.ts'
@@ -21,8 +22,10 @@ const kinds: Record<string, (dure: Dure, handle: Handle) => Promise<unknown>> = 
     await saga.start(null, { id: 'a' })
   },
   undo: async (dure, undo) => {
-    const saga = dure.saga('s', (steps) =>
-      steps.step('a', () => Promise.reject(new Error('declined')), { attempts: 1, undo }),
+    const saga = dure.saga(
+      's',
+      (steps) => steps.step('a', () => Promise.reject(new Error('declined')), { attempts: 1, undo }),
+      undoAlways,
     )
     await saga.work()
     await saga.start(null, { id: 'a' })
