@@ -17,8 +17,6 @@ const WORK_ENDS = new Guarantee('harness', 'all accepted work ends, and every re
 const NO_ROW_REMAINS = new Guarantee('harness', 'after retention, no row remains')
 
 const DEFAULT_CLOSE_MS = 25_000
-/** The end of its time limit, in which `close` hands back the work that it has aborted. */
-const RELEASE_MS_MAX = 2_000
 const OBSERVE_EVERY_MS = 500
 /** Longer than all the delays and retention periods that a scenario can add up. */
 const LONG_AFTER_MS = 100 * DAY_MS
@@ -153,12 +151,11 @@ export class ScenarioRun {
 
   /** Called when `close` has resolved. A handler that was aborted for another reason has only its grace period. */
   #checkClose(process: Process, sinceMs: number, { timeoutMs = DEFAULT_CLOSE_MS }: DureCloseOptions): void {
-    const waitMs = timeoutMs - Math.min(RELEASE_MS_MAX, timeoutMs / 2)
     for (const { name, process: own, endMs, abortMs, abortCode = 'closed' } of this.world.calls) {
       if (own !== process || abortCode !== 'closed' || Math.min(endMs, abortMs) < sinceMs) continue
       if (endMs > sinceMs && timeoutMs === DEFAULT_CLOSE_MS) CLOSE_WAITS.applied()
       const leftMs = Math.min(abortMs, Date.now())
-      if (leftMs < sinceMs + waitMs && (abortMs < Infinity || endMs === Infinity))
+      if (leftMs < sinceMs + timeoutMs && (abortMs < Infinity || endMs === Infinity))
         throw new Violation(CLOSE_WAITS, `${name} was abandoned after ${leftMs - sinceMs} ms`)
     }
   }
