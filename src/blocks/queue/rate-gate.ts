@@ -40,11 +40,19 @@ export const putGate = (key: Uint8Array, gate: Gate): Operation & { readonly kin
   ttlMs: Math.min(Math.ceil(gate.closedMs) + limits.ttlMsMin, limits.ttlMsMax),
 })
 
+/** The time after which a gate is certainly open, whatever the wall clocks show. */
+export const closedMsMax = (runtime: BlockRuntime, value: Uint8Array): number =>
+  certainMsOf(runtime, decodeGate(value))
+
+const decodeGate = (value: Uint8Array): Gate => JSON.parse(text(value)) as Gate
+const certainMsOf = (runtime: BlockRuntime, gate: Gate): number =>
+  gate.closedMs - elapsedMsSince(runtime, gate)
+
 /** Returns when to look at a gate again, or 0 if it is open. Wall clocks only choose that time, and never open it. */
 export function gateWaitMs(runtime: BlockRuntime, value: Uint8Array): number {
-  const gate = JSON.parse(text(value)) as Gate
+  const gate = decodeGate(value)
   const expectedMs = gate.wallMs + gate.closedMs - runtime.clock.wallMs()
-  const certainMs = gate.closedMs - elapsedMsSince(runtime, gate)
+  const certainMs = certainMsOf(runtime, gate)
   return certainMs < ROUNDING_MS ? 0 : Math.min(certainMs, Math.max(expectedMs, RECHECK_MS))
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../../src/blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
+import { internal } from '../../../src/foundation/internal.ts'
 import { HOUR, MINUTE, range } from '../../support/virtual-dure.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
@@ -107,3 +108,33 @@ test('a job that has started does not expire after an allowed crash', () =>
     await sleep(MINUTE)
     expect(await queue.get(id).state()).toMatchObject({ state: 'done', runs: 2 })
   }))
+
+test.for([
+  ['its queue', {}, { perSecond: 1 }],
+  ['its key', { key: () => 'k', perKey: { perSecond: 1 } }, {}],
+] as const)('a suspect that has waited for its turn keeps the rate limit of %s', ([, limits, options]) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [killed, { dure }] = [start(), start()]
+    const queue = dure.queue<string>('calls', limits)
+    await queue.addMany(['suspect', 'suspect', 'suspect'])
+    await killed.dure.queue('calls', limits).work(never, { concurrency: 3 })
+    await sleep(5_000)
+    killed.kill()
+    await sleep(MINUTE)
+    await queue.addMany(range(30).map(() => 'backlog'))
+    const starts: { data: string; atMs: number }[] = []
+    await queue.work(
+      async ({ data }) => {
+        starts.push({ data, atMs: dure[internal].context.runtime.clock.monotonicMs() })
+        if (data === 'suspect') await sleep(4_500)
+      },
+      { ...options, attempts: 2, concurrency: 5 },
+    )
+    await sleep(MINUTE)
+    const gapsMs = starts.slice(1).map(({ atMs }, at) => atMs - starts[at]!.atMs)
+    expect(gapsMs).toHaveLength(32)
+    expect(Math.min(...gapsMs)).toBeGreaterThan(990)
+    // The backlog does not starve the suspects.
+    expect(starts.findLastIndex(({ data }) => data === 'suspect')).toBeLessThan(20)
+  }),
+)
