@@ -56,7 +56,10 @@ class DefaultsApplication implements Application<Operation> {
     const { kind, concurrency } = setup
     if (kind === 'job') await dure.queue<number>('job').work((job) => handle(job.data, job), { concurrency })
     else if (kind !== 'event') await sagasOf(dure, handle)[kind].work({ concurrency })
-    else await dure.topic<number>('events').subscribe('group', (event) => handle(event.data, event), { concurrency, onError })
+    else
+      await dure
+        .topic<number>('events')
+        .subscribe('group', (event) => handle(event.data, event), { concurrency, onError })
   }
 
   async apply(operation: Operation): Promise<void> {

@@ -114,7 +114,8 @@ class SagaEditsApplication implements Application<Operation> {
       if (state.state !== 'stuck' || Date.now() < this.#finishingSinceMs + REPLAYED_AFTER_MS) continue
       if (cleanupSteps !== undefined) await this.#retry(run, state, 0, false)
       // A step has used its `attempts`.
-      else if (state.awaitsRepair && !state.retryAtMs && !isHeldByCode(error)) await this.#retry(run, state, undefined, false)
+      else if (state.awaitsRepair && !state.retryAtMs && !isHeldByCode(error))
+        await this.#retry(run, state, undefined, false)
       else if (!isHeldByCode(error) || run.prediction?.isCompatible) continue
       // Consent cannot bring back an `undo` that the code has removed, or that it no longer reaches because it throws.
       else if (MISSING_UNDO.test(error) || (this.#accepted.has(run) && error.includes('the replay failed')))
