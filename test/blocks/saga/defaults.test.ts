@@ -227,7 +227,8 @@ test.for(['step', 'undo'])('the fifth crash ends the retries of a %s, and an ope
     let crashes = 0
     let isFixed = false
     const startWorker = async (): Promise<void> => {
-      const { dure, kill } = start({ logger: recordingLogger() })
+      // With a runtime of its own, it does not wait for the suspects of a dead process.
+      const { dure, kill } = start({ logger: recordingLogger() }, {})
       const crash = async (): Promise<void> => {
         if (isFixed) return
         crashes++

@@ -5,7 +5,7 @@ import type { Dure, Step } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { documentPipeline, rowsWith } from '../../support/block-suites/saga-runs-suite.ts'
-import { DAY, MINUTE, start } from '../../support/virtual-dure.ts'
+import { DAY, fail, HOUR, MINUTE, start } from '../../support/virtual-dure.ts'
 
 // The rows in this file have only the fields of 0.2.0, unless a case adds more.
 
@@ -164,3 +164,41 @@ test('a purge finds the jobs of an old run, and a child that has forgotten its p
   expect(await app.parent.purge({ key })).toEqual({ runs: 2, jobs: 2, kept: [] })
   expect(await rowsWith(dure, key)).toEqual([])
 })
+
+test.for([
+  { attempts: undefined, lastHour: 3 },
+  { attempts: 2, lastHour: 0 },
+])(
+  'a retry that a stuck run of 0.8.0 has scheduled takes place, within its 23 hours (attempts: $attempts)',
+  async ({ attempts, lastHour }) => {
+    const { dure } = await start()
+    const startMs = Date.now()
+    const beganAt = startMs - 20 * HOUR
+    const stuck = {
+      phase: 'stuck',
+      stuck: { phase: 'running', reason: 'the step ship failed: 503' },
+      repair: { failed: [1] },
+      holds: { sinceMs: beganAt + 15_000, count: 150, at: 1 },
+    }
+    const ship = {
+      order: 1,
+      beganAt,
+      endedAt: startMs - MINUTE,
+      failures: 5,
+      end: { failed: { message: '503' } },
+    }
+    await storeRun(dure, 'order/7', stuck, { pay: ended(0), ship })
+    const hours: number[] = []
+    let refunds = 0
+    const saga = dure.saga('order', async (steps) => {
+      await steps.step('pay', () => fail('it was repeated'), { undo: () => refunds++ })
+      await steps.step('ship', () => hours.push(Math.round((Date.now() - startMs) / HOUR)) && fail('503'), {
+        attempts,
+      })
+    })
+    await saga.work()
+    await dure.advance(2 * DAY)
+    expect([hours.at(-1), refunds]).toEqual([lastHour, 0])
+    expect(await saga.get('7').state()).toMatchObject({ state: 'stuck', awaitsRepair: true })
+  },
+)
