@@ -2,7 +2,7 @@ import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /** The error codes of Node.js and its `fetch` for a connection that was never established. */
-export const NO_CONNECTION: ReadonlySet<unknown> = new Set([
+const NO_CONNECTION: ReadonlySet<unknown> = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
   'ENETUNREACH',

@@ -11,6 +11,7 @@ import { resumeAt, warnOfCursor } from './cursor.ts'
 import type { PublishedEvent } from './event.ts'
 import { hasProjection, hasStreams, warnOfPublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
+import { type FailingEvent, failingEvents, requestAction } from './group/storage/failing-events.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
@@ -86,7 +87,7 @@ export async function readEventPage(
 /** `position` is the partition and the offset of the event, such as `0.17`. */
 export type PositionedDeadEvent = DeadEvent<unknown> & { readonly position: string }
 
-export const placeOf = (position: string): EventPlace => {
+const placeOf = (position: string): EventPlace => {
   const [partition = 0, offset = 0] = positionFromText(position)
   return { partition, offset }
 }
@@ -100,7 +101,7 @@ async function deadEventOf(
   return { ...(await toDeadEvent(store, row, codec, requeueIn(rows))), position }
 }
 
-interface GroupName {
+export interface GroupName {
   readonly topic: string
   readonly group: string
 }
@@ -146,6 +147,27 @@ export async function readDeadEvent(
   const { value, version } = await store.get(key, call)
   return value && deadEventOf(store, rows, { key, value, version })
 }
+
+/** Lists a group's failing events, after the one at the position `after`. */
+export const readFailingEvents = (
+  store: KeyValueStore,
+  { topic, group }: GroupName,
+  { after: last, ...call }: CallOptions & { readonly after?: string | undefined },
+): AsyncIterable<FailingEvent> =>
+  failingEvents(store, new GroupRows(topic, group), {
+    ...call,
+    after: last === undefined ? undefined : placeOf(last),
+  })
+
+/** Returns false if the event at this position is not failing. */
+export const resolveFailingEvent = (
+  store: KeyValueStore,
+  { topic, group, position }: GroupName & { readonly position: string },
+  action: 'retry' | 'dead-letter',
+  call: CallOptions,
+): Promise<boolean> => requestAction(store, new GroupRows(topic, group), placeOf(position), action, call)
+
+export type ListedFailingEvent = FailingEvent
 
 /** Returns undefined unless the topic belongs to an event store. */
 export const eventStoreOf = async (

@@ -1,10 +1,9 @@
-import { hasGroup } from '../../blocks/topic/admin.ts'
 import {
-  type FailingEvent,
-  type FailingEventState,
-  failingEvents,
-} from '../../blocks/topic/group/storage/failing-events.ts'
-import { GroupRows } from '../../blocks/topic/group/storage/group-rows.ts'
+  type GroupName,
+  hasGroup,
+  type ListedFailingEvent,
+  readFailingEvents,
+} from '../../blocks/topic/admin.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -24,23 +23,18 @@ const COLUMNS = ['ID', 'KEY', 'ATTEMPTS', 'FAILING FOR', 'RETRY', 'ERROR'].map((
   align: 'left' as const,
 }))
 
-interface GroupName {
-  readonly topic: string
-  readonly group: string
-}
-
 /** The rows of failing events are in the store, so these commands need no connection to Kafka. */
 function withFailingEvents<Result>(
   context: CommandContext,
   { topic, group }: GroupName,
   options: GlobalOptions,
-  use: (events: AsyncIterable<FailingEvent>) => Promise<Result>,
+  use: (events: AsyncIterable<ListedFailingEvent>) => Promise<Result>,
 ): Promise<Result> {
   const call = { timeoutMs: options.timeoutMs }
   return withStore(context, options, 'topic', async (store) => {
     if (!(await hasGroup(store, { topic, group }, call)))
       throw new DureError('invalid', `${topic} has no consumer group ${group}: see \`dure topic list\``)
-    return use(failingEvents(store, new GroupRows(topic, group), call))
+    return use(readFailingEvents(store, { topic, group }, call))
   })
 }
 
@@ -52,7 +46,7 @@ export async function listFailingEvents(
 ): Promise<void> {
   const rows: Cell[][] = []
   const hasMore = await withFailingEvents(context, name, options, async (events) => {
-    for await (const { retry: _retry, deadLetter: _deadLetter, ...event } of events) {
+    for await (const event of events) {
       if (rows.length === TABLE_ROWS) return true
       if (options.json) await writeJson(context, event)
       else rows.push(rowOf(event))
@@ -65,7 +59,7 @@ export async function listFailingEvents(
   if (hasMore) say(context, 'there are more failing events: --json prints all of them')
 }
 
-function rowOf({ id, key, attempts, sinceMs, retryAtMs, isSnoozed, error }: FailingEventState): Cell[] {
+function rowOf({ id, key, attempts, sinceMs, retryAtMs, isSnoozed, error }: ListedFailingEvent): Cell[] {
   const nowMs = Date.now()
   const retry = retryAtMs > nowMs ? `in ${formatDuration(retryAtMs - nowMs)}` : 'due'
   return [

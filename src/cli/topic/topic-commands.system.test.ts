@@ -80,6 +80,8 @@ test('the event that holds a key is shown, retried and dead-lettered', async () 
     /held the key alice .*bounced.*dure topic failing mails sender/,
   )
   expect((await run('topic', 'failing', 'mails', 'sender')).stdout).toMatch(/alice +1× .* in .*bounced\n/)
+  const { stdout } = await run('topic', 'failing', 'mails', 'sender', '--json')
+  expect(JSON.parse(stdout)).toMatchObject({ key: 'alice', attempts: 1, error: 'bounced' })
   expect((await run('topic', 'failing', 'mails', 'other')).stderr).toContain('no consumer group other')
   expect((await run('topic', 'retry', 'mails', 'sender')).stderr).toContain('to retry 1 event')
   await expect.poll(() => calls).toEqual(['bad', 'bad'])

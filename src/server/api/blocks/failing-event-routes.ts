@@ -1,8 +1,5 @@
 import * as z from 'zod'
-import { placeOf } from '../../../blocks/topic/admin.ts'
-import type { RequestedAction } from '../../../blocks/topic/group/storage/failed-events.ts'
-import { failingEvents, requestAction } from '../../../blocks/topic/group/storage/failing-events.ts'
-import { GroupRows } from '../../../blocks/topic/group/storage/group-rows.ts'
+import { readFailingEvents, resolveFailingEvent } from '../../../blocks/topic/admin.ts'
 import { changed, pageOf, pageQuery, resourceName, topicParams } from '../schemas.ts'
 import { snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -33,7 +30,7 @@ const failingEvent = z.object({
 
 export type FailingEvent = z.output<typeof failingEvent>
 
-const actionRoute = (action: RequestedAction, operationId: string, summary: string): Route =>
+const actionRoute = (action: 'retry' | 'dead-letter', operationId: string, summary: string): Route =>
   route({
     operationId,
     method: 'POST',
@@ -46,8 +43,7 @@ const actionRoute = (action: RequestedAction, operationId: string, summary: stri
     params: groupParams.extend({ position }),
     response: changed,
     async handle({ dure, params, call }) {
-      const rows = new GroupRows(params.topic, params.group)
-      return { changed: await requestAction(dure.store, rows, placeOf(params.position), action, call) }
+      return { changed: await resolveFailingEvent(dure.store, params, action, call) }
     },
   })
 
@@ -66,9 +62,7 @@ export const failingEventRoutes: readonly Route[] = [
     }),
     response: pageOf(failingEvent),
     async handle({ dure, params, query: { cursor, limit }, call }) {
-      const rows = new GroupRows(params.topic, params.group)
-      const after = cursor === undefined ? undefined : placeOf(cursor)
-      const events = failingEvents(dure.store, rows, { ...call, after })
+      const events = readFailingEvents(dure.store, params, { ...call, after: cursor })
       const items: FailingEvent[] = []
       for await (const { retry: _retry, deadLetter: _deadLetter, ...event } of events) {
         if (items.length === limit) return { items, next: items.at(-1)!.position }
