@@ -45,8 +45,10 @@ async function runJob(
   await (await queue.add({}, patient)).result({ waitMs: PATIENCE_MS })
 }
 
+class SoldOut extends Error {}
+
 async function runSaga({ dure, name }: Script, body: Parameters<Dure['saga']>[1], options?: Continuing) {
-  const saga = dure.saga(name, body)
+  const saga = dure.saga(name, body, { undoOn: [SoldOut] })
   await saga.work(options)
   await (await saga.start(undefined, { id: 'one', ...patient })).result({ waitMs: PATIENCE_MS })
 }
@@ -110,7 +112,7 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
   'a compensation': (script) =>
     runSaga(script, async (steps) => {
       await steps.step('debit', () => {}, { undo: () => script.handle(), ...patient })
-      throw new Error('sold out')
+      throw new SoldOut('sold out')
     }).catch((error) => void expect(error.message).toContain('sold out')),
   'a scheduled run': ({ dure, name, handle }) =>
     new Promise<void>((onNextRun) => {
