@@ -132,6 +132,21 @@ describe.runIf(requireChromium())('the sections of a cluster with data', () => {
     await row.getByText(`${MARKUP}. To continue, deploy a handle`).waitFor()
   })
 
+  test('the page of a group shows a failing event, and dead-letters it', async () => {
+    const refunds = dure.topic('refunds', { key: () => 'o-17' })
+    const member = await refunds.subscribe('bank', () => Promise.reject(new Error(MARKUP)))
+    onTestFinished(async () => void (await member.close().then(() => refunds.remove())))
+    await refunds.publish(1)
+    await open('topics/refunds/groups/bank')
+    await page
+      .getByRole('row', { name: /^o-17 / })
+      .getByText(MARKUP)
+      .waitFor()
+    await page.getByRole('button', { name: 'Dead-letter o-17' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Dead-letter' }).click()
+    await page.getByRole('button', { name: 'Discard o-17' }).waitFor()
+  })
+
   test('the lag of a topic in Kafka is shown as unknown, and not as zero', async () => {
     // Offsets of several partitions can only belong to Kafka.
     const key = new GroupRows('orders', 'billing').position(0)
