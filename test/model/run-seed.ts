@@ -52,6 +52,8 @@ const SAGA_REPLAY: Record<string, Feature> = {}
 /** Stands for the generated message loops, which have one too. */
 const SAGA_MESSAGES: Record<string, Feature> = {}
 const SAGA_MESSAGES_SEEDS = 500
+/** Its scenarios retry for days, which is costly. */
+const DEFAULTS: Record<string, Feature> = { defaults }
 
 /** Features that run alone. Each has its own million of seeds, so adding one changes no other scenario. */
 const SOLOS: readonly Record<string, Feature>[] = [
@@ -66,7 +68,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { projectionDeploys },
   { jobs: { ...jobs, setup: busyKeysSetup } },
   { jobs: { ...jobs, setup: deadLettersSetup, operation: deadLettersOperation, prefersDefaults: false } },
-  { defaults },
+  DEFAULTS,
   { attempts },
   SAGA_MESSAGES,
   { computing },
@@ -80,13 +82,19 @@ const MILLION = 1_000_000
 const featuresOf = (seed: number): Record<string, Feature> =>
   SOLOS[Math.floor(seed / MILLION) - 1] ?? MIXES[seed % MIXES.length]!
 
-/** Adds a seed of each solo feature for every fifth seed of a range, and one of the message loops for each of the first 500. */
+/**
+ * Adds a seed of each solo feature for every fifth seed of a range, but of the defaults for every 16th, and of the message
+ * loops for each of the first 500.
+ */
 export function withSoloSeeds(seeds: readonly number[]): number[] {
   const range = seeds.filter((seed) => seeds.length > 1 && seed < MILLION)
-  const fifths = range.filter((seed) => seed % 5 === 0).map((seed) => seed / 5)
+  const every = (step: number): number[] =>
+    range.filter((seed) => seed % step === 0).map((seed) => seed / step)
   const first = range.filter((seed) => seed <= SAGA_MESSAGES_SEEDS)
   const solos = SOLOS.flatMap((solo, at) =>
-    (solo === SAGA_MESSAGES ? first : fifths).map((seed) => (at + 1) * MILLION + seed),
+    (solo === SAGA_MESSAGES ? first : every(solo === DEFAULTS ? 16 : 5)).map(
+      (seed) => (at + 1) * MILLION + seed,
+    ),
   )
   return [...seeds, ...solos]
 }

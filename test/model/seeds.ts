@@ -5,13 +5,19 @@ const DEFAULT_RANGE = testSeeds('1-80')
 
 /** Seeds for guarantees and situations that the default range does not reach. */
 const RARE_SEEDS = [
-  133, // Jobs of different priorities wait together.
-  1511, // A handler returns after its lease has aborted it.
-  4633, // The jobs of one key wait for units.
+  83, // A job waits for a fixed backoff.
+  509, // An event uses up its attempts.
+  734, // Jobs of different priorities wait together.
+  794, // The jobs of one key wait for units.
+  974, // A handler returns after its lease has aborted it.
   1000067, // A reservation succeeds while another meets a broken service.
   8000036, // A generated saga replies to a question.
   10000250, // A worker crashes between the claim and the start of a debounced job that has no delay.
-  12000084, // A member loses its lease just after it has handled a replayed dead letter.
+  12000009, // Compensations reach the default timeout, and the end of their retries.
+  12000014, // A job reaches the default timeout three times.
+  12000021, // So does an event, and another reaches the end of its retries.
+  12000029, // A pause or a snooze lets an event be retried for more than a day.
+  12000033, // The same for a step, and another reaches the default timeout three times.
   14000089, // An overdue timer holds a loop's messages while a late handler runs.
   14000100, // One saga asks another in a burst, after that one has asked it.
   14000224, // A deploy lists a message again that an operator has let the loop skip.
@@ -24,7 +30,7 @@ const RARE_SEEDS = [
   15000025, // Many saga steps compute briefly.
   15000053, // A scheduled run blocks the only process, and batches resume together.
   15000136, // A saga loses a step to a block, and then to a crash.
-  16000031, // The repetition of an aborted step books more items, and is then refused.
+  16000096, // The repetition of an aborted step books more items, and is then refused.
 ]
 
 /** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */
