@@ -279,7 +279,7 @@ async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
     })
     // The error is the case's result, and fails its test.
     outcomes.set(title, ended.catch(String).then(outcomeOf))
-    await Promise.race([until(() => started.has(name)), ended])
+    await Promise.race([until(() => started.has(name), `${title} has started`), ended])
   }
   for (const each of blockCases) await launch(titleOf(each), each, programs[each.program]!)
   const lost = { timing: 'during the outage', isLost: true } as const
