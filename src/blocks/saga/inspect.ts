@@ -24,9 +24,9 @@ import { countUnfinished } from '../queue/job-counts.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
 import { isSagaPaused, keyScopeOfSaga, type PausedBy, readPauses } from './controls.ts'
+import { errorOf, failingNow } from './run-error.ts'
 import { type StepState, stepStateOf } from './step-state.ts'
 import { isStep, readRun, readStep } from './storage/decode-rows.ts'
-import { firstFailing } from './storage/failing-steps.ts'
 import { fanOutId, type JobEnd, jobIdOf, readState } from './storage/fan-out.ts'
 import { countFailures, type FailureQuery, findFailures, forgetsWithin } from './storage/find-failures.ts'
 import { type FoundRun, newestRuns, runsById } from './storage/find-runs.ts'
@@ -40,7 +40,6 @@ import {
   NEVER,
   PATCH_PREFIX,
   type Phase,
-  type RunRecord,
   readEnd,
   rowKey,
   type StepRecord,
@@ -406,21 +405,6 @@ export async function readSaga(
   return { ...summary, ...values, ...left, ...progress, steps: states }
 }
 
-/** Unlike the run's row, the journal also shows a failing step during its retry, and inside a lock or another step. */
-function failingNow(
-  run: RunRecord,
-  steps: ReadonlyMap<string, StepRecord>,
-  nowMs: number,
-): Failing | undefined {
-  if (run.phase !== 'running' && run.phase !== 'undoing') return undefined
-  const isUndoing = run.phase === 'undoing'
-  const names = [...steps].flatMap(([name, { locks, inside, untilMs = 0, undoFailures }]) => {
-    const waitsInPlace = (locks ?? inside) !== undefined && untilMs > nowMs
-    return (name === run.failing?.step || waitsInPlace) && (undoFailures || !isUndoing) ? name : []
-  })
-  return firstFailing(steps, names)
-}
-
 function resultOf({ end, jobs }: StepRecord): unknown {
   if (end === undefined || 'failed' in end) return undefined
   if (jobs?.outcomes !== 'journal') return end.result
@@ -469,17 +453,6 @@ async function readSagaValues(
 }
 
 const parseJson = (bytes: Uint8Array) => JSON.parse(text(bytes))
-
-function errorOf(
-  { stuck, replayFailures, error, errorDetails }: RunRecord,
-  failing: Failing | undefined,
-): { readonly error: string | undefined; readonly details: ErrorDetails | undefined } {
-  if (stuck !== undefined) return { error: stuck.reason, details: stuck.errorDetails }
-  if (replayFailures?.reason !== undefined || failing === undefined)
-    return { error: replayFailures?.reason ?? error, details: errorDetails }
-  const { reason, errorDetails: details } = failing
-  return { error: error === undefined ? reason : `${error} (${reason})`, details }
-}
 
 export function summaryOf(
   { runtime }: BlockContext,

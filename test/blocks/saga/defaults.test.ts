@@ -128,7 +128,11 @@ describe('the retries of a step', () => {
     'do not exceed its attempts if a bug of the function aborts it, and it %s',
     async (ending) => {
       let calls = 0
-      const ship = (step: Step) => ++calls && untilAborted(step).then(() => ending === 'throws' && fail())
+      const ship = async (step: Step): Promise<void> => {
+        calls++
+        await untilAborted(step)
+        if (ending === 'throws') fail()
+      }
       const { dure } = await started((steps) =>
         Promise.all([
           steps.step('ship', ship, { attempts: 3 }),
@@ -188,7 +192,7 @@ describe('the retries of a step', () => {
     const { dure } = await start()
     const carrier = service()
     const labels = dure.queue('labels')
-    await labels.work(carrier.call)
+    await labels.work(() => void carrier.call())
     const saga = dure.saga('order', (steps) => steps.jobs('print', labels, [1]))
     await saga.work()
     const run = await saga.start(null, { id: 'a' })

@@ -294,8 +294,8 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
     const saga = dure.saga('Parcel', (steps) => steps.step('ship', fail, { backoffMs: HOUR_MS, undo: fail }))
     await using _worker = await saga.work()
     const run = await saga.start(undefined, { id: 'a' })
-    const error = async () =>
-      (await ask(server.url, `select error from dure.saga_runs where saga = 'Parcel'`))[0]!.error
+    const query = `select error from dure.saga_runs where saga = 'Parcel'`
+    const error = async () => (await ask(server.url, query))[0]!.error
     await expect.poll(error, PATIENT).toMatch(/^the step ship has failed once/)
     await run.cancel('withdrawn')
     await expect.poll(error, PATIENT).toMatch(/^withdrawn \(the compensation of ship has failed/)
@@ -306,10 +306,7 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
       for await (const message of steps.messages('changes', ['add'])) {
         await steps.report({ result: 'report' })
         await message.reply({ result: 'reply' })
-        await steps.step('pay', fail, {
-          retryForMs: 2 * HOUR_MS,
-          backoffMs: (attempt) => (attempt < 5 ? 0 : HOUR_MS),
-        })
+        await steps.step('pay', fail, { backoffMs: (attempt) => (attempt < 5 ? 0 : HOUR_MS) })
       }
     })
     await using _worker = await saga.work()
