@@ -46,14 +46,14 @@ test('a command that npm installed gets its arguments as text, and its exit code
     '$HOME',
     '!g!',
   ]
-  expect(await runProgram(['tool', ...args], {}, [])).toBe(7)
+  expect(await runProgram(['tool', ...args], {}, {})).toBe(7)
   expect(reported()).toEqual(args)
 })
 
 test('stopping a command also ends the program that it started', async () => {
   installTool(`${REPORT}; report(process.pid); setTimeout(() => {}, 60_000)`)
   const stopping = new AbortController()
-  const ended = runProgram(['tool'], {}, [stopping.signal])
+  const ended = runProgram(['tool'], {}, { urgent: stopping.signal })
   await expect.poll(reported).toBeTypeOf('number')
   stopping.abort()
   await ended
@@ -61,7 +61,7 @@ test('stopping a command also ends the program that it started', async () => {
 })
 
 test('a command that does not exist is named', async () => {
-  await expect(runProgram(['no-such-tool'], {}, [])).rejects.toThrow('cannot run no-such-tool')
+  await expect(runProgram(['no-such-tool'], {}, {})).rejects.toThrow('cannot run no-such-tool')
 })
 
 /** Runs a module after a statement that replaces a part of Node. */
