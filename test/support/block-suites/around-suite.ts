@@ -72,8 +72,9 @@ export const handlerKinds: Readonly<Record<string, Kind>> = {
     },
   },
   schedule: {
-    call: { kind: 'schedule', key: undefined, attempt: 1 },
-    start: async (dure, name, handler) => dure.schedule(name, { everyMs: 1_000 }, handler),
+    call: { kind: 'schedule', key: undefined },
+    start: async (dure, name, handler) =>
+      dure.schedule(name, { everyMs: 1_000 }, handler, { ...retrying, attempts: 2 }),
   },
 }
 
