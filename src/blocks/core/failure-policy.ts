@@ -272,15 +272,6 @@ export function checkDelay(name: string, value: unknown): void {
     refuseArgument(`${name} is ${described(value)}`, 'use a number of milliseconds from 0, up to 1,000 years')
 }
 
-/** Throws `invalid` unless a timer can wait this long. */
-export function checkTimeout(name: string, value: unknown): void {
-  if (!(typeof value === 'number' && value > 0 && value <= TIMEOUT_MS_MAX))
-    refuseArgument(
-      `${name} is ${described(value)}`,
-      `use milliseconds above 0, and at most ${TIMEOUT_MS_MAX}`,
-    )
-}
-
 /** Throws `invalid` unless this is a valid timeout of a handler. */
 export function checkHandlerTimeout(name: string, value: unknown): void {
   if (value === Infinity || (typeof value === 'number' && value > 0 && value <= TIMEOUT_MS_MAX)) return

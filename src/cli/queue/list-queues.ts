@@ -1,5 +1,4 @@
 import { countQueues, type PerKey, type QueueSummary, readPerKey } from '../../blocks/queue/inspect.ts'
-import type { JobCounts } from '../../blocks/queue/job-counts.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { formatDuration } from '../../terminal/format.ts'
@@ -42,5 +41,5 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-const notesOf = ({ isPaused, retrying }: JobCounts): string =>
+const notesOf = ({ isPaused, retrying }: QueueSummary): string =>
   [isPaused && 'paused', retrying > 0 && `${formatCount(retrying)} retrying`].filter(Boolean).join(', ')

@@ -9,7 +9,7 @@ const group = { members: 1, processes: [], lag: 5, failing: 0, dead_letters: 0, 
 test('failures come before backlogs, and work that is moving is no finding', () => {
   const groups = [
     { ...group, name: 'current', oldest_at_ms: 999_000 },
-    { ...group, name: 'gone', members: 0, oldest_at_ms: 0 },
+    { ...group, name: 'gone', members: 0, failing: 1, oldest_at_ms: 0 },
   ]
   const blocks = {
     queues: [
@@ -35,6 +35,7 @@ test('failures come before backlogs, and work that is moving is no finding', () 
     'failedRuns #/sagas/trip?state=failed',
     'deadLetters #/queues/mails?state=failed',
     'retryingJobs #/queues/hooks?state=delayed',
+    'failingEvents #/topics/orders/groups/gone',
     'failedRuns #/sagas/dure-reserve?state=failed',
     'noMembers #/topics/orders/groups/gone',
     'backlog #/queues/mails?state=waiting',

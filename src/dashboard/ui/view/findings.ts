@@ -15,6 +15,7 @@ export interface Finding {
     | 'serviceDown'
     | 'deadLetters'
     | 'retryingJobs'
+    | 'failingEvents'
     | 'stuckRuns'
     | 'failedRuns'
     | 'failedSchedule'
@@ -113,7 +114,7 @@ function ofSaga(saga: SagaCounts): Finding[] {
 }
 
 const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
-  topic.groups.flatMap(({ name, members, lag, oldest_at_ms = nowMs, dead_letters }) => {
+  topic.groups.flatMap(({ name, members, lag, oldest_at_ms = nowMs, dead_letters, failing }) => {
     const common = {
       section: 'topics',
       name: `${topic.name} / ${name}`,
@@ -121,6 +122,7 @@ const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
     } as const
     return [
       { ...common, what: 'deadLetters', count: dead_letters },
+      { ...common, what: 'failingEvents', count: failing },
       {
         ...common,
         what: members === 0 ? 'noMembers' : 'lag',
