@@ -1,6 +1,8 @@
 // A handler has confirmed its work, and a failover loses that commit while its worker still has the claim.
+
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { undoAlways } from '../../../../src/blocks/saga/testing/undo-always.ts'
 import { postgres } from '../../../../src/engines/postgres/postgres.ts'
 import { type Claim, type Dure, open, type Steps } from '../../../../src/entries/index.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
@@ -25,7 +27,7 @@ interface Script {
 }
 
 async function runSaga({ dure, name, ifDisconnected }: Script, body: (steps: Steps) => Promise<unknown>) {
-  const saga = dure.saga(name, body)
+  const saga = dure.saga(name, body, undoAlways)
   await saga.work({ ifDisconnected })
   const run = await saga.start(undefined, { id: 'one' })
   return run.result({ waitMs: PATIENCE_MS })
