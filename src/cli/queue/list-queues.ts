@@ -41,5 +41,5 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-const notesOf = ({ isPaused, retrying }: QueueSummary): string =>
+const notesOf = ({ isPaused, retrying }: Omit<QueueSummary, 'name'>): string =>
   [isPaused && 'paused', retrying > 0 && `${formatCount(retrying)} retrying`].filter(Boolean).join(', ')

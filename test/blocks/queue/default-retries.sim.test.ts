@@ -28,7 +28,7 @@ test.for(['queue', 'key'])('a pause of the %s does not use up the time of the re
   const hooks = dure.queue('hooks')
   const control = paused === 'key' ? hooks.key('acme') : hooks
   let isUp = false
-  await hooks.work(() => isUp || fail('503'), { concurrency: 5 })
+  await hooks.work(() => void (isUp || fail('503')), { concurrency: 5 })
   await hooks.addMany(range(5), { key: 'acme' })
   await dure.advance(5_000)
   await control.pause()

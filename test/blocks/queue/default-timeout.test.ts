@@ -80,7 +80,7 @@ test.for([
   'with %j on the worker and %j on the job, a handler has no timeout',
   async ([ofWorker, ofJob]) => {
     const { dure, logged } = await start()
-    const backups = dure.queue('backups')
+    const backups = dure.queue<number, boolean>('backups')
     await backups.work(({ signal }) => dure.sleep(2 * HOUR).then(() => signal.aborted), ofWorker)
     const { id } = await backups.add(0, ofJob)
     await dure.advance(2 * HOUR + MINUTE)
