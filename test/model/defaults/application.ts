@@ -97,13 +97,13 @@ class DefaultsApplication implements Application<Operation> {
     return this.#world.observer.topic<number>('events')
   }
 
-  async #add(kind: Kind, plan: Plan): Promise<unknown> {
+  async #add(kind: Kind, plan: Plan): Promise<void> {
     const { observer } = this.#world
     const { tasks } = this.#history
     if (tasks.length === TASKS_MAX) return
     const task: Task = { name: `${kind} ${tasks.length}`, kind, plan, attempts: [] }
     const number = tasks.push(task) - 1
-    if (kind === 'event') return this.#topic.publish(number)
+    if (kind === 'event') return void (await this.#topic.publish(number))
     const added = await (kind === 'job'
       ? observer.queue<number>(kind).add(number)
       : sagasOf(observer)[kind].start(number, { id: task.name }))

@@ -30,7 +30,7 @@ export const policyOf = (worker: Policy, own: Policy): Policy => ({
 export const limitOf = ({ attempts }: Policy): number => attempts ?? Infinity
 
 /** The one rule: work is retried by time, unless `attempts` is set. If both are set, both limit it. */
-export const retryForMsOf = ({ attempts, retryForMs }: Policy): number =>
+const retryForMsOf = ({ attempts, retryForMs }: Policy): number =>
   retryForMs ?? (attempts === undefined ? DEFAULT_RETRY_FOR_MS : Infinity)
 const isTimed = (policy: Policy): boolean => retryForMsOf(policy) < Infinity
 

@@ -7,7 +7,7 @@ import { verify } from '../../support/guarantee.ts'
 import type { Application, Feature } from '../harness/feature.ts'
 import { addEffect, handle, readEffects, type Work } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
-import { CRON, type Operation, operation, recent, type Setup, setup, WORK_OPTIONS } from './generator.ts'
+import { CRON, type Operation, operation, recent, type Setup, setup } from './generator.ts'
 import { guarantees, type History, jobGuarantees, timedGuarantees } from './guarantees.ts'
 
 export const schedules: Feature<Setup, Operation> = {
@@ -58,7 +58,7 @@ class SchedulesApplication implements Application<Operation> {
     const { inCode, unitMs } = this.#setup
     await this.#queueOf(process.dure).work(
       (job) => this.#run(process, this.#stored, Date.parse(job.id.split('/')[1]!), job),
-      WORK_OPTIONS,
+      { concurrency: 3 },
     )
     if (inCode === undefined || this.#isRemoved) return
     const run = (claim: ScheduledRun) => this.#run(process, this.#inCode, Number(claim.dueAt), claim)

@@ -18,10 +18,7 @@ export const CRON: Readonly<Record<number, string>> = {
   [12 * HOUR_MS]: '0 */12 * * *',
 }
 
-/** The options of the workers that run the jobs of the stored schedule. */
-export const WORK_OPTIONS = { concurrency: 3 } as const
-
-type Retries = Pick<ScheduleOptions, 'attempts' | 'backoffMs' | keyof RetryLimits>
+type Retries = Pick<ScheduleOptions, 'attempts' | keyof RetryLimits> & { readonly backoffMs?: number }
 
 export const setup = record({
   /** Intervals are two or three of these. */

@@ -6,12 +6,11 @@ import {
   limitOf,
   mayHaveCrashed,
   misinformed,
-  policyOf,
   repeatedLastAttempts,
 } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
-import { type Setup, WORK_OPTIONS } from './generator.ts'
+import type { Setup } from './generator.ts'
 
 /** The time that workers need to take over from one that has crashed, and to catch up. */
 const RECOVERY_MS = 30_000
@@ -62,12 +61,11 @@ export const guarantees = defineGuarantees<History>('schedules', {
 /** Only a stored schedule adds jobs. */
 export const jobGuarantees = defineGuarantees<History>('schedules', {
   *'the jobs of a schedule have its name, attempts and backoffMs'({ runs, options, world }) {
-    const policy = policyOf(WORK_OPTIONS, options)
     for (const run of runs.values()) {
       if (run.attempts.length > 0 && (options.name ?? options.attempts) !== undefined) yield APPLIED
-      yield* misinformed(run, policy, 'digests')
-      yield* repeatedLastAttempts(world, run, policy)
-      yield* earlyRetries(world, run, policy)
+      yield* misinformed(run, options, 'digests')
+      yield* repeatedLastAttempts(world, run, options)
+      yield* earlyRetries(world, run, options)
     }
   },
 })
