@@ -151,8 +151,9 @@ export class ScenarioRun {
 
   /** Called when `close` has resolved. A handler that was aborted for another reason has only its grace period. */
   #checkClose(process: Process, sinceMs: number, { timeoutMs = DEFAULT_CLOSE_MS }: DureCloseOptions): void {
-    for (const { name, process: own, endMs, abortMs, abortCode = 'closed' } of this.world.calls) {
-      if (own !== process || abortCode !== 'closed' || Math.min(endMs, abortMs) < sinceMs) continue
+    for (const { name, process: own, endMs, abortMs, abortCode } of this.world.calls) {
+      const isAbortedOtherwise = abortMs < Infinity && abortCode !== 'closed'
+      if (own !== process || isAbortedOtherwise || Math.min(endMs, abortMs) < sinceMs) continue
       if (endMs > sinceMs && timeoutMs === DEFAULT_CLOSE_MS) CLOSE_WAITS.applied()
       const leftMs = Math.min(abortMs, Date.now())
       if (leftMs < sinceMs + timeoutMs && (abortMs < Infinity || endMs === Infinity))

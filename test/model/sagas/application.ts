@@ -1,4 +1,5 @@
 import type { Dure } from '../../../src/app/dure.ts'
+import type { SagaState } from '../../../src/blocks/saga/inspect.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Tx } from '../../../src/blocks/transaction/tx.ts'
 import { verify } from '../../support/guarantee.ts'
@@ -32,6 +33,10 @@ function needsOperator({ actions }: Run, world: World): boolean {
     ({ undo }) => undo && (isOutOfTime(world, undo, {}) || mayBeUsedUp({}, 0, world.crashes.length)),
   )
 }
+
+/** A run is also `stuck` between the retries of a step. */
+const isLeftToOperator = (run: Pick<SagaState, 'state' | 'isRetrying'> | undefined): boolean =>
+  run?.state === 'stuck' && !run.isRetrying
 
 /** Operates two sagas that use the same ids, the same child saga and the same queue. */
 class SagasApplication implements Application<Operation> {
@@ -193,7 +198,7 @@ class SagasApplication implements Application<Operation> {
     )
     const mayHoldChild = hasCall && holds(setup.child)
     const children = mayHoldChild ? await Array.fromAsync(child.list({ state: 'stuck' })) : []
-    if (!isHeld && !children.some(({ awaitsRepair }) => awaitsRepair)) return
+    if (!isHeld && !children.some(isLeftToOperator)) return
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
     else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
@@ -202,7 +207,7 @@ class SagasApplication implements Application<Operation> {
 
   async #isHeld({ handle, isCancelled }: Run): Promise<boolean> {
     if (!holds(this.#history.setup.parent) || isCancelled) return false
-    return (await handle.state())?.awaitsRepair === true
+    return isLeftToOperator(await handle.state())
   }
 
   #producerOf({ start }: Run): Dure {
