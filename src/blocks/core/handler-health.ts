@@ -60,10 +60,14 @@ export class HandlerHealth extends FailureLog {
   failed({ id, work, error, failedAt, delayMs, fields }: FailedAttemptReport): void {
     const { where, onTrouble, reportsItself } = this.#options
     const nowMs = this.#context.runtime.clock.wallMs()
-    const failingMs = nowMs - failedAt
+    // Work that a later add has replaced starts its retries again, but has been failing for longer.
+    const before = this.#failing.get(id)
+    const sinceMs =
+      before !== undefined && before.untilMs >= nowMs ? Math.min(before.sinceMs, failedAt) : failedAt
+    const failingMs = nowMs - sinceMs
     const untilMs = nowMs + delayMs + Math.min(Math.max(failingMs, REMEMBERED_MS_MIN), BACKOFF_MS_MAX)
     this.#failing.delete(id)
-    this.#failing.set(id, { error, sinceMs: failedAt, untilMs })
+    this.#failing.set(id, { error, sinceMs, untilMs })
     if (this.#failing.size > FAILING_MAX) this.#failing.delete(this.#failing.keys().next().value!)
     if (reportsItself || failingMs < LONG_FAILURE_MS) return
     if (nowMs > this.#reportedUntilMs) {
@@ -83,9 +87,9 @@ export class HandlerHealth extends FailureLog {
     this.#reports.reportTrouble(this.#options.onTrouble, report)
   }
 
-  /** Makes the worker `degraded` because of a handler that hangs, until the result is disposed. */
-  hangs(error: Error): Disposable {
-    const problem = { error, sinceMs: this.#context.runtime.clock.wallMs() }
+  /** Makes the worker `degraded` because of a handler that began to hang `agoMs` ago, until the result is disposed. */
+  hangs(error: Error, agoMs: number): Disposable {
+    const problem = { error, sinceMs: this.#context.runtime.clock.wallMs() - agoMs }
     this.#hanging.add(problem)
     return { [Symbol.dispose]: () => void this.#hanging.delete(problem) }
   }

@@ -97,13 +97,16 @@ export function rememberedAdd({ key, version }: Comparison, value: Uint8Array): 
   return { ...metadata, priority, dueAt, order, data }
 }
 
-/** The writes that turn a job into that of a later add. It keeps its id, and its slot unless the add would not take that now. */
+/**
+ * The writes that turn a job into that of a later add. It keeps its id, and its slot unless the add would not take that now.
+ * With the slot it keeps the time of its first failure, or regular adds could hold back the key's other jobs for ever.
+ */
 export function replacement({ context, queue }: QueueRef, job: StoredJob, add: JobContent): Operation[] {
-  const { id, slot, addedIn, isUnordered } = job
+  const { id, slot, addedIn, isUnordered, failedAt } = job
   const keepsSlot = slot !== undefined && add.group === job.group && isDue(add, 0)
   const replaced: JobContent = {
     ...add,
-    ...(keepsSlot && { slot, addedIn, isUnordered }),
+    ...(keepsSlot && { slot, addedIn, isUnordered, failedAt }),
     id,
     isMoved: true,
     expiresAt: undefined,

@@ -193,3 +193,26 @@ test('the timeout of result() has the attempt and the last error of a job that i
     cause: { message: 'refused 3' },
   })
 })
+
+test.for([{ uniqueKey: 'sync' }, { debounce: { key: 'sync', delayMs: 1_000 } }])(
+  'a job with %j that keeps failing is reported, although it is replaced every 30 seconds',
+  async (options) => {
+    const { dure, logged } = await start()
+    const syncs = dure.queue('syncs')
+    await syncs.work(() => fail())
+    for (let add = 0; add < 6; add++) await syncs.add(add, options).then(() => dure.advance(30_000))
+    expect(logged('failing')).toHaveLength(1)
+  },
+)
+
+test('a failing unique job that is added every hour holds back its ordered key for 23 hours at most', async () => {
+  const { dure } = await start()
+  const syncs = dure.queue<string>('syncs', { key: () => 'acme', perKey: { concurrency: 1 } })
+  await syncs.work(({ data }) => void (data === 'sync' && fail()))
+  await syncs.add('sync', { uniqueKey: 'sync' })
+  const { id } = await syncs.add('mail')
+  for (let hour = 0; hour < 23; hour++)
+    await dure.advance(HOUR).then(() => syncs.add('sync', { uniqueKey: 'sync' }))
+  await dure.advance(10 * MINUTE)
+  expect(await syncs.get(id).state()).toMatchObject({ state: 'done' })
+})

@@ -69,14 +69,17 @@ export class JobScanner {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #kind: 'job' | 'next'
+  readonly #skipsRetries: boolean
   /** For each known priority, the row key at which its waiting rows start. */
   readonly #heads = new Map<number, Uint8Array>()
   #fullScanAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: BlockContext, queue: string, kind: 'job' | 'next') {
+  /** With `skipsRetries`, it finds only jobs that have not failed, and later scans begin after the retries that are due. */
+  constructor(context: BlockContext, queue: string, kind: 'job' | 'next', { skipsRetries = false } = {}) {
     this.#context = context
     this.#queue = queue
     this.#kind = kind
+    this.#skipsRetries = skipsRetries
   }
 
   get priorities(): Iterable<number> {
@@ -168,6 +171,10 @@ export class JobScanner {
       const job = decodeJobOrError(row)
       if (job instanceof Error) {
         if (result.malformed.length < PAGE_ROWS.max) result.malformed.push({ row, error: job })
+        continue
+      }
+      if (this.#skipsRetries && job.failedAt !== undefined && job.dueAt <= nowMs) {
+        this.#heads.set(job.priority, job.key)
         continue
       }
       if (job.priority !== priority) this.#heads.set(job.priority, job.key)

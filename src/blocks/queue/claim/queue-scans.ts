@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { ClaimSource } from '../../../ports/key-value/claim.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -29,6 +29,8 @@ export interface Found {
   readonly jobs: readonly StoredJob[]
   readonly turns: readonly StoredJob[]
   readonly isFull: boolean
+  /** The first job that has not failed, if it is to go before the retries that are ahead of it. */
+  readonly untried: StoredJob | undefined
 }
 
 /** What a worker knows of its queue. In a `backlog` it claims without a scan, and a new job overtakes none if it is `empty`. */
@@ -58,6 +60,7 @@ export class QueueScans {
   readonly #context: BlockContext
   readonly #dependencies: ClaimerOptions
   readonly #jobs: JobScanner
+  readonly #untried: JobScanner
   readonly #turns: JobScanner
 
   constructor(dependencies: ClaimerOptions) {
@@ -67,6 +70,7 @@ export class QueueScans {
     this.recovery = new JobRecovery(context, dependencies.session, { queue, where })
     sweepWhileRenewed(context, dependencies.session, { queue, where })
     this.#jobs = new JobScanner(context, queue, 'job')
+    this.#untried = new JobScanner(context, queue, 'job', { skipsRetries: true })
     this.#turns = new JobScanner(context, queue, 'next')
   }
 
@@ -84,6 +88,7 @@ export class QueueScans {
       jobs: jobs.claimable,
       turns: turns?.claimable ?? [],
       isFull: jobs.isFull || turns?.isFull === true,
+      untried: await this.#findUntried(),
     }
     const hasWork = found.jobs.length + found.turns.length > 0 || hasNotices
     const { batches, perKey } = this.#dependencies
@@ -100,6 +105,14 @@ export class QueueScans {
       dueInMs: Math.min(jobs.dueInMs, turns?.dueInMs ?? Number.POSITIVE_INFINITY),
       rescanInMs: Math.max(1, Math.min(jobs.rescanInMs, turns?.rescanInMs ?? Number.POSITIVE_INFINITY)),
     }
+  }
+
+  async #findUntried(): Promise<StoredJob | undefined> {
+    const { retryShare } = this.#dependencies
+    if (!retryShare?.isExceeded) return undefined
+    const [first] = (await this.#untried.scan(1)).claimable
+    if (first === undefined) retryShare.reset()
+    return first
   }
 
   async #scanKeys(limit: number): Promise<readonly [ScanResult | undefined, hasNotices: boolean]> {
@@ -152,7 +165,12 @@ export class QueueScans {
       for (const kind of kinds) {
         const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
         const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
-        add(kind, head.subarray(rowKey(queue, kind).length), end)
+        const from = head.subarray(rowKey(queue, kind).length)
+        const untried = kind === 'job' ? scanned?.untried : undefined
+        const isRotated =
+          untried?.priority === priority && untried.dueAt <= nowMs && compareBytes(head, untried.key) < 0
+        if (isRotated) add(kind, utf8(encodePosition(untried)), end)
+        add(kind, from, isRotated ? encodePosition(untried) : end)
         // Add a single-row range for each scanned row that the range above does not cover. For example, a job added
         // without a delay is due even if clock skew puts its timestamp in the future.
         for (const row of found[kind]) {
@@ -165,19 +183,20 @@ export class QueueScans {
     return sources
   }
 
-  noticeClaimed(keys: readonly Uint8Array[]): void {
+  /** After a claim that began at an untried job, the retries before it are still waiting. */
+  noticeClaimed(keys: readonly Uint8Array[], scanned: Found | undefined): void {
     const rankEnd = rowKey(this.#dependencies.queue, 'next', rankOf(0)).length
     for (const [at, key] of keys.entries()) {
       // Only the last row of each kind and priority matters.
       if (haveSameStart(key, keys[at + 1], rankEnd)) continue
       if (kindOf(key) === 'next') this.#turns.noticeClaimed(key)
-      else this.#jobs.noticeClaimed(key)
+      else if (scanned?.untried === undefined) this.#jobs.noticeClaimed(key)
     }
   }
 
   noticeWritten(key: Uint8Array): void {
     this.hasKeys ||= kindOf(key) !== 'job'
-    for (const scanner of [this.#jobs, this.#turns]) scanner.noticeWritten(key)
+    for (const scanner of [this.#jobs, this.#untried, this.#turns]) scanner.noticeWritten(key)
   }
 
   /** With `withinMs`, it only brings forward what would be due within that time, because slow scans must stay rare. */
