@@ -371,7 +371,7 @@ export class Dure implements AsyncDisposable {
    * ```
    *
    * Guarantee: each scheduled run starts on only one process. If that process dies, the run restarts elsewhere with the same `run.id`. A
-   * run that throws is retried until the next occurrence, for at most 23 hours. With `attempts: 1`, a run is never repeated. A
+   * run that throws is retried until shortly before the next occurrence, for at most 23 hours. With `attempts: 1`, a run is never repeated. A
    * transaction that confirms the run (marks it as done) commits only once. The outcomes of runs are stored, and `dure schedule list` shows
    * them.
    */

@@ -8,6 +8,8 @@ import { checkOnTrouble } from './trouble.ts'
 
 /** The default of `retryForMs`. Idempotency keys last a day, at most providers too, which leaves an hour for the last attempt. */
 export const RETRY_FOR_MS = 23 * 60 * 60_000
+/** The share of a schedule's interval for which its work is retried. The rest lets the last attempt end before the next occurrence. */
+const INTERVAL_SHARE = 0.9
 /** A handler that is retried by time has no limit of attempts, but must not crash its workers for all that time. */
 export const CRASHES_MAX = 5
 /** The number of attempts that may reach the default timeout. Each has taken an hour. */
@@ -73,7 +75,7 @@ export type FailureDecision =
       readonly action: 'fail'
       readonly counts: AttemptCounts
       /** The limit that has ended the retries, unless the application has. */
-      readonly limit?: 'attempts' | 'time' | 'hangs' | 'occurrence'
+      readonly limit?: 'attempts' | 'time' | 'hangs'
     }
   | { readonly action: 'skip'; readonly counts: AttemptCounts }
 
@@ -81,8 +83,8 @@ export type FailureDecision =
 interface FailureOptions<Item> {
   readonly attempts?: number | undefined
   readonly retryForMs?: number | undefined
-  /** The next occurrence of the work's schedule, in milliseconds since 1970. Without `attempts`, no retry is due from then on. */
-  readonly nextOccurrenceAt?: number | undefined
+  /** The time from the work's occurrence to the next one of its schedule. Without `attempts`, it limits `retryForMs`. */
+  readonly intervalMs?: number | undefined
   /** How many crashes use no attempt. If the work is retried by time, one more ends it. */
   readonly crashes?: number | undefined
   readonly backoffMs?: BackoffMs | undefined
@@ -125,8 +127,9 @@ export class FailurePolicy<Item> {
   }
 
   get retryForMs(): number {
-    const { retryForMs, attempts } = this.#options
-    return retryForMs ?? (attempts === undefined ? RETRY_FOR_MS : Infinity)
+    const { retryForMs, attempts, intervalMs = Infinity } = this.#options
+    if (attempts !== undefined) return retryForMs ?? Infinity
+    return Math.min(retryForMs ?? RETRY_FOR_MS, Math.floor(intervalMs * INTERVAL_SHARE))
   }
 
   /** How many crashes use no attempt. */
@@ -164,11 +167,11 @@ export class FailurePolicy<Item> {
   overriddenBy({
     attempts,
     backoffMs,
-    nextOccurrenceAt,
-  }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs' | 'nextOccurrenceAt'>): FailurePolicy<Item> {
-    if (attempts === undefined && backoffMs === undefined && nextOccurrenceAt === undefined) return this
+    intervalMs,
+  }: Pick<FailureOptions<Item>, 'attempts' | 'backoffMs' | 'intervalMs'>): FailurePolicy<Item> {
+    if (attempts === undefined && backoffMs === undefined && intervalMs === undefined) return this
     const own = {
-      nextOccurrenceAt,
+      intervalMs,
       attempts: attempts ?? this.#options.attempts,
       backoffMs: backoffMs ?? this.#options.backoffMs,
     }
@@ -214,9 +217,6 @@ export class FailurePolicy<Item> {
       return { action: 'fail', counts, limit: 'hangs' }
     const nowMs = this.#context.runtime.clock.wallMs()
     const delayMs = requested === 'retry' ? this.#delayMs(counted, nowMs - failedAt) : requested.retryInMs
-    const { attempts, nextOccurrenceAt = Infinity } = this.#options
-    if (attempts === undefined && nowMs + delayMs >= nextOccurrenceAt)
-      return { action: 'fail', counts, limit: 'occurrence' }
     return { action: 'retry', counts, delayMs }
   }
 

@@ -97,6 +97,11 @@ export class Occurrences {
     return { when, dueAt, passedAt }
   }
 
+  /** The time from the occurrence at `dueAt` to the next one. */
+  intervalAfter(timetable: Timetable, dueAt: number): number {
+    return this.skipTo(timetable, dueAt).dueAt - dueAt
+  }
+
   /** The last occurrence up to `untilMs`, given that there is one at `dueAt`. It bisects, because there may be millions. */
   last(timetable: Timetable, dueAt: number, untilMs: number): number {
     let [low, high] = [dueAt, untilMs]

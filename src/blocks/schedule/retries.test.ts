@@ -64,6 +64,52 @@ test.for(['code', 'skip', 'allow'] as const)(
   },
 )
 
+test('the jobs that a schedule adds to a paused queue are retried after the pause', async () => {
+  await using dure = await quietDure()
+  const queue = dure.queue('bills')
+  await queue.schedules.put('daily', { cron: '0 3 * * *' }, null, { overlap: 'allow' })
+  const upAtMs = Date.now() + 2 * DAY + 5 * HOUR + 20_000
+  const billed: number[] = []
+  await queue.work(({ scheduledFor }) =>
+    Date.now() < upAtMs ? fail() : billed.push(scheduledFor!.getUTCDate()),
+  )
+  await queue.pause()
+  await dure.advance(2 * DAY + 5 * HOUR)
+  await queue.resume()
+  await dure.advance(HOUR)
+  expect(billed.toSorted()).toEqual([1, 2, 3])
+})
+
+test('each failing job of a schedule has one last attempt, before the next occurrence', async () => {
+  await using dure = await quietDure()
+  const queue = dure.queue('polls')
+  const lastAttempts: string[] = []
+  await queue.schedules.put('poll', HOURLY, null)
+  await queue.work(({ isLastAttempt }) => {
+    if (isLastAttempt) lastAttempts.push(new Date().toISOString().slice(11, 16))
+    fail()
+  })
+  await dure.advance(4 * HOUR)
+  expect(lastAttempts).toEqual(['01:54', '02:54', '03:54'])
+  expect(await queue.count()).toMatchObject({ failed: 3 })
+})
+
+test('a failing run keeps its retries over downtime that ends just after an occurrence', () =>
+  inVirtualTime(async ({ start, sleep, runtime }) => {
+    const { dure } = start()
+    dure.schedule('report', HOURLY, fail, { catchUp: 'all' })
+    await sleep(HOUR + 10_000)
+    await dure.close()
+    await sleep(2 * HOUR + MINUTE)
+    const upAtMs = runtime.clock.wallMs() + 20_000
+    const hours: number[] = []
+    const run = ({ dueAt }: ScheduledRun) =>
+      runtime.clock.wallMs() < upAtMs ? fail() : hours.push(dueAt.getUTCHours())
+    start().dure.schedule('report', HOURLY, run, { catchUp: 'all' })
+    await sleep(10 * MINUTE)
+    expect(hours).toEqual([1, 2, 3])
+  }))
+
 test.for(['code', 'stored'])('attempts counts exactly, also past the next occurrence (%s)', async (kind) => {
   await using dure = await quietDure()
   let calls = 0

@@ -19,7 +19,7 @@ export type AfterRunError = 'retry' | 'fail' | RetryLater
 export interface RunRetryOptions {
   /**
    * Maximum attempts of a run, including those that a crash has ended. With 1, a run is never repeated. By default there is
-   * no such limit, and a run is retried until the schedule's next occurrence. If it is set, later runs wait for the retries.
+   * no such limit, and a run is retried for nine tenths of the time between its occurrence and the next. If it is set, later runs wait for the retries.
    */
   readonly attempts?: number | undefined
   /** How long a run is retried at most, from the start of its first failed attempt. The default is 23 hours, unless `attempts` is set. */
@@ -58,7 +58,8 @@ export interface FailedAttempt {
   readonly attempts: RunAttempts
   readonly startedAtMs: number
   readonly isOverdue: boolean
-  readonly nextOccurrenceAt: number
+  /** The time from the run's occurrence to the next. */
+  readonly intervalMs: number
 }
 
 /** Applies the retry rule to the runs of one schedule, and reports their failures. The leader stores the results. */
@@ -78,8 +79,12 @@ export class RunRetries {
   }
 
   /** Counts the attempt that starts at `nowMs`. If the row still shows one in flight, its process has lost the leadership. */
-  next({ attempts = { counted: 0 }, begunAt, retryAt }: ScheduleState, nowMs: number): NextAttempt {
-    const policy = this.#policy
+  next(
+    { attempts = { counted: 0 }, begunAt, retryAt }: ScheduleState,
+    nowMs: number,
+    intervalMs: number,
+  ): NextAttempt {
+    const policy = this.#policy.overriddenBy({ intervalMs })
     const before = policy.afterWait(attempts, retryAt ?? begunAt ?? nowMs, nowMs)
     if (begunAt === undefined) return { attempts: { ...before, counted: before.counted + 1 } }
     const crashes = (before.crashes ?? 0) + 1
@@ -98,7 +103,7 @@ export class RunRetries {
   /** Returns what the schedule's row must hold for a retry, or undefined if the run has failed permanently. */
   async decide(failed: FailedAttempt): Promise<Pick<ScheduleState, 'attempts' | 'retryAt'> | undefined> {
     const { run, error, attempts } = failed
-    const policy = this.#policy.overriddenBy({ nextOccurrenceAt: failed.nextOccurrenceAt })
+    const policy = this.#policy.overriddenBy({ intervalMs: failed.intervalMs })
     const decision = policy.decide(await this.callOnError(error, run), attempts, failed)
     if (decision.action !== 'retry') return undefined
     const { counts, delayMs } = decision

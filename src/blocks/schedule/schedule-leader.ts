@@ -270,7 +270,8 @@ export class ScheduleLeader {
     const startMs = clock.monotonicMs()
     const next = stateOf(state, state.count)
     const id = occurrenceId(this.#name, next.dueAt)
-    const { attempts, crashError } = retries.next(state, begunAt)
+    const intervalMs = this.#occurrences.intervalAfter(timetable, next.dueAt)
+    const { attempts, crashError } = retries.next(state, begunAt, intervalMs)
     if (!crashError) this.#uncalled = { begunAt, by }
     const started = await this.#write(
       lead,
@@ -352,15 +353,11 @@ export class ScheduleLeader {
         // A run that was interrupted by the loss of the leadership is restarted by the next leader.
         if (lead.signal.aborted && !isHeld) return
         const { error } = attempt
-        const { dueAt: nextOccurrenceAt } = this.#occurrences.skipTo(
-          timetable,
-          Math.max(next.dueAt, attempts.failedAt ?? begunAt),
-        )
         const failed = {
           run,
           error,
           attempts,
-          nextOccurrenceAt,
+          intervalMs,
           startedAtMs: begunAt,
           isOverdue: handler.isOverdue,
         }

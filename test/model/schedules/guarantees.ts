@@ -7,6 +7,7 @@ import {
   mayHaveCrashed,
   misinformed,
   repeatedLastAttempts,
+  usedTimes,
 } from '../harness/attempt-rules.ts'
 import { runningAt, untilShutdown, type Work } from '../harness/handler.ts'
 import type { World } from '../harness/world.ts'
@@ -93,7 +94,7 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
     }
   },
 
-  *'a failed run is retried until the next occurrence, or as often as its attempts allow'({
+  *'a failed run is retried until nine tenths of its interval are over, or as often as its attempts allow'({
     runs,
     periods,
     options,
@@ -101,26 +102,29 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
   }) {
     const { attempts: limit, retryForMs, spreadMs = 0 } = options
     const marginMs = world.skewMs + spreadMs
-    // The interval may have changed meanwhile.
-    const nextOccurrences = (atMs: number): number[] =>
-      periods.map(({ everyMs }) => (Math.floor(atMs / everyMs) + 1) * everyMs)
     for (const [dueMs, { name, attempts }] of runs) {
+      // The interval may have changed meanwhile. The next occurrence may then follow at once, or after two intervals.
+      const intervals = periods.map(({ everyMs }) => everyMs)
+      const hasChanged = new Set(intervals).size > 1
+      const shortestMs = 0.9 * Math.min(...intervals.map((everyMs) => everyMs - (dueMs % everyMs)))
+      const longestMs = 0.9 * Math.max(...intervals) * (hasChanged ? 2 : 1)
+      const used = usedTimes(world, attempts, {
+        ...options,
+        retryForMs: Math.min(retryForMs ?? Infinity, shortestMs),
+      })
       for (const [at, failed] of attempts.entries()) {
         const next = attempts[at + 1]
         if (!hasFailed(failed) || (next !== undefined && mayHaveCrashed(world, failed, next))) continue
-        // A run that catches up may be retried until the first occurrence after its start.
-        const latestMs = Math.max(...nextOccurrences(attempts[0]!.startMs + marginMs)) + marginMs
         if (next !== undefined) {
           yield APPLIED
           if (failed.told.attempt! >= limitOf(options)) yield `${name} was retried without attempts left`
-          if (limit === undefined && failed.endMs > latestMs)
-            yield `${name} was retried after the next occurrence`
+          if (limit === undefined && used[at]!.leastMs > longestMs) yield `${name} was retried after its time`
           continue
         }
         const retryMs = failed.endMs + (fixedBackoffMs(options) ?? 1_000 * 2 ** (failed.told.attempt! - 1))
         const isAllowed =
           limit === undefined
-            ? retryMs + marginMs < Math.min(...nextOccurrences(dueMs))
+            ? failed.startMs - attempts[0]!.startMs + marginMs + 1_000 < shortestMs
             : failed.told.attempt! < limit
         const isRemoved = periods.every(({ toMs }) => toMs <= retryMs + marginMs + 1_000)
         if (isAllowed && retryForMs === undefined && !isRemoved && isCalm(world, retryMs))

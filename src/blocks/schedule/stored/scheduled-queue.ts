@@ -1,11 +1,12 @@
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { JobSettings } from '../../core/job-settings.ts'
 
-/** The occurrence that a job stands for. The times are in milliseconds since 1970. */
+/** The occurrence that a job stands for. */
 export interface JobOccurrence {
+  /** In milliseconds since 1970. */
   readonly scheduledFor: number
-  /** When the schedule adds its next job. This one is not retried beyond that, unless it has `attempts`. */
-  readonly nextOccurrenceAt: number
+  /** The time from this occurrence to the next. It limits the retries of a job that has no `attempts`. */
+  readonly intervalMs: number
 }
 
 export interface JobRequest extends JobSettings {
