@@ -209,9 +209,9 @@ export class Components {
     if (calls.state === 'closed') return
     calls.state = 'draining'
     const { runtime } = this.context
-    const waitsEnd = runtime.timer(REQUEST_WAIT_MS, () => calls.endWaits())
+    const waitsEnd = calls.isEmpty ? undefined : runtime.timer(REQUEST_WAIT_MS, () => calls.endWaits())
     const left = await calls.drain(runtime, leftMs)
-    waitsEnd.cancel()
+    waitsEnd?.cancel()
     calls.state = 'closed'
     if (left.length === 0 || timeoutMs === 0) return
     const names = left.map(([name, count]) => `${count} of ${name}`).join(', ')

@@ -131,7 +131,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   ),
   ...all(
     topics,
-    'topic list, topic read, topic asyncapi, topic trim, topic move, topic forget, topic remove, topic run, projection list, saga events',
+    'topic list, topic read, topic asyncapi, topic trim, topic move, topic forget, topic remove, topic run, topic failing, topic retry, topic dead-letter, projection list, saga events',
   ),
   ...all(
     cluster,

@@ -25,6 +25,7 @@ export async function awaitIdle(context: BlockContext, timeoutMs: number): Promi
   const isLimited = timeoutMs < 2 ** 31
   const timer = isLimited ? context.runtime.timer(timeoutMs, () => ended.abort()) : undefined
   const sinceMs = context.runtime.clock.wallMs()
+  monitorOf(context).idleWaitSinceMs = sinceMs
   let before = new Map<IdleProbe, string | undefined>()
   for (;;) {
     const probes = [...idleProbes]

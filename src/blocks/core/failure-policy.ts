@@ -3,7 +3,7 @@ import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from './block-context.ts'
 import { errorText } from './error-text.ts'
-import { callHook, logOf } from './monitor.ts'
+import { callHook, logOf, monitorOf } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
 
 /** The default of `retryForMs`. Idempotency keys last a day, at most providers too, which leaves an hour for the last attempt. */
@@ -221,7 +221,14 @@ export class FailurePolicy<Item> {
   }
 
   #delayMs(attempt: number, failingMs: number): number {
-    const delayMs = this.#backoffMs(attempt) ?? retryDelayMs(this.#context.runtime, attempt, failingMs)
+    const { runtime } = this.#context
+    const { idleWaitSinceMs = Infinity } = monitorOf(this.#context)
+    // Slow failures would otherwise make each other's retries due, and `close({ whenIdle })` would last as long as the outage.
+    const delayMsMin = attempt > 1 ? runtime.clock.wallMs() - idleWaitSinceMs : 0
+    const delayMs = Math.max(
+      this.#backoffMs(attempt) ?? retryDelayMs(runtime, attempt, failingMs),
+      delayMsMin,
+    )
     // The last attempt is made when the time is up, so that every shorter outage is survived.
     return Math.min(delayMs, Math.max(0, this.retryForMs - failingMs))
   }

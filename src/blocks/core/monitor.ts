@@ -34,6 +34,8 @@ export class Monitor {
   /** The owners of the `HandlerCall`s of those workers. */
   readonly handlerOwners = new WeakSet<object>()
   readonly idleProbes = new Set<IdleProbe>()
+  /** When `close` began to wait for the workers to become idle, in milliseconds since 1970. */
+  idleWaitSinceMs: number | undefined
   /** The latest time at which work that is due, but waits for a predecessor, is looked at again. */
   recheckAtMs = 0
   /** Set if many stores share a server. A worker waits for the result, if there is one, before it starts. */

@@ -214,3 +214,14 @@ test('the close of a worker refuses whenIdle', () =>
       'call dure.close({ whenIdle: true })',
     )
   }))
+
+test('close with whenIdle ends after a few attempts of each job that fails slowly', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start({ logger: recordingLogger() })
+    const hooks = dure.queue('hooks')
+    await hooks.addMany(range(40))
+    let attempts = 0
+    await hooks.work(() => sleep(10_000).then(() => fail(`attempt ${++attempts}`)))
+    await dure.close({ whenIdle: true })
+    expect(attempts).toBeLessThanOrEqual(3 * 40)
+  }))

@@ -74,7 +74,7 @@ export const handlerKinds: Readonly<Record<string, Kind>> = {
   schedule: {
     call: { kind: 'schedule', key: undefined },
     start: async (dure, name, handler) =>
-      dure.schedule(name, { everyMs: 1_000 }, handler, { ...retrying, attempts: 2 }),
+      dure.schedule(name, { everyMs: 1_500 }, handler, { ...retrying, attempts: 2 }),
   },
 }
 
