@@ -2,6 +2,7 @@ import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { testDure } from '../../proof/test-dure/test-dure.ts'
 import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
@@ -68,20 +69,33 @@ test.for([0, 1_000, undefined])('a busy lock delays the compensations (waitMs: %
   }),
 )
 
-test('a replay that keeps failing with a transient error is stuck after a day, and completes when it is retried', () =>
-  inVirtualTime(async (processes) => {
-    let error: unknown
-    const { run } = await suspended(processes, (reserve) => (error ? Promise.reject(error) : reserve()))
-    error = new Error('no settings', { cause: new DureError('unavailable', 'no quorum') })
-    await run.send('paid')
-    await processes.sleep(100_000)
-    expect(await run.state()).toMatchObject({ state: 'waiting', waitsFor: ['replay reserve'] })
-    processes.advanceClock(DAY_MS)
-    await processes.eventually(async () => (await run.state())?.state, 'stuck')
-    error = undefined
-    await run.retry()
-    expect(await run.result()).toBe('done')
-  }))
+test('a replay that keeps failing with a transient error is stuck after a day, not counting a pause, and completes when it is retried', async () => {
+  await using dure = await testDure({ logger: recordingLogger(), realWaitMs: 0 })
+  let error: unknown
+  const saga = dure.saga('order', async (steps) => {
+    if (error) throw error
+    await steps.step('reserve', () => 1)
+    await steps.receive('paid')
+    return 'done'
+  })
+  await saga.work()
+  const run = await saga.start(undefined, { id: 'a' })
+  await dure.advance(DAY_MS)
+  error = new Error('no settings', { cause: new DureError('unavailable', 'no quorum') })
+  await run.send('paid')
+  await dure.advance(100_000)
+  await saga.pause()
+  await dure.advance(2 * DAY_MS)
+  await saga.resume()
+  await dure.advance(0.9 * DAY_MS)
+  expect(await run.state()).toMatchObject({ state: 'waiting', waitsFor: ['replay reserve'] })
+  await dure.advance(0.1 * DAY_MS)
+  expect(await run.state()).toMatchObject({ state: 'stuck' })
+  error = undefined
+  await run.retry()
+  await dure.advance(1_000)
+  expect(await run.result()).toBe('done')
+})
 
 test.for([2, Number.POSITIVE_INFINITY])(
   'any other error of a replay has five attempts (failures: %d)',

@@ -79,6 +79,18 @@ describe('a saga is compensated only by a decision', () => {
     expect([refunds, (await health()).state]).toEqual([0, 'running'])
   })
 
+  test('a pause does not use up the retries of a bug in the function', async () => {
+    let isFixed = false
+    const { dure, saga, run } = await started(() => (isFixed ? 'ok' : fail('a bug')))
+    await dure.advance(10 * MINUTE)
+    await saga.pause()
+    await dure.advance(2 * DAY)
+    await saga.resume()
+    await dure.advance(HOUR)
+    isFixed = true
+    expect(await resultAfter(dure, run, HOUR)).toBe('ok')
+  })
+
   test('the error of a stuck run names the class to list, during the retries and after them', async () => {
     const { dure, run } = await started((steps) =>
       steps.step('charge', () => Promise.reject(new Declined('no'))),

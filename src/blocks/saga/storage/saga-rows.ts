@@ -129,6 +129,8 @@ export interface RunRecord {
     | {
         readonly sinceMs: number
         readonly count: number
+        /** When the next replay is due. */
+        readonly dueAt?: number
         readonly reason?: string
         readonly isStuck?: boolean
         readonly failed?: readonly number[] | undefined
@@ -137,8 +139,10 @@ export interface RunRecord {
   readonly frontier?: Frontier | undefined
   /** The names of the classes in the `undoOn` of the parent, for a child that has no policy of its own. */
   readonly undoOn?: readonly string[] | undefined
-  /** Set once a run retries by itself after an error of its function: since when, how often, and before which `order` it fails. */
-  readonly holds?: { readonly sinceMs: number; readonly count: number; readonly at: number } | undefined
+  /** Set once a run retries by itself after an error of its function: since when, how often, before which `order` it fails, and when the retry is due. */
+  readonly holds?:
+    | { readonly sinceMs: number; readonly count: number; readonly at: number; readonly dueAt?: number }
+    | undefined
   /** Set by a restart of the run or of an ancestor. */
   readonly keptKeys?: KeptKeys | undefined
   /**

@@ -17,6 +17,7 @@ import {
 } from '../storage/saga-rows.ts'
 import { callOnError } from './call-on-error.ts'
 import type { Execution } from './execution.ts'
+import { failingSinceMs } from './failing-since.ts'
 import { dryRun, type Replayer, replayerOf } from './replay.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 import { asStuck, type StuckSagas } from './stuck-sagas.ts'
@@ -131,13 +132,17 @@ export class FailedRuns {
   }
 
   /** Returns undefined once the function has been failing at this point for the time of all retries. */
-  #nextRetry({ run, steps }: Journal): Retry | undefined {
+  #nextRetry({ run, steps, claimed }: Journal): Retry | undefined {
     const { clock, random } = this.#context.runtime
     const nowMs = clock.wallMs()
     const at = nextOrderOf(steps)
-    const { sinceMs, count } = run.holds?.at === at ? run.holds : { sinceMs: nowMs, count: 0 }
+    const before = run.holds?.at === at ? run.holds : { sinceMs: nowMs, count: 0 }
+    const { count } = before
+    const sinceMs = failingSinceMs(this.#context, claimed, before)
     const dueAt = Math.ceil(nowMs + backoffMs(RETRY_BACKOFF, count, random.next()))
-    return dueAt > sinceMs + RETRY_FOR_MS ? undefined : { dueAt, holds: { sinceMs, count: count + 1, at } }
+    return dueAt > sinceMs + RETRY_FOR_MS
+      ? undefined
+      : { dueAt, holds: { sinceMs, count: count + 1, at, dueAt } }
   }
 
   /** Reports the first failure and the last to the operator. */

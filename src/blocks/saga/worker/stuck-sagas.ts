@@ -11,6 +11,7 @@ import { failingOf } from '../storage/failing-steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, type RunRecord } from '../storage/saga-rows.ts'
 import type { Execution } from './execution.ts'
+import { failingSinceMs } from './failing-since.ts'
 import type { SagaDefinition } from './saga-definition.ts'
 
 /** How often a saga that is stuck in a replay is offered to the workers again. */
@@ -44,7 +45,8 @@ export class StuckSagas {
     const reason = describeReplayFailure(failure)
     if (failure.change !== undefined)
       return this.awaitCode(journal, reason, error, execution?.stepsToReopen(error))
-    const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
+    const failedAt = failingSinceMs(this.#context, claimed, run.replayFailures ?? { sinceMs: nowMs })
+    const sinceMs = Math.max(failedAt, run.retriedAt ?? 0)
     const count = (run.replayFailures?.count ?? 0) + 1
     const isExhausted =
       originOf(error) === 'transient' ? nowMs - sinceMs >= RETRY_FOR_MS : count >= SAGA_STUCK_AFTER_FAILURES
@@ -59,7 +61,7 @@ export class StuckSagas {
       ...run,
       dueAt,
       waitsFor: [`replay ${step}`],
-      replayFailures: { sinceMs, count, reason },
+      replayFailures: { sinceMs, count, reason, dueAt },
     })
   }
 
