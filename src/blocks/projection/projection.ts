@@ -6,8 +6,8 @@ import { isAtLeast, later } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Closable } from '../core/graceful-close.ts'
-import { logOf } from '../core/monitor.ts'
-import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
+import { logOf, monitorOf } from '../core/monitor.ts'
+import { type AwaitOptions, awaitRange, type Failure } from '../core/rows/await-row.ts'
 import {
   checkpointKey,
   liveVersion,
@@ -153,9 +153,18 @@ export class Projection<Data, Row> {
         return undefined
       },
       timeoutMessage: (waitMs) => awaited.timeoutMessage(this.name, waitMs, diagnosis.reason),
+      findFailure: async () => this.#localFailure(),
     })
     this.#awaitedPosition = later(this.#awaitedPosition, wanted)
     this.#live = { version, untilMs: runtime.clock.monotonicMs() + LIVE_CACHE_MS }
+  }
+
+  /** The error on which a projector of this process is stuck, if there is one. */
+  #localFailure(): Failure | undefined {
+    for (const { health, handlerProblem } of monitorOf(this.#context).workers)
+      if (health.kind === 'projection' && health.name === this.name && handlerProblem !== undefined)
+        return { error: handlerProblem.error, isRetried: true }
+    return undefined
   }
 
   async #hasReached(version: number, position: LogPosition): Promise<boolean> {

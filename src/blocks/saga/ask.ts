@@ -6,6 +6,8 @@ import type { BlockContext } from '../core/block-context.ts'
 import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
 import { newIdentity, nextMoment } from '../queue/job-id.ts'
 import { QuestionRefused } from './admin.ts'
+import { findFailure } from './awaited-failure.ts'
+import { readSaga } from './inspect.ts'
 import { refuseNotRunning } from './messages.ts'
 import { readRun } from './storage/decode-rows.ts'
 import { replyNameOf } from './storage/derived-ids.ts'
@@ -94,6 +96,7 @@ export async function ask(
     },
     timeoutMessage: (waitMs) =>
       `${name} has not replied to ${message.name} within ${waitMs} ms. It has accepted the message, and may still handle it: to wait again, repeat the call with the same idempotencyKey`,
+    findFailure: async () => findFailure(context, await readSaga(context, saga, id)),
   }).catch(throwAfterSending)
   return reply
 }

@@ -11,14 +11,22 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { errorText } from '../core/error-text.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
 import { inFlight, logOf } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { type AwaitOptions, awaitRange, checkWaitMs, rangeOfRow } from '../core/rows/await-row.ts'
+import {
+  type AwaitOptions,
+  awaitRange,
+  checkWaitMs,
+  type Failure,
+  rangeOfRow,
+} from '../core/rows/await-row.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { type AskOptions, ask } from './ask.ts'
+import { findFailure } from './awaited-failure.ts'
 import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { lendingSlot } from './lend-slot.ts'
 import { newMessage, refuseNotRunning } from './messages.ts'
@@ -106,7 +114,7 @@ export class SagaRun<Result = unknown> {
    *
    * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `stopped` after `stop`;
    * `not-acquired` when it has not ended within `waitMs`, with its current state in the message and the last error of a
-   * failing step as its cause, or was removed after its retention.
+   * failing step, child or job as its cause, or was removed after its retention.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
@@ -115,7 +123,7 @@ export class SagaRun<Result = unknown> {
     const key = rowKey(this.#saga, 'end', this.id)
     const warnAtMs = runtime.clock.monotonicMs() + MISSING_WARNING_MS
     let identity = this.#identity
-    let state: SagaState | undefined
+    let cause: unknown
     const end = await awaitRange(this.#context, rangeOfRow(key), options, {
       localValue: this.#released?.()?.then(read),
       poll: async (call) => {
@@ -135,11 +143,14 @@ export class SagaRun<Result = unknown> {
         return read(stored!.value)
       },
       timeoutMessage: async (waitMs) => {
-        state = await this.state()
+        const state = await this.state()
+        const failure = await findFailure(this.#context, state)
+        cause = failure?.error ?? (state?.errorDetails && errorFromDetails(state.errorDetails))
         const found = state === undefined ? 'it does not exist, or was removed' : describeState(state)
-        return `the saga ${name} has not ended within ${waitMs} ms: ${found}`
+        return `the saga ${name} has not ended within ${waitMs} ms: ${found}${describeAwaited(failure)}`
       },
-      timeoutCause: () => state?.errorDetails && errorFromDetails(state.errorDetails),
+      timeoutCause: () => cause,
+      findFailure: async () => findFailure(this.#context, await this.state()),
     })
     if (!('failed' in end)) return end.result as Result
     const { message, details, code } = end.failed
@@ -352,3 +363,9 @@ function checkReason(reason: string): void {
 
 const describeState = ({ state, error, waitsFor }: SagaState): string =>
   `it is ${state}${error === undefined ? '' : ` (${error})`}${waitsFor.length === 0 ? '' : `, for ${waitsFor.join(', ')}`}`
+
+function describeAwaited(failure: Failure | undefined): string {
+  if (failure?.work === undefined) return ''
+  const state = failure.isRetried ? 'is being retried' : 'waits for an operator'
+  return `, and ${failure.work} ${state}, because it failed with: ${errorText(failure.error)}`
+}

@@ -46,7 +46,7 @@ const optionNames: Names<TestDureOptions> = {
  * Due work runs automatically, but time passes only in `advance`. Until the result is closed, `Date.now()` and
  * `new Date()` follow the virtual clock. `setTimeout` and `performance.now()` stay real.
  *
- * If the test only awaits a `result()` while a handler waits for its retry, that call rejects after half a second of real
+ * If the test only awaits the `result()` of work that waits for a retry, that call rejects after half a second of real
  * time, with the handler's error as its `cause`.
  */
 export async function testDure(options: TestDureOptions = {}): Promise<TestDure> {

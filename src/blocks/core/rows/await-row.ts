@@ -42,12 +42,23 @@ const POLL_INTERVAL_MS = 60_000
  */
 const LOCAL_VALUE_WAIT_MS = 2_000
 
+/** The error that holds up awaited work. */
+export interface Failure {
+  readonly error: unknown
+  /** Names the failing work, if it is other work that the awaited one waits for. */
+  readonly work?: string | undefined
+  /** False if the retries have ended, so that the work waits for an operator. */
+  readonly isRetried: boolean
+}
+
 interface AwaitHooks<Value> {
   readonly poll: (call: ReadOptions) => Promise<Value | undefined>
   /** Builds the message of the `not-acquired` error that is thrown after `waitMs`. */
   readonly timeoutMessage: (waitMs: number) => string | Promise<string>
   /** May return the `cause` of that error. It is called after `timeoutMessage`. */
   readonly timeoutCause?: () => unknown
+  /** Tells a stalled test whether a failure holds up the awaited work. By default that is `timeoutCause`, which is being retried. */
+  readonly findFailure?: () => Promise<Failure | undefined>
   /** Resolves to the awaited value if this process itself writes it, which saves reading and watching the store. */
   readonly localValue?: Promise<Value | undefined> | undefined
   /** If the value cannot appear without a change after this cursor, the wait begins there, without a first read. */
@@ -89,6 +100,7 @@ export async function awaitRange<Value>(
     poll,
     timeoutMessage,
     timeoutCause,
+    findFailure,
     localValue,
     listen,
     pollMs,
@@ -157,22 +169,22 @@ export async function awaitRange<Value>(
   })
   const explainStall = async (): Promise<DureError | undefined> => {
     if ((await poll({ signal })) !== undefined) return undefined
+    if (findFailure !== undefined) return stallError(await findFailure())
     await timeoutMessage(0)
-    return stallError(context, timeoutCause?.())
+    const error = timeoutCause?.()
+    return error === undefined ? undefined : stallError({ error, isRetried: true })
   }
   return await monitorOf(context).calls.waitFor(runtime.unlessStalled?.(waiting, explainStall) ?? waiting)
 }
 
-/** The awaited work may have no error of its own, if it waits for other work that fails. */
-function stallError(context: BlockContext, own: unknown): DureError | undefined {
-  const problems = [...monitorOf(context).workers].map(({ handlerProblem }) => handlerProblem)
-  const cause = own ?? problems.find(Boolean)?.error
-  if (cause === undefined) return undefined
-  return new DureError(
-    'not-acquired',
-    `the test awaits a result, but a handler has failed with ${errorText(cause)}. Its retries wait for the virtual clock: fix the handler, or call dure.advance before you await the result`,
-    { cause },
-  )
+function stallError(failure: Failure | undefined): DureError | undefined {
+  if (failure === undefined) return undefined
+  const { error, work = 'its handler', isRetried } = failure
+  const advice = isRetried
+    ? 'Its retries wait for the virtual clock: fix the handler, or call dure.advance before you await the result'
+    : 'It is not retried any more, and waits for an operator: fix the handler, or retry or cancel the run'
+  const message = `the test awaits a result, but ${work} has failed with ${errorText(error)}. ${advice}`
+  return new DureError('not-acquired', message, { cause: error })
 }
 
 const waitTasks = new WeakMap<object, BackgroundTask>()
