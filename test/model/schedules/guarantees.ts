@@ -95,6 +95,7 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
   },
 
   *'a failed run is retried until nine tenths of its interval are over, or as often as its attempts allow'({
+    name: schedule,
     runs,
     periods,
     options,
@@ -102,6 +103,7 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
   }) {
     const { attempts: limit, retryForMs, spreadMs = 0 } = options
     const marginMs = world.skewMs + spreadMs
+    const isInCode = schedule === 'report'
     for (const [dueMs, { name, attempts }] of runs) {
       // The interval may have changed meanwhile. The next occurrence may then follow at once, or after two intervals.
       const intervals = periods.map(({ everyMs }) => everyMs)
@@ -119,6 +121,13 @@ export const timedGuarantees = defineGuarantees<History>('schedules', {
           yield APPLIED
           if (failed.told.attempt! >= limitOf(options)) yield `${name} was retried without attempts left`
           if (limit === undefined && used[at]!.leastMs > longestMs) yield `${name} was retried after its time`
+          // No backlog can delay the retry of a schedule in code, so all the time since its first attempt counts.
+          const isPunctual =
+            isInCode &&
+            world.crashes.length === 0 &&
+            attempts.slice(0, at + 1).every((each) => hasFailed(each) && isCalm(world, each.startMs))
+          if (limit === undefined && isPunctual && failed.startMs - attempts[0]!.startMs > longestMs)
+            yield `${name} was retried after its interval`
           continue
         }
         const retryMs = failed.endMs + (fixedBackoffMs(options) ?? 1_000 * 2 ** (failed.told.attempt! - 1))
