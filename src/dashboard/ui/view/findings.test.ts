@@ -70,3 +70,17 @@ test('a paused saga with due runs is reported as paused at once, and not as shor
     { what: 'pausedRuns', name: 'trip', count: 2 },
   ])
 })
+
+test('a schedule needs attention while its run is being retried, and after its last run has failed', () => {
+  const run = { due_at_ms: 0, began_at_ms: 0, duration_ms: 1, by: 'p' }
+  const when = '0 9 1 * * UTC'
+  const schedules = [
+    { name: 'invoices', when, attempts: 8, error: '503', retry_at_ms: 9, runs: [run] },
+    { name: 'reports', when, runs: [{ ...run, error: '503' }] },
+    { name: 'running', when, attempts: 1, running_on: 'p', runs: [run] },
+  ]
+  expect(findingsOf({ queues: [], sagas: [], topics: [], schedules, services: [] }, 0)).toMatchObject([
+    { what: 'retryingSchedule', name: 'invoices', href: '#/schedules' },
+    { what: 'failedSchedule', name: 'reports' },
+  ])
+})

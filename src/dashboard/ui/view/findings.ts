@@ -19,6 +19,7 @@ export interface Finding {
     | 'stuckRuns'
     | 'failedRuns'
     | 'failedSchedule'
+    | 'retryingSchedule'
     | 'paused'
     | 'pausedRuns'
     | 'backlog'
@@ -140,10 +141,10 @@ const ofDownService = ({ name }: Contents['services']): Finding => ({
   count: 1,
 })
 
-const ofSchedule = ({ name, runs: [last] }: DeclaredSchedule): Finding => ({
-  what: 'failedSchedule',
+const ofSchedule = ({ name, error, runs: [last] }: DeclaredSchedule): Finding => ({
+  what: error === undefined ? 'failedSchedule' : 'retryingSchedule',
   section: 'schedules',
   name,
   href: href(['schedules']),
-  count: last?.error === undefined ? 0 : 1,
+  count: (error ?? last?.error) === undefined ? 0 : 1,
 })
