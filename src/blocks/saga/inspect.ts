@@ -68,7 +68,7 @@ export interface SagaSummary {
   readonly state: Phase | 'waiting' | 'stopped'
   /** Set if the saga is stuck because it has failed, and neither `undoOn` nor `onError` decided to compensate it. */
   readonly awaitsRepair?: true
-  /** Set if the saga is stuck because a step keeps failing, and is still being retried. Its other branches continue. */
+  /** Set if the saga is stuck because a step or a compensation keeps failing, and is still being retried. Other branches continue beside such a step. */
   readonly isRetrying?: true
   /** When a stuck saga retries by itself. Absent if it waits for an operator. */
   readonly retryAtMs?: number

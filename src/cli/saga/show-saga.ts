@@ -55,7 +55,8 @@ export async function showSaga(
     return writeJson(context, { ...sagaToJson(summary), pausedBy, steps: steps.map(stepToJson) })
   const style = context.styles.stdout
   const isStuck = summary.state === 'stuck'
-  const retried = summary.isRetrying && retriedStep(steps)
+  const compensated = summary.isRetrying && steps.find((step) => step.compensationFailures !== undefined)
+  const retried = summary.isRetrying && !compensated ? retriedStep(steps) : undefined
   // The run's own time can be that of a timer in another branch.
   const retryAtMs = retried?.dueAtMs ?? summary.retryAtMs
   const note = isStuck ? describeHold({ ...summary, retryAtMs }) : describeStatus(summary)
@@ -90,6 +91,7 @@ export async function showSaga(
   const rows = steps.map((step) => rowOf(step, meanings.get(step.name)))
   if (steps.length > 0) await writeData(context, `\n${renderTable(columns, rows, style)}`)
   if (retried) await writeData(context, `\n${retryAdvice(`${saga}/${id}`, retried.name)}`)
+  if (compensated) await writeData(context, `\n${compensationAdvice(`${saga}/${id}`, compensated.name)}`)
   const details =
     summary.errorDetails ??
     steps.findLast(({ state, errorDetails }) => errorDetails && state === 'waiting')?.errorDetails
@@ -109,6 +111,14 @@ function retryAdvice(runName: string, stepName: string): string {
   return `The run continues when a retry succeeds, and still handles its messages and timers.
 To retry now:          dure saga retry ${run}
 To complete the step:  dure saga skip ${run} ${step} --result JSON
+`
+}
+
+function compensationAdvice(runName: string, stepName: string): string {
+  const [run, step] = [runName, stepName].map((name) => printable(shellQuote(name)))
+  return `The compensation continues when a retry succeeds.
+To retry now:           dure saga retry ${run}
+If you did it by hand:  dure saga skip ${run} ${step}
 `
 }
 

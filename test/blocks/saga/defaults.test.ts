@@ -225,6 +225,93 @@ describe('the retries of a compensation', () => {
     await expect(resultAfter(dure, run, HOUR)).rejects.toMatchObject({ code: 'undone' })
   })
 
+  test('make the run stuck from the fifth failure, and go on by themselves', async () => {
+    const bank = service()
+    const { dure, saga, run, troubles } = await refunding(bank.call)
+    while (bank.calls.length < 5) {
+      expect(await stateOf(run)).not.toBe('stuck')
+      await dure.advance(100)
+    }
+    const error = 'sold out (the compensation of charge has failed 5 times, and is being retried: 503)'
+    const summary = { state: 'stuck', isRetrying: true, retryAtMs: expect.any(Number), error }
+    const listed = await Array.fromAsync(saga.list({ state: 'stuck' }))
+    expect([await run.state(), ...listed]).toMatchObject([summary, summary])
+    await expect(run.result({ waitMs: 0 })).rejects.toMatchObject({
+      code: 'not-acquired',
+      message: expect.stringContaining(error),
+      cause: { message: '503' },
+    })
+    const result = run.result().catch((thrown: unknown) => thrown)
+    await dure.advance(HOUR)
+    bank.isUp = true
+    await dure.advance(HOUR)
+    expect(await result).toMatchObject({ code: 'undone', message: expect.stringContaining('sold out') })
+    expect(troubles).toEqual(['handler-error', 'stuck'])
+  })
+
+  test.for(['retry', 'retryMany', 'skip'] as const)('need not be awaited, because of %s', async (call) => {
+    const bank = service()
+    const { dure, saga, run } = await refunding(bank.call)
+    await dure.advance(15 * HOUR)
+    const failures = bank.calls.length
+    bank.isUp = true
+    if (call === 'retryMany') expect(await saga.retryMany({ state: 'stuck' })).toBe(1)
+    else expect(await (call === 'retry' ? run.retry() : run.skip('charge'))).toBe(true)
+    await expect(resultAfter(dure, run, 1_000)).rejects.toMatchObject({ code: 'undone' })
+    expect(bank.calls.length - failures).toBe(call === 'skip' ? 0 : 1)
+  })
+
+  test('are disturbed neither by a message, nor by a cancellation, nor by a retry from a step', async () => {
+    const bank = service()
+    const { dure, run } = await refunding(bank.call)
+    await dure.advance(15 * HOUR)
+    const before = await run.state()
+    await run.send('approval', null)
+    expect(await run.cancel()).toBe(false)
+    await expect(run.retry({ from: 'charge' })).rejects.toMatchObject({ code: 'invalid' })
+    await dure.advance(1_000)
+    expect(await run.state()).toMatchObject({ state: 'stuck', retryAtMs: before!.retryAtMs })
+  })
+
+  test('of a child leave its parent waiting, which continues by itself', async () => {
+    const { dure } = await start()
+    const bank = service()
+    const payment = dure.saga('payment', (steps) => steps.step('charge', () => {}, { undo: bank.call }))
+    const order = dure.saga(
+      'order',
+      async (steps) => {
+        await steps.call('pay', payment, null)
+        throw new Declined('sold out')
+      },
+      { undoOn: [Declined] },
+    )
+    await Promise.all([payment.work(), order.work()])
+    const run = await order.start(null, { id: 'a' })
+    await dure.advance(20 * HOUR)
+    expect(await payment.retryMany({ state: 'stuck' })).toBe(1)
+    await dure.advance(20 * HOUR)
+    expect(await Array.fromAsync(payment.list())).toMatchObject([{ state: 'stuck', isRetrying: true }])
+    expect(await stateOf(run)).toBe('waiting')
+    bank.isUp = true
+    await expect(resultAfter(dure, run, 3 * HOUR)).rejects.toMatchObject({ code: 'undone' })
+  })
+
+  test('of a step that a retry repeats make the run stuck too, and it then runs forward', async () => {
+    const bank = service()
+    let charges = 0
+    const { dure, run } = await started(async (steps) => {
+      const charge = await steps.step('charge', () => ++charges, { undo: bank.call })
+      return steps.step('ship', () => (charge === 1 ? fail() : 'ok'), { attempts: 1 })
+    })
+    await dure.advance(1_000)
+    await run.retry({ from: 'charge' })
+    await dure.advance(HOUR)
+    expect(await run.state()).toMatchObject({ state: 'stuck', isRetrying: true })
+    bank.isUp = true
+    expect(await run.retry()).toBe(true)
+    expect(await resultAfter(dure, run, 1_000)).toBe('ok')
+  })
+
   test('do not count a pause', async () => {
     const bank = service()
     const { dure, saga, run } = await refunding(bank.call)
@@ -357,7 +444,7 @@ describe('the first failure is visible', () => {
     bank.isUp = true
     await dure.advance(HOUR)
     expect(await run.state()).toMatchObject({ state: 'undone', error: 'sold out' })
-    expect([troubles, (await health()).state]).toEqual([['handler-error', 'failing'], 'running'])
+    expect([troubles, (await health()).state]).toEqual([['handler-error', 'stuck'], 'running'])
   })
 
   test('but many failing runs do not flood the log, and cancelling them restores health', async () => {

@@ -1,13 +1,7 @@
 /** Applies the retry rule to a compensation, which takes no retry options. */
 
 import type { BlockContext } from '../../core/block-context.ts'
-import {
-  CRASHES_MAX,
-  FailurePolicy,
-  HANGS_MAX,
-  retryDelayMs,
-  SAGA_STUCK_AFTER_FAILURES,
-} from '../../core/failure-policy.ts'
+import { CRASHES_MAX, FailurePolicy, HANGS_MAX, retryDelayMs } from '../../core/failure-policy.ts'
 import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
 import type { Journal } from '../storage/journal.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
@@ -93,17 +87,9 @@ export async function afterUndoFailure(
     }
   }
   // A child reports its own failures.
-  if (child === undefined) report(claimed, attempt, { count, failedAt: next.failedAt!, delayMs: delayMs! })
+  if (child === undefined) {
+    const times = { failedAt: next.failedAt!, delayMs: delayMs! }
+    reportRetry(claimed, { what: 'undo', name, attempt: count, error, ...times })
+  }
   return { kind: 'waits', untilMs, step: name }
-}
-
-function report(
-  claimed: ClaimedSaga,
-  { name, error }: FailedUndo,
-  { count, ...times }: { readonly count: number; readonly failedAt: number; readonly delayMs: number },
-): void {
-  reportRetry(claimed, { what: 'undo', name, attempt: count, error, ...times })
-  if (count !== SAGA_STUCK_AFTER_FAILURES) return
-  const summary = `the compensation of ${name} keeps failing, and is still being retried`
-  claimed.health.report({ kind: 'failing', where: `saga ${claimed.saga}/${claimed.id}`, error, summary })
 }

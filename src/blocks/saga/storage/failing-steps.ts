@@ -29,3 +29,9 @@ export const stuckStep = (steps: StepRecords, waiting: readonly string[]): strin
     const { retrying, failures = 0, end } = steps.get(name) ?? {}
     return retrying !== undefined && end === undefined && failures >= SAGA_STUCK_AFTER_FAILURES
   })
+
+/** Finds the step whose compensation a run waits to retry, if it has failed so often that the run is shown as `stuck`. */
+export function stuckCompensation(steps: StepRecords, failing: Failing | undefined): string | undefined {
+  const failures = (failing && steps.get(failing.step)?.undoFailures?.count) ?? 0
+  return failures >= SAGA_STUCK_AFTER_FAILURES ? failing!.step : undefined
+}

@@ -87,12 +87,12 @@ export interface RunRecord {
     readonly phase: 'running' | 'undoing'
     readonly reason: string
     readonly errorDetails?: ErrorDetails | undefined
-    /** Whether the run is only suspended while a step is retried by time. Its messages and timers resume it. */
+    /** Whether the run is only suspended until the retry of a step or a compensation. In the phase `running`, messages resume it too. */
     readonly isRetrying?: true
   }
   /** The step or compensation whose retry the run waited for when it last waited. */
   readonly failing?: Failing | undefined
-  /** When the step that was reported as retrying began to fail. */
+  /** When the step or compensation that was reported as retrying began to fail. */
   readonly reportedSinceMs?: number | undefined
   readonly endedAt?: number
   /**

@@ -191,5 +191,6 @@ async function readAsked(
 
 /** Returns the state of a run that a message resumes, if it does. */
 function asRunning({ stuck, ...run }: RunRecord): RunRecord | undefined {
-  return run.phase === 'running' || stuck?.isRetrying ? { ...run, phase: 'running' } : undefined
+  const phase = stuck?.isRetrying ? stuck.phase : run.phase
+  return phase === 'running' ? { ...run, phase: 'running' } : undefined
 }

@@ -259,8 +259,8 @@ export async function skipStep(
     const { phase, repair } = run
     const isRewinding = repair?.fromOrder !== undefined
     const isHeld = awaitsRepair(run)
-    const isUndoing =
-      phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld && !run.stuck?.isRetrying)
+    const isRetryingStep = run.stuck?.isRetrying && run.stuck.phase === 'running'
+    const isUndoing = phase === 'undoing' || isRewinding || (phase === 'stuck' && !isHeld && !isRetryingStep)
     const isOpen = record.end === undefined || (isHeld && hasFailed(record))
     if (isUndoing ? record.undo !== 'asked' : !isOpen) return [undefined, false]
     if (isHeld && repair?.cleanup !== undefined)

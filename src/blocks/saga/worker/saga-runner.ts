@@ -20,7 +20,7 @@ import type { Outcome, Suspension } from '../execution/in-flight.ts'
 import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
 import type { Continuation } from '../step/continue-as-new.ts'
 import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
-import { failingOf, firstFailing, stuckStep } from '../storage/failing-steps.ts'
+import { failingOf, firstFailing, stuckCompensation, stuckStep } from '../storage/failing-steps.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
 import { Journal } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
@@ -405,7 +405,9 @@ export class SagaRunner {
       failing: waits.failing,
       replayFailures: undefined,
     }
-    const stuck = run.phase === 'running' ? stuckStep(journal.steps, waits.for) : undefined
+    const stuck =
+      stuckCompensation(journal.steps, waits.failing) ??
+      (run.phase === 'running' ? stuckStep(journal.steps, waits.for) : undefined)
     if (stuck !== undefined)
       return this.#stuck.awaitRetry(journal, run, stuck).finally(() => this.#ended.wakeAt(dueAt))
     const isReleased = await journal.release(run)

@@ -96,12 +96,17 @@ export class StuckSagas {
     return true
   }
 
-  /** Suspends a run as `stuck`, because one of its steps keeps failing. The step's outage is reported once. */
+  /** Suspends a run as `stuck`, because a step or its compensation keeps failing. The outage is reported once. */
   async awaitRetry(journal: Journal, suspended: RunRecord, step: string): Promise<boolean> {
-    const { errorDetails: details, retrying } = journal.steps.get(step)!
+    const { errorDetails: details, retrying, undoFailures } = journal.steps.get(step)!
     const reason = describeRetries(journal, step)
-    const stuck = { phase: 'running', reason, errorDetails: details, isRetrying: true } as const
-    const { sinceMs } = retrying!
+    const stuck = {
+      phase: phaseToResume(suspended),
+      reason,
+      errorDetails: details,
+      isRetrying: true,
+    } as const
+    const { sinceMs } = undoFailures ?? retrying!
     const { reportedSinceMs = -1 } = journal.run
     const run = {
       ...suspended,
@@ -163,12 +168,17 @@ export function asStuck(
   reason: string,
   cause: unknown,
 ): RunRecord {
-  const phase = run.phase === 'undoing' ? 'undoing' : 'running'
+  const phase = phaseToResume(run)
   const details = cause === undefined ? undefined : errorDetails(cause, runtime)
   return { ...run, phase: 'stuck', stuck: { phase, reason, errorDetails: details }, dueAt: NEVER }
 }
 
-function describeRetries({ steps }: Journal, step: string): string {
+const phaseToResume = ({ phase }: RunRecord): 'running' | 'undoing' =>
+  phase === 'undoing' ? 'undoing' : 'running'
+
+function describeRetries({ run, steps }: Journal, step: string): string {
   const { reason, errorDetails: details } = failingOf(steps, step)!
-  return `${reason}${describeListing(details)}`
+  if (steps.get(step)!.undoFailures === undefined) return `${reason}${describeListing(details)}`
+  // `undoOn` does not apply to a compensation. The run's own error says why it is compensated.
+  return run.error === undefined ? reason : `${run.error} (${reason})`
 }

@@ -119,7 +119,8 @@ export class FlowProcess {
     const loop = await this.#loop.start([], { id: 'loop', timeoutMs })
     const { state: loopState, generation = 0 } = (await loop.state({ timeoutMs }))!
     const states = new Map<string, string>([['loop', loopState]])
-    for await (const { id, state } of this.#fanOut.list({ timeoutMs })) states.set(id, state)
+    for await (const { id, state, isRetrying } of this.#fanOut.list({ timeoutMs }))
+      states.set(id, isRetrying ? 'waiting' : state)
     const isOpen = (state: string): boolean => !['done', 'undone', 'stuck'].includes(state)
     if (isOpen(loopState))
       await loop.send('number', STOP, { idempotencyKey: 'stop', timeoutMs }).catch((error: unknown) => {

@@ -107,7 +107,7 @@ const runSummary = runName.extend({
   }),
   is_retrying: z.boolean().optional().meta({
     description:
-      'True if it is stuck because a step keeps failing, and is still being retried. Its other branches go on.',
+      'True if it is stuck because a step or a compensation keeps failing, and is still being retried. Other branches continue beside such a step.',
   }),
   retry_at_ms: z
     .number()

@@ -219,7 +219,7 @@ export function SkipButton({ run, step }: { readonly run: RunDetails; readonly s
     !run.steps.some(isCompensationFailing)
   const isCompensation = isCandidate || isCompensationFailing(step)
   const isHolding = run.awaits_repair && step.state === 'failed'
-  const isGoingForward = run.error === undefined || run.is_retrying
+  const isGoingForward = run.error === undefined || (run.is_retrying && !isCompensating(run))
   const isBlocking = isCompensation || isHolding || (step.state === 'waiting' && isGoingForward)
   if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (

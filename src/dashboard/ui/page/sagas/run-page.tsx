@@ -9,7 +9,7 @@ import { Loaded } from '../shell/loaded.tsx'
 import { Badge, duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { Reply } from './ask.tsx'
 import { RunActions } from './run-actions.tsx'
-import { awaitsCode, isRetried, RunBadge, runHref, sagaText } from './saga-state.tsx'
+import { awaitsCode, isCompensating, isRetried, RunBadge, runHref, sagaText } from './saga-state.tsx'
 import { StepTimeline } from './step-timeline.tsx'
 
 const INTERVAL_MS = 1_000
@@ -67,7 +67,9 @@ function Run({ run }: { readonly run: RunDetails }) {
           <ErrorReport message={run.error} details={run.error_details} />
         </div>
       )}
-      {run.is_retrying && <p class="retry-note">{text.retryingNote}</p>}
+      {run.is_retrying && (
+        <p class="retry-note">{isCompensating(run) ? text.retryingCompensationNote : text.retryingNote}</p>
+      )}
       <Facts
         of={[
           [text.started, <Time ms={started_at_ms} />],

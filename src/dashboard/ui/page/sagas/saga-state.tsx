@@ -32,19 +32,16 @@ export const StateBadge = ({ of }: { readonly of: keyof typeof tones }) => (
   <Badge tone={tones[of]}>{sagaText.value.states[of]}</Badge>
 )
 
-/**
- * Whether a saga run is compensating. That includes a run waiting to retry a compensation: its state is `waiting`, and
- * it has the error that started the compensation.
- */
-export const isCompensating = ({ state, error }: RunSummary): boolean =>
-  state === 'undoing' || (state === 'waiting' && error !== undefined)
+/** Whether a saga run is compensating. That includes a `waiting` or `stuck` run that will retry a compensation. */
+export const isCompensating = ({ state, waits_for }: RunSummary): boolean =>
+  state === 'undoing' || waits_for.some((name) => name.startsWith('undo '))
 
 export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
   <>
     {run.state === 'undone' && <StateBadge of={run.is_cancelled ? 'cancelled' : 'failed'} />}{' '}
     <StateBadge of={run.state} />{' '}
     {run.retry_at_ms !== undefined && <Badge tone="warn">{sagaText.value.retrying}</Badge>}
-    {run.state === 'waiting' && isCompensating(run) && <StateBadge of="undoing" />}
+    {run.state !== 'undoing' && isCompensating(run) && <StateBadge of="undoing" />}
   </>
 )
 

@@ -21,6 +21,7 @@ export const sagaMessages = sectionMessages(
     retrying: 'Retries by itself',
     retryingNote:
       'The run continues when a retry succeeds. Meanwhile it still handles its messages, timers and other steps.',
+    retryingCompensationNote: 'The compensation continues when a retry succeeds.',
     nextRetry: 'Next retry',
     needsOperator: 'Needs an operator',
     needsCode: 'Needs other code',
@@ -92,7 +93,7 @@ export const sagaMessages = sectionMessages(
       verb: 'Retry now',
       title: (id: string) => `Retry ${id} now?`,
       detail:
-        'The failing step runs now instead of at its next retry, and its time for retries starts again.',
+        'The failing step or compensation runs now instead of at its next retry, and its time for retries starts again.',
       done: (id: string) => `Retrying ${id}.`,
     },
     retry: {
@@ -195,6 +196,7 @@ export const sagaMessages = sectionMessages(
     },
     retrying: '자동 재시도',
     retryingNote: '재시도가 성공하면 실행이 계속됩니다. 그동안에도 메시지, 타이머, 다른 단계는 처리됩니다.',
+    retryingCompensationNote: '재시도가 성공하면 보상이 계속됩니다.',
     nextRetry: '다음 재시도',
     needsOperator: '운영자 조치 필요',
     needsCode: '다른 코드 필요',
@@ -263,7 +265,8 @@ export const sagaMessages = sectionMessages(
     retryNow: {
       verb: '지금 재시도',
       title: (id) => `${id}을(를) 지금 재시도할까요?`,
-      detail: '다음 재시도를 기다리지 않고 실패한 단계를 지금 실행합니다. 재시도 기간도 새로 시작됩니다.',
+      detail:
+        '다음 재시도를 기다리지 않고 실패한 단계나 보상을 지금 실행합니다. 재시도 기간도 새로 시작됩니다.',
       done: (id) => `${id}을(를) 재시도하고 있습니다.`,
     },
     retry: {
