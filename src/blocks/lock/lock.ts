@@ -14,6 +14,7 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
+import { handlerLocks } from '../core/handler-locks.ts'
 import { monitorOf } from '../core/monitor.ts'
 import { type Admission, LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
@@ -233,6 +234,7 @@ export class Locks {
     const loss = new LossSignal(
       held.map(({ lease }) => lease),
       () => lockLostError(names, held),
+      handlerLocks.getStore(),
     )
     const rows = held.length === 1 ? held[0]!.rows : held.flatMap((each) => each.rows)
     const claim = claimOf(this.#context.store, rows, () => loss.signal)
