@@ -88,3 +88,23 @@ test('retry --from keeps the later messages with --keep-messages, and otherwise 
     /drops 1 message \(pay at the step changes 1\).*--keep-messages/,
   )
 })
+
+test('show says how to resolve a run whose compensation is being retried, and retry does so now', async () => {
+  const { dure, saga } = await setUp()
+  let isDown = true
+  const undo = () => (isDown ? Promise.reject(new Error('the bank is down')) : undefined)
+  const order = dure.saga('order', (steps) => steps.step('charge', () => {}, { undo }))
+  await order.work()
+  const run = await order.start(undefined, { id: 'a' })
+  await run.result()
+  await run.cancel()
+  await dure.advance(3_600_000)
+  const { stdout } = await saga('show', 'order/a')
+  expect(stdout).toContain('order/a is stuck (retries by itself in')
+  expect(stdout).toMatch(/the compensation of charge has failed .*: the bank is down/)
+  expect(stdout).toContain('dure saga skip order/a charge\n')
+  isDown = false
+  expect(await saga('retry', 'order/a')).toMatchObject({ code: 0 })
+  await dure.advance(1_000)
+  expect(await run.state()).toMatchObject({ state: 'undone' })
+})
