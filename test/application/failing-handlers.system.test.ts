@@ -128,7 +128,7 @@ test('a failing job does not reject the result of a slow job, or of a run with a
   await job.app(dure)
   await job.start(dure)
   const slow = (): Promise<string> => setTimeout(800, 'done')
-  await dure.queue('images').work(slow)
+  await dure.queue<number, string>('images').work(slow)
   expect(await (await dure.queue('images').add(1)).result()).toBe('done')
   const saga = dure.saga(
     'order',

@@ -9,6 +9,7 @@ const RARE_SEEDS = [
   509, // An event uses up its attempts.
   734, // Jobs of different priorities wait together.
   794, // The jobs of one key wait for units.
+  913, // A job times out in an outage that ends its worker's lease.
   974, // A handler returns after its lease has aborted it.
   1000067, // A reservation succeeds while another meets a broken service.
   8000036, // A generated saga replies to a question.

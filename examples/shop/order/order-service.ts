@@ -73,9 +73,9 @@ export async function orderService(dure: Dure): Promise<Service> {
 
   async function withProgress(order: Order): Promise<ListedOrder> {
     if (order.state !== 'open') return order
-    const { progress, error, state } = (await saga.get(order.id).state()) ?? {}
+    const { progress, state, waitsFor = [] } = (await saga.get(order.id).state()) ?? {}
     // The report stays while a run is compensated, but no longer says what happens to the order.
-    const isCompensating = error !== undefined && state !== 'stuck'
+    const isCompensating = state === 'undoing' || waitsFor.some((name) => name.startsWith('undo '))
     return isCompensating ? order : { ...order, progress: progress as OrderProgress | undefined }
   }
 

@@ -71,7 +71,7 @@ test('the jobs that a schedule adds to a paused queue are retried after the paus
   const upAtMs = Date.now() + 2 * DAY + 5 * HOUR + 20_000
   const billed: number[] = []
   await queue.work(({ scheduledFor }) =>
-    Date.now() < upAtMs ? fail() : billed.push(scheduledFor!.getUTCDate()),
+    Date.now() < upAtMs ? fail() : void billed.push(scheduledFor!.getUTCDate()),
   )
   await queue.pause()
   await dure.advance(2 * DAY + 5 * HOUR)
