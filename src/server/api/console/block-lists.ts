@@ -41,7 +41,11 @@ export const blockLists = {
       // Report a timestamp rather than an age, so that the response stays the same while nothing happens.
       const nowMs = nodeTime.clock.wallMs()
       const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => nowMs } }
-      for await (const { oldestWaitMs, ...queue } of countQueues({ store, runtime }, READING, after))
+      for await (const { oldestWaitMs, retrying: _, ...queue } of countQueues(
+        { store, runtime },
+        READING,
+        after,
+      ))
         yield { ...queue, isPart: false, oldestAtMs: queue.waiting > 0 ? nowMs - oldestWaitMs : undefined }
     },
   }),
