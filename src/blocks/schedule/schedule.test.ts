@@ -42,7 +42,7 @@ test('each due time runs once across all processes, and its outcome is recorded'
     const { store } = start()
     const begun: string[] = []
     const schedules = all.map((dure) =>
-      dure.schedule('report', { everyMs: 200 }, ({ id }) => {
+      dure.schedule('report', { everyMs: 200, attempts: 1 }, ({ id }) => {
         begun.push(id)
         if (begun.length === 2) throw new Error('no paper')
         return { pages: begun.length }
