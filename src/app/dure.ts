@@ -377,7 +377,8 @@ export class Dure implements AsyncDisposable {
    */
   schedule(
     name: string,
-    when: When,
+    when: When &
+      Pick<ScheduleOptions, 'attempts' | 'retryForMs' | 'crashes' | 'backoffMs' | 'timeoutMs' | 'graceMs'>,
     run: (run: ScheduledRun) => unknown,
     options?: ScheduleOptions,
   ): Schedule {

@@ -2,6 +2,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCallOptions, validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -67,15 +68,38 @@ const optionNames: Names<ScheduleOptions> = {
 }
 const foreign = { ...belongInWhen, retryLimit: 'use attempts, which includes the first attempt' }
 
+const LIMITS = ['attempts', 'retryForMs', 'crashes', 'backoffMs', 'timeoutMs', 'graceMs'] as const
+
+/** The retry and timeout options, which may also stand beside the times, as in `{ cron, attempts: 1 }`. */
+type ScheduleLimits = Pick<ScheduleOptions, (typeof LIMITS)[number]>
+
+/** Moves the limits that stand beside the times to the options. */
+function splitLimits(given: When & ScheduleLimits, options: ScheduleOptions): [When, ScheduleOptions] {
+  const names = LIMITS.filter((name) => given?.[name] !== undefined)
+  if (names.length === 0) return [given, options]
+  const [when, all] = [{ ...given }, { ...options }]
+  for (const name of names) {
+    if (all[name] !== undefined)
+      refuseArgument(
+        `the schedule has ${name} both beside its times and in its options`,
+        'remove one of them',
+      )
+    Object.assign(all, { [name]: when[name] })
+    delete when[name]
+  }
+  return [when, all]
+}
+
 /** See `Dure.schedule`. */
 export function schedule(
   context: BlockContext,
   session: ClaimSession,
   name: string,
-  when: When,
+  givenWhen: When & ScheduleLimits,
   run: (run: ScheduledRun) => unknown,
-  options: ScheduleOptions = {},
+  givenOptions: ScheduleOptions = {},
 ): Schedule {
+  const [when, options] = splitLimits(givenWhen, givenOptions)
   checkLockName('schedule', name)
   checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
   const { attempts, timeoutMs, graceMs, onError, onTrouble } = options

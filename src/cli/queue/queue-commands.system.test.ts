@@ -47,7 +47,7 @@ test('schedules are listed with their last runs', async () => {
   expect((await run('schedule', 'list')).stderr).toContain('nothing is scheduled')
   const dure = new Dure(new ReferenceStore(model), { ...nodeTime, name: 'db-1' })
   let runs = 0
-  const schedule = dure.schedule('report', { everyMs: 100 }, () => {
+  const schedule = dure.schedule('report', { everyMs: 100, attempts: 1 }, () => {
     if (++runs === 1) throw new Error('no paper')
     return 'printed'
   })
