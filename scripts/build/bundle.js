@@ -49,6 +49,7 @@ export async function bundle(dist) {
       defer('sql/database-factory.ts', 'sql/routed-database.ts', 'createRoutedDatabase'),
       defer('app/dure.ts', 'cluster/client/partitions/recover-keyspace.ts', 'recoverKeyspace'),
       defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
+      defer('blocks/schedule/due-times.ts', 'blocks/schedule/create-cron.ts', 'createCron'),
       readCommandIndex,
       importKafka,
       assignConstantExports,

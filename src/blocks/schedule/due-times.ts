@@ -1,10 +1,11 @@
-import { Cron } from 'croner'
+import type { Cron } from 'croner'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { createCron } from './create-cron.ts'
 
 /** When a schedule runs: by a cron expression, or at a fixed interval. */
 export type When =
@@ -142,7 +143,7 @@ function withRangeEnds(cron: string): string {
 
 function parse(cron: string, timezone: string): Cron {
   try {
-    const times = new Cron(withRangeEnds(cron), { timezone })
+    const times = createCron(withRangeEnds(cron), timezone)
     // The cron library (Croner) validates the time zone only when it computes a run time, so compute one now.
     times.nextRun(new Date(0))
     return times
