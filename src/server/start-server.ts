@@ -1,7 +1,6 @@
 import type { Server } from 'node:http'
-import { createServer } from 'node:https'
+import { createServer, type Server as HttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import type { Server as TlsServer } from 'node:tls'
 import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
 import { DureError } from '../foundation/errors.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
@@ -20,7 +19,9 @@ import { OtlpPort } from './http/otlp-port.ts'
 import type { Log } from './log/log.ts'
 import { TraceExport, type TraceExportOptions } from './traces/trace-export.ts'
 import { TraceIntake } from './traces/trace-intake.ts'
+import { acceptPlainHttp } from './transport/accept-plain-http.ts'
 import { ExcessConnections } from './transport/excess-connections.ts'
+import { isLoopback } from './transport/is-loopback.ts'
 import { IDLE_TIMEOUT_MS, respondToClientError, slowClientLimits } from './transport/slow-client-limits.ts'
 
 export interface ServerOptions {
@@ -50,10 +51,11 @@ export interface ServerOptions {
    * clients.
    */
   readonly connections?: ConnectionLimits
-  /** Enables HTTPS. Clients then need a certificate from the same authority, or a token. */
-  readonly tls?: TlsSource
-  /** The certificate that nodes present to each other on non-loopback connections. */
-  readonly peerTls?: TlsSource | undefined
+  /**
+   * Enables HTTPS, also for this node's requests to other members. Clients then need a certificate from the same
+   * authority, or a token. A loopback address still accepts plain HTTP, and serves probes and metrics to any client.
+   */
+  readonly tls?: TlsSource | undefined
   /**
    * An additional loopback port for receiving OpenTelemetry spans. If several nodes on a machine use the same port,
    * only one listens on it.
@@ -83,11 +85,12 @@ export interface RunningServer {
  * Errors: `unavailable` if the port is in use or cannot be bound.
  */
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
-  const { httpHost, httpPort, httpHostNames = [], allowFaults, faults, log } = options
+  const { httpHost, httpPort, httpHostNames = [], allowFaults, faults, log, tls } = options
   const stopping = new AbortController()
+  const isOnLoopback = isLoopback(httpHost)
   const { tracesTo } = options
   const passingOn = tracesTo === undefined ? undefined : new TraceExport(tracesTo, log)
-  const traces = new TraceIntake({ status: () => options.node.status(), tls: options.peerTls }, passingOn)
+  const traces = new TraceIntake({ status: () => options.node.status(), tls }, passingOn)
   const applications = new AuthenticatingApplication(
     {
       ...options,
@@ -97,6 +100,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
       traces,
     },
     options.serveUser,
+    { isOnLoopback },
   )
   const server = createAdaptorServer({
     // The host name to assume for HTTP/1.0 requests without a `Host` header, such as those of health checks.
@@ -110,9 +114,9 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
       if (stopping.signal.aborted) outgoing.shouldKeepAlive = false
       return response
     },
-    ...(options.tls !== undefined && { createServer }),
+    ...(tls !== undefined && { createServer }),
     serverOptions: {
-      ...(options.tls !== undefined && serverOptions(options.tls)),
+      ...(tls !== undefined && serverOptions(tls)),
       ...slowClientLimits,
     },
   } as Parameters<typeof createAdaptorServer>[0]) as Server
@@ -124,7 +128,10 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     'http',
     log,
   )
-  if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
+  if (tls !== undefined) {
+    renewCertificates(server as HttpsServer, tls)
+    if (isOnLoopback) acceptPlainHttp(server as HttpsServer, stopping.signal)
+  }
   server.setTimeout(IDLE_TIMEOUT_MS)
   server.on('clientError', respondToClientError)
   await listen(server, httpHost, httpPort)

@@ -12,7 +12,7 @@ import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { createNodeFetch } from '../../src/transfer/backup/node-fetch.ts'
+import { createNodeFetch } from '../../src/runtime/node/network/fetch-from-node.ts'
 import { restoreBackup } from '../../src/transfer/backup/restore-backup.ts'
 import { takeBackup } from '../../src/transfer/backup/take-backup.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'

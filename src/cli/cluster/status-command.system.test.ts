@@ -5,7 +5,6 @@ import { temporaryDirectory } from '../../../test/support/temporary-directory.ts
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../proof/clusters/processes/process-cluster.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
-import { httpUrlOf } from './http-url.ts'
 
 test('status --connect shows real nodes, those that are down, and whether the cluster is available', async () => {
   const directory = temporaryDirectory('status')
@@ -54,13 +53,4 @@ test('status --connect shows real nodes, those that are down, and whether the cl
   await expect.poll(asUser).toMatchObject({ code: 3, nodes: [down(1), down(2), up(3)] })
   await cluster.kill(3)
   expect(await asUser()).toEqual({ code: 3, nodes: undefined })
-})
-
-test('a member with certificates has an https URL, except on loopback', () => {
-  expect(['db1:8080', '127.0.0.1:8080', '[::1]:8080'].map((address) => httpUrlOf(address, true))).toEqual([
-    'https://db1:8080',
-    'http://127.0.0.1:8080',
-    'http://[::1]:8080',
-  ])
-  expect(httpUrlOf('db1:8080', false)).toBe('http://db1:8080')
 })

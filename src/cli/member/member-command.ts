@@ -10,7 +10,6 @@ import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import type { Removal } from '../../ports/cluster/node-removal.ts'
 import { type Cell, renderTable } from '../../terminal/table.ts'
 import { requireFreePorts } from '../cluster/free-ports.ts'
-import { httpUrlOf } from '../cluster/http-url.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { addDrainCommand } from '../keyspace/move-commands.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
@@ -104,7 +103,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     members.status<NodeStatus>({ timeoutMs: options.timeoutMs }),
   )
   if (options.json) return writeJson(context, { leader_id: status.leader_id, members: status.members })
-  const hasCertificates = options.connect !== undefined && options.certificates !== undefined
+  const scheme = options.connect !== undefined && options.certificates !== undefined ? 'https' : 'http'
   const hasZones = status.members.some(({ zone }) => zone)
   const left = ['NODE', 'ROLE', 'STATE', ...(hasZones ? ['ZONE'] : []), 'PEERS AND CLIENTS', 'HTTP'].map(
     (title) => ({ title, align: 'left' }) as const,
@@ -115,7 +114,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     stateCell(member, status),
     ...(hasZones ? [{ text: member.zone ?? '–' }] : []),
     { text: member.peer_address },
-    { text: member.http_address === '' ? '–' : httpUrlOf(member.http_address, hasCertificates) },
+    { text: member.http_address === '' ? '–' : `${scheme}://${member.http_address}` },
     { text: member.match_index === null ? '–' : formatCount(member.match_index) },
   ])
   await writeData(

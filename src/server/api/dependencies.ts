@@ -100,8 +100,8 @@ export interface RouteDependencies {
   readonly log: Log
   /** Serves `/`. Without it, that path gets 404. */
   readonly page?: ServePage | undefined
-  /** The certificate for this node's requests to other members. */
-  readonly peerTls?: TlsSource | undefined
+  /** The node's certificates, which it also presents in its requests to other members. */
+  readonly tls?: TlsSource | undefined
   /** Allowed `Host` names besides IP addresses and `localhost`, in lower case. */
   readonly hostNames: readonly string[]
   /** Records the latency of each read and write. */

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { HttpBindings } from '@hono/node-server'
 import type { Hono } from 'hono'
-import type { Caller } from '../../foundation/caller.ts'
+import { type Caller, userOfToken } from '../../foundation/caller.ts'
 import { identifyCaller } from '../../runtime/node/network/identify-caller.ts'
 import type { AuthenticateUser, RouteDependencies, UserDependencies } from '../api/dependencies.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
@@ -14,6 +14,13 @@ interface UserRoutes extends Pick<UserDependencies, 'store' | 'isKnown' | 'refus
   readonly routes: Hono<NodeEnv>
 }
 
+/** What a loopback address serves without a credential. These routes change nothing, and return no application data. */
+const OPEN_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/metrics'])
+
+/** The refusal of a request without a credential. */
+const SIGN_IN =
+  'this node has certificates, so the request needs a token or a client certificate: send "Authorization: Bearer TOKEN" (dure user add creates one), or give a dure command --certificates'
+
 /**
  * Dispatches each request to a set of routes for its caller: one set for callers with full access, and one per
  * restricted user. A user's routes use a store that enforces the user's roles, so no route has to check them.
@@ -21,6 +28,7 @@ interface UserRoutes extends Pick<UserDependencies, 'store' | 'isKnown' | 'refus
 export class AuthenticatingApplication {
   readonly #served: RouteDependencies
   readonly #serveUser: AuthenticateUser
+  readonly #isOnLoopback: boolean
   readonly #metrics = new HttpMetrics()
   readonly #forAll: Hono<NodeEnv>
   readonly #clients: NodeClients
@@ -35,9 +43,14 @@ export class AuthenticatingApplication {
    */
   readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof identifyCaller>>()
 
-  constructor(dependencies: RouteDependencies, serveUser: AuthenticateUser) {
+  constructor(
+    dependencies: RouteDependencies,
+    serveUser: AuthenticateUser,
+    { isOnLoopback }: { readonly isOnLoopback: boolean },
+  ) {
     this.#served = dependencies
     this.#serveUser = serveUser
+    this.#isOnLoopback = isOnLoopback
     this.#clients = new NodeClients(dependencies)
     this.#forAll = createApplication(dependencies, this.#metrics, this.#clients)
   }
@@ -48,15 +61,19 @@ export class AuthenticatingApplication {
   }
 
   fetch(request: Request, env: HttpBindings): Response | Promise<Response> {
-    const caller = this.#callerAt(env.incoming.socket, parseToken(request))
+    const token = parseToken(request)
+    const caller = this.#callerAt(env.incoming.socket, token)
     if (caller === 'everybody') return this.#forAll.fetch(request, env)
-    if ('refusal' in caller) return refuse(request, caller.refusal)
-    return this.#serveAs(caller, request, env)
+    if (!('refusal' in caller)) return this.#serveAs(caller, request, env)
+    if (token !== undefined) return refuse(request, caller.refusal)
+    // Ask the router for the path, so that no spelling of a URL passes this check and then selects another route.
+    const isOpen = this.#isOnLoopback && OPEN_PATHS.has(this.#forAll.getPath(request))
+    return isOpen ? this.#forAll.fetch(request, env) : refuse(request, SIGN_IN)
   }
 
   #callerAt(socket: Socket, token: string | undefined): ReturnType<typeof identifyCaller> {
-    if (token !== undefined) return identifyCaller(socket, token)
-    return this.#withoutToken.getOrInsertComputed(socket, () => identifyCaller(socket, undefined))
+    const identify = () => identifyCaller(socket, token, { hasCertificates: this.#served.tls !== undefined })
+    return token === undefined ? this.#withoutToken.getOrInsertComputed(socket, identify) : identify()
   }
 
   #serveAs(caller: Caller, request: Request, env: HttpBindings): Response | Promise<Response> {
@@ -112,13 +129,11 @@ const AUTHORIZATION = /^(Bearer|Basic) +(\S+) *$/i
 function parseToken(request: Request): string | undefined {
   const [, scheme, shown] = AUTHORIZATION.exec(request.headers.get('authorization') ?? '') ?? []
   if (scheme?.toLowerCase() !== 'basic') return shown
-  // Match only the token's prefix, so that a damaged token is refused instead of being treated as absent. On loopback,
-  // a request without a token would get full access.
   return Buffer.from(shown!, 'base64')
     .toString()
     .split(':')
     .map((part) => part.trim())
-    .findLast((part) => /^dure_[a-z0-9-]+_/.test(part))
+    .findLast((part) => userOfToken(part) !== undefined)
 }
 
 const isOpenedInBrowser = ({ method, headers }: Request): boolean =>

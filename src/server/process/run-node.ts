@@ -44,7 +44,6 @@ import { watchMetrics } from '../metrics/watch-metrics.ts'
 import { RetentionService } from '../retention/retention-service.ts'
 import { startServer } from '../start-server.ts'
 import { Timeline } from '../timeline/timeline.ts'
-import { isLoopback } from '../transport/is-loopback.ts'
 import { advertisedAddress } from './advertised-address.ts'
 import { addFirstUserWhenReady } from './first-user.ts'
 import { memoryProfile } from './memory-profile.ts'
@@ -181,9 +180,7 @@ export async function runNode(
       httpHost: http.host,
       httpPort: http.port,
       httpHostNames: [...given.httpHostNames, ...hostNamesOf(tls?.current())],
-      // Clients on loopback need no certificate.
-      ...(tls !== undefined && !isLoopback(http.host) && { tls }),
-      peerTls: tls,
+      tls,
       otlpPort: given.otlpPort,
       tracesTo: given.tracesTo,
       allowFaults,

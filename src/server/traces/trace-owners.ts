@@ -15,7 +15,7 @@ const UNREACHABLE_MS = 30_000
 
 export interface TraceOwnersOptions {
   readonly status: () => Pick<NodeStatus, 'node_id' | 'members' | 'unreachable'>
-  /** The certificate that nodes present to each other on non-loopback connections. */
+  /** The certificate that nodes present to each other. */
   readonly tls?: TlsSource | undefined
 }
 

@@ -1,7 +1,6 @@
 import { type ClientRequest, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { nodeOf, type TlsSource, tlsOptions } from '../../runtime/node/network/tls.ts'
-import { isLoopback } from './is-loopback.ts'
 
 export interface NodeRequest {
   readonly node: number
@@ -13,7 +12,7 @@ export interface NodeRequest {
   readonly body?: string
   /** The request fails after this long without activity. */
   readonly timeoutMs: number
-  /** The certificate that nodes present to each other on non-loopback connections. */
+  /** The certificate that nodes present to each other. */
   readonly tls?: TlsSource | undefined
 }
 
@@ -50,7 +49,7 @@ export function requestTo({ node, http, path, method, headers, timeoutMs, tls }:
   const host = hostname.replace(/^\[|\]$/g, '')
   const options = { host, port: port || 80, method, path, headers, timeout: timeoutMs }
   const request =
-    tls === undefined || isLoopback(host)
+    tls === undefined
       ? httpRequest(options)
       : httpsRequest({
           ...options,

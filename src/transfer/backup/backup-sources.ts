@@ -1,5 +1,5 @@
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
-import type { NodeFetch } from './node-fetch.ts'
+import type { NodeFetch } from '../../runtime/node/network/fetch-from-node.ts'
 
 /** A node that can serve a backup. */
 export interface BackupNode {
@@ -27,7 +27,7 @@ function rankOf(status: NodeStatus | undefined): number {
 
 async function statusOf({ http }: BackupNode, ask: NodeFetch): Promise<NodeStatus | undefined> {
   try {
-    const response = await ask(http, '/status', AbortSignal.timeout(STATUS_TIMEOUT_MS))
+    const response = await ask(http, '/status', { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) })
     return (await response.json()) as NodeStatus
   } catch {
     return undefined

@@ -18,10 +18,10 @@ import { openPostgresSource } from '../../engines/postgres/copy/postgres-source.
 import { DureError } from '../../foundation/errors.ts'
 import type { RecordSource } from '../../ports/key-value/store-records.ts'
 import { DiskError } from '../../runtime/disk.ts'
+import { createNodeFetch } from '../../runtime/node/network/fetch-from-node.ts'
 import { clientCertificatesIn } from '../../runtime/node/network/tls.ts'
 import { removeSync } from '../../runtime/node/platform/files.ts'
 import type { BackupNode } from '../backup/backup-sources.ts'
-import { createNodeFetch } from '../backup/node-fetch.ts'
 import { takeBackup } from '../backup/take-backup.ts'
 import type { StoreAddress } from './addresses.ts'
 

@@ -9,7 +9,8 @@ import { NodeProcess } from '../../../cluster/supervisor/node-process.ts'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { roundRobinZone } from '../../../protocols/placement/zones.ts'
-import { clientCertificatesIn } from '../../../runtime/node/network/tls.ts'
+import { createNodeFetch, type NodeFetchInit } from '../../../runtime/node/network/fetch-from-node.ts'
+import { clientCertificatesIn, type TlsSource } from '../../../runtime/node/network/tls.ts'
 import { exitWithParent } from '../../../runtime/node/platform/exit-with-parent.ts'
 import { freePorts } from '../free-ports.ts'
 import { createTemporaryDirectory, removeTemporaryDirectory } from '../temporary-directory.ts'
@@ -77,6 +78,7 @@ const uncut: Cuts = { block: [], deaf_to: [], mute_to: [] }
 export class ProcessCluster implements AsyncDisposable {
   readonly #options: ProcessClusterOptions
   readonly #directory: string
+  readonly #tls: TlsSource | undefined
   readonly #members = new Map<number, Member>()
   /**
    * The nodes that have served requests before. They are restarted without `--initialize` or `--join`, so that they
@@ -114,6 +116,7 @@ export class ProcessCluster implements AsyncDisposable {
 
   private constructor(options: ProcessClusterOptions, ports: readonly number[]) {
     this.#options = options
+    this.#tls = options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates)
     this.#directory = options.directory ?? createTemporaryDirectory('dure-processes-')
     this.#founders = ports.length / 2
     for (let i = 0; i < this.#founders; i++) this.#prepareNode(ports[i]!, ports[i + this.#founders]!)
@@ -291,9 +294,9 @@ export class ProcessCluster implements AsyncDisposable {
     return (await (await this.fetch(node, '/status')).json()) as NodeStatus
   }
 
-  fetch(node: number, path: string, init: RequestInit = {}): Promise<Response> {
-    const url = `http://${this.#member(node).httpAddress}${path}`
-    return fetch(url, { signal: AbortSignal.timeout(5_000), ...init })
+  fetch(node: number, path: string, init: Partial<NodeFetchInit> = {}): Promise<Response> {
+    const { httpAddress } = this.#member(node)
+    return createNodeFetch(this.#tls)(httpAddress, path, { signal: AbortSignal.timeout(5_000), ...init })
   }
 
   async setFaults(node: number, faults: Readonly<Record<string, unknown>>): Promise<void> {
@@ -359,8 +362,7 @@ export class ProcessCluster implements AsyncDisposable {
   /** A client of the whole cluster, or of one node alone. */
   connect(node?: number, { anyFormat }: Pick<RemoteOptions, 'anyFormat'> = {}): Promise<ClientStore> {
     const { clusterId } = this
-    const { certificates } = this.#options
-    const tls = certificates === undefined ? undefined : clientCertificatesIn(certificates)
+    const tls = this.#tls
     if (node === undefined) return connectRemote({ addresses: this.addresses, clusterId, tls, anyFormat })
     return connectRemote({ addresses: [this.#member(node).address], clusterId, tls, anyFormat, pinned: true })
   }

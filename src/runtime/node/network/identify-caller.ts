@@ -1,4 +1,3 @@
-import type { TLSSocket } from 'node:tls'
 import type { Caller } from '../../../foundation/caller.ts'
 import { userOfToken } from '../../../foundation/caller.ts'
 import { fingerprintOf } from './fingerprint.ts'
@@ -14,6 +13,7 @@ const ADMINISTRATOR = 'client'
 export function identifyCaller(
   socket: object,
   token: string | undefined,
+  node: { readonly hasCertificates: boolean },
 ): Caller | 'everybody' | { readonly refusal: string } {
   if (token !== undefined) {
     const name = userOfToken(token)
@@ -21,9 +21,9 @@ export function identifyCaller(
       return { refusal: 'the token was not created by dure user add: check that it was copied in full' }
     return { name, fingerprint: fingerprintOf(token) }
   }
-  // Without TLS, the caller gets full access, because only local programs can connect unless the operator has
+  // A node without certificates trusts every caller, because only local programs can connect unless the operator has
   // explicitly allowed others.
-  if (!isTls(socket)) return 'everybody'
+  if (!node.hasCertificates) return 'everybody'
   const name = peerNameOf(socket)
   if (name === undefined) {
     return {
@@ -33,5 +33,3 @@ export function identifyCaller(
   }
   return name === ADMINISTRATOR || nodeOfName(name) !== undefined ? 'everybody' : { name }
 }
-
-const isTls = (socket: object): socket is TLSSocket => 'getPeerCertificate' in socket

@@ -419,7 +419,9 @@ export class NodeNetwork implements Network {
       })
       return undefined
     }
-    const caller = hello.nodeId === 0 ? identifyCaller(connection.socket, hello.token) : 'everybody'
+    const hasCertificates = this.#options.tls !== undefined
+    const caller =
+      hello.nodeId === 0 ? identifyCaller(connection.socket, hello.token, { hasCertificates }) : 'everybody'
     const own = { ...this.#hello(hello.nodeId), nodeId: this.#ownId }
     const refusal =
       checkHello(
@@ -432,7 +434,7 @@ export class NodeNetwork implements Network {
         },
         framing.versionAdvice,
       ) ??
-      (this.#options.tls === undefined ? undefined : checkCertificate(hello, connection.socket)) ??
+      (hasCertificates ? checkCertificate(hello, connection.socket) : undefined) ??
       (caller !== 'everybody' && 'refusal' in caller
         ? { kind: 'refusal', reason: 'forbidden', message: caller.refusal }
         : undefined)

@@ -8,8 +8,8 @@ import type { RouteDependencies, ServedNode } from '../dependencies.ts'
 const ROUND_MS = 1_000
 
 /** The observer for the read-only dashboard that a node serves. It shows the members that the node knows. */
-export const membersObserver = ({ node, peerTls }: RouteDependencies): ClusterObserver =>
-  new ClusterObserver({ commands: null, nodes: () => observedBy(node), tls: peerTls, roundMs: ROUND_MS })
+export const membersObserver = ({ node, tls }: RouteDependencies): ClusterObserver =>
+  new ClusterObserver({ commands: null, nodes: () => observedBy(node), tls, roundMs: ROUND_MS })
 
 function observedBy(self: ServedNode): ObservedNode[] {
   const { node_id, members, unreachable, term, leader_id } = self.status()
