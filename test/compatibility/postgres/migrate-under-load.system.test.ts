@@ -20,9 +20,18 @@ const STEPS = ['first', 'second']
 class Ledger {
   readonly added = new Map<Kind, string[]>(KINDS.map((kind) => [kind, []]))
   readonly ran = new Map<Kind, string[]>(KINDS.map((kind) => [kind, []]))
+  /** The ids of the calls whose outcome is unknown. */
+  readonly inDoubt = new Map<Kind, string[]>(KINDS.map((kind) => [kind, []]))
 
   record(kind: Kind, id: string): void {
     this.ran.get(kind)!.push(id)
+  }
+
+  /** The acknowledged ids, and all those of each call in doubt of which something ran, in the order of their calls. */
+  expected(kind: Kind): string[] {
+    const started = new Set(this.ran.get(kind)!.map(numberOf))
+    const committed = this.inDoubt.get(kind)!.filter((id) => started.has(numberOf(id)))
+    return [...this.added.get(kind)!, ...committed].toSorted((a, b) => numberOf(a) - numberOf(b))
   }
 }
 
@@ -48,14 +57,11 @@ function application(dure: Dure, pool: pg.Pool, ledger: Ledger) {
       await inTransaction(kind, job.data, (tx) => dure.transact((t) => t.confirm(job), { tx }))
     ledger.record(kind, job.data)
   }
-  /** Makes one call, and returns the ids that must run because of it. */
-  const add = async (kind: Kind, id: string): Promise<string[]> => {
-    if (kind === 'saga') return saga.start(undefined, { id }).then(() => STEPS.map((name) => `${id}/${name}`))
-    const ids = kind === 'bulk' ? Array.from({ length: BULK_SIZE }, (_, i) => `${id}/${i}`) : [id]
-    if (kind === 'bulk') await queueOf(kind).addMany(ids)
-    else if (kind === 'staged') await inTransaction(kind, id, (tx) => queueOf(kind).add(id, { tx }))
-    else await queueOf(kind).add(id)
-    return ids
+  const add = (kind: Kind, id: string): Promise<unknown> => {
+    if (kind === 'saga') return saga.start(undefined, { id })
+    if (kind === 'bulk') return queueOf(kind).addMany(effectsOf(kind, id))
+    if (kind === 'staged') return inTransaction(kind, id, (tx) => queueOf(kind).add(id, { tx }))
+    return queueOf(kind).add(id)
   }
   return {
     async work(): Promise<AsyncDisposableStack> {
@@ -69,19 +75,33 @@ function application(dure: Dure, pool: pg.Pool, ledger: Ledger) {
       }
       return workers
     },
-    /** Adds work of each kind until a call fails, and returns those errors. */
+    /**
+     * Adds work of each kind until a call has certainly failed, and returns those errors. The previous release reports
+     * `unknown` for a call whose statement the migration aborts, or holds up beyond its timeout.
+     */
     produce: (): Promise<unknown[]> =>
       Promise.all(
         KINDS.map(async (kind) => {
-          try {
-            for (let n = 0; ; await sleep(kind === 'bulk' ? 500 : 30))
-              ledger.added.get(kind)!.push(...(await add(kind, `id/${n++}`)))
-          } catch (error) {
-            return error
+          for (let n = 0; ; n++) {
+            const ids = effectsOf(kind, `id/${n}`)
+            try {
+              await add(kind, `id/${n}`)
+              ledger.added.get(kind)!.push(...ids)
+            } catch (error) {
+              if ((error as { outcome?: string }).outcome !== 'unknown') return error
+              ledger.inDoubt.get(kind)!.push(...ids)
+            }
+            await sleep(kind === 'bulk' ? 500 : 30)
           }
         }),
       ),
   }
+}
+
+/** The ids that must run because of one call. */
+function effectsOf(kind: Kind, id: string): string[] {
+  if (kind === 'saga') return STEPS.map((name) => `${id}/${name}`)
+  return kind === 'bulk' ? Array.from({ length: BULK_SIZE }, (_, i) => `${id}/${i}`) : [id]
 }
 
 const numberOf = (id: string): number => Number(id.split('/')[1])
@@ -132,13 +152,13 @@ test.runIf(requirePostgres())(
     ).toEqual([])
     await newWorkers.disposeAsync()
     for (const kind of KINDS)
-      expect(ledger.ran.get(kind)!.toSorted(), kind).toEqual(ledger.added.get(kind)!.toSorted())
+      expect(ledger.ran.get(kind)!.toSorted(), kind).toEqual(ledger.expected(kind).toSorted())
     for (const kind of ['staged', 'confirmed'] as const) {
       const effects = await column(`select id from effects where kind = '${kind}'`)
-      expect(effects.toSorted(), kind).toEqual(ledger.added.get(kind)!.toSorted())
+      expect(effects.toSorted(), kind).toEqual(ledger.expected(kind).toSorted())
     }
     // The producer adds its jobs one after another, so those of one key have an order.
     const byKey = (ids: readonly string[]) => Object.groupBy(ids, keyOf)
-    expect(byKey(ledger.ran.get('keyed')!)).toEqual(byKey(ledger.added.get('keyed')!))
+    expect(byKey(ledger.ran.get('keyed')!)).toEqual(byKey(ledger.expected('keyed')))
   },
 )
