@@ -46,7 +46,8 @@ const dure = await openStore(values, { ...options, registry })
 const service = await retryDuringOutage(() => services[name](dure))
 
 // `idempotent` also continues the caller's trace, and applies its deadline.
-const app = newApp().use(servedAs(values.host), limitBody, idempotent(dure, { name })).route('/', service.app)
+const deduplicate = idempotent(dure, { name, callerOf: () => 'shop' })
+const app = newApp().use(servedAs(values.host), limitBody, deduplicate).route('/', service.app)
 app.get('/health', async (c) => {
   const health = await dure.health()
   return c.json(health, health.connection.state === 'up' ? 200 : 503)

@@ -33,15 +33,15 @@ export interface ParsedRequest extends IncomingMessage {
  *
  * ```ts
  * import { idempotent } from 'dure/express'
- * app.use(express.json(), idempotent(dure))
+ * app.use(express.json(), idempotent(dure, { callerOf: (request: express.Request) => request.user.id }))
  * ```
  */
 export function idempotent<Request extends ParsedRequest = ParsedRequest>(
   dure: Dure,
-  options: IdempotentOptions<Request> = {},
+  options: IdempotentOptions<Request>,
 ): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const settings = checkedIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options, '(request) => request.user.id')
   const bodyBytesMax = bodyLimitOf(options)
   return (request, response, next) => {
     let buffered: BufferedResponse | undefined

@@ -72,15 +72,15 @@ export type FastifyPlugin = (application: object, options: object, done: (error?
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
- * await app.register(idempotent(dure))
+ * await app.register(idempotent(dure, { callerOf: (request: FastifyRequest) => request.user.id }))
  * ```
  */
 export function idempotent<Request extends FastifyRequest = FastifyRequest>(
   dure: Dure,
-  options: IdempotentOptions<Request> = {},
+  options: IdempotentOptions<Request>,
 ): FastifyPlugin {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const settings = checkedIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options, '(request) => request.user.id')
   const bodyBytesMax = bodyLimitOf(options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const inFlight = new WeakSet<FastifyRequest>()

@@ -8,7 +8,7 @@ test('idempotent replays a URL-encoded form that a middleware has parsed', async
   let calls = 0
   const app = new Hono()
     .use((c, next) => c.req.formData().then(next))
-    .post('/', idempotent(dure), (c) => c.text(`${++calls}`))
+    .post('/', idempotent(dure, { callerOf: () => 'public' }), (c) => c.text(`${++calls}`))
   const post = (amount: string) =>
     app.request('/', {
       method: 'POST',

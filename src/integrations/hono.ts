@@ -6,7 +6,7 @@ import {
   checkedIdempotentOptions,
   type IdempotentOptions,
 } from '../blocks/service/incoming/idempotent-options.ts'
-import { bytesPrint, type IncomingBody, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
+import { type IncomingBody, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
 import {
   type HandlerResponse,
   type HeaderList,
@@ -29,22 +29,23 @@ import { readAhead, resumedStream } from './read-ahead.ts'
  *
  * ```ts
  * import { idempotent } from 'dure/hono'
- * app.use(idempotent(dure))
+ * app.use(idempotent(dure, { callerOf: (c) => c.get('userId') }))
  * ```
  *
- * Guarantee: the handler starts once per key, across all processes that share the store.
+ * Guarantee: the handler starts once per caller and key, across all processes that share the store.
  * - A duplicate gets 409 while the first request is in flight, and permanently if its process died (see `rerunAfterCrash`).
- * - It gets 422 if it is a different request. With `callerOf`, each caller has its own keys; without it, a request with another
- *   `authorization` header gets 422.
+ * - It gets 422 if it is a different request.
  * - It gets 409 if `callerOf` does not identify its caller. Mount authentication first, because a replay skips later middleware.
  * - It gets 409 if no exact copy of the response could be stored, for example because it exceeds 1 MiB.
  * - Responses are stored for a day. Those with status 429 or 503 are not stored, so the request can be retried.
  *
  * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
+ *
+ * Errors: `invalid` if `callerOf` is missing.
  */
-export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
+export function idempotent(dure: Dure, options: IdempotentOptions<Context>): MiddlewareHandler {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const settings = checkedIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options, "(c) => c.get('userId')")
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
     const request = {
@@ -71,9 +72,9 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
 
 async function requestBody({ req }: Context): Promise<IncomingBody> {
   const body = await bodyCopy(req)
-  if (body === undefined) return { digest: undefined, print: () => 'none' }
+  if (body === undefined) return { digest: undefined }
   const bytes = new Uint8Array(await body.arrayBuffer())
-  return { digest: rawDigest(bytes, req.header('content-type')), print: () => bytesPrint(bytes) }
+  return { digest: rawDigest(bytes, req.header('content-type')) }
 }
 
 /** Reads the response into memory, and replaces it with one that sends the same bytes. */

@@ -1,10 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import {
-  type IncomingBody,
-  parsedDigest,
-  parsedPrint,
-  rawDigest,
-} from '../blocks/service/incoming/incoming-body.ts'
+import { type IncomingBody, parsedDigest, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
 import { DureError } from '../foundation/errors.ts'
 import { limits } from '../ports/key-value/limits.ts'
 import { fileChecksum } from '../runtime/node/disk/file-checksum.ts'
@@ -44,16 +39,15 @@ export async function nodeRequestBody(
   parsed: Parsed,
   bytesMax: number,
 ): Promise<IncomingBody | 'too-large'> {
-  const print = (): string => parsedPrint(parsed.body)
   if (raw.readableDidRead || raw.readableEnded || raw.readableFlowing === true)
-    return { print, digest: await consumedDigest(raw, parsed) }
+    return { digest: await consumedDigest(raw, parsed) }
   const bytes = await peek(raw, bytesMax)
   if (bytes === undefined) return 'too-large'
   // If the stream is empty, fingerprint the parsed body instead: serverless adapters provide the body only in that
   // form.
   const digest =
     bytes.length === 0 ? parsedDigest(parsed.body) : rawDigest(bytes, raw.headers['content-type'])
-  return { print, digest }
+  return { digest }
 }
 
 /** Returns the result of the body parser, or parses the body as JSON if no parser has read it. */

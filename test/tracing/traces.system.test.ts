@@ -80,7 +80,7 @@ test('a request and its events, jobs, sagas and calls form one trace across proc
     },
   })
   await using _ = dure
-  app.use(idempotent(dure))
+  app.use(idempotent(dure, { callerOf: () => 'public' }))
   app.get('/items/*', (c) => dure.lock('item/7', () => c.text('7 left')))
   const notes = dure.keyspace<string>('notes')
   const [orders, mails] = [dure.topic<string>('orders'), dure.queue<string>('mails')]

@@ -62,10 +62,12 @@ test('a try does not take the idempotency key of the request that makes it', asy
   await using dure = await testDure()
   const { calls, keys, start } = network(dure)
   await start('stock')
-  const shop = new Hono().use(idempotent(dure, { name: 'shop' })).post('/orders', async (c) => {
-    await dure.reserve('o-1', (parts) => parts.try(stock, {}))
-    return c.text('ordered')
-  })
+  const shop = new Hono()
+    .use(idempotent(dure, { callerOf: () => 'public', name: 'shop' }))
+    .post('/orders', async (c) => {
+      await dure.reserve('o-1', (parts) => parts.try(stock, {}))
+      return c.text('ordered')
+    })
   const ordered = shop.request('/orders', { method: 'POST', headers: { 'idempotency-key': 'k-1' } })
   await Promise.all([ordered, dure.advance(1_000)])
   expect(calls).toEqual(['try at stock', 'confirm at stock'])

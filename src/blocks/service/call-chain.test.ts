@@ -29,7 +29,9 @@ function onNetwork(run: (network: Network) => Promise<void>): Promise<void> {
       const serve: Network['serve'] = async (service, handler, options) => {
         const { dure } = processes.start()
         const host = `i${count++}.test`
-        const app = new Hono().use(idempotent(dure, options)).all('/', () => handler(dure))
+        const app = new Hono()
+          .use(idempotent(dure, { callerOf: () => 'public', ...options }))
+          .all('/', () => handler(dure))
         app.onError((error, c) => c.text(error.message, 500))
         apps.set(host, app)
         const registration = await dure.service(service).register({ url: `http://${host}` })

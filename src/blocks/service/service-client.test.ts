@@ -432,7 +432,7 @@ test.for([{}, { 'dure-timeout-ms': '300000' }])(
       () => 0,
       async ({ dure, service, sleep }) => {
         const app = new Hono()
-          .use(idempotent(dure))
+          .use(idempotent(dure, { callerOf: () => 'public' }))
           .get('/', () => sleep(61_000).then(() => service.fetch('/')))
         expect((await app.request('/', { headers })).status).toBe(200)
       },

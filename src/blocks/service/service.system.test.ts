@@ -142,7 +142,7 @@ test('a request with an idempotency key takes effect once, and a lost response i
     await next()
     if (lost++ === 0) c.env.incoming.socket.destroy()
   })
-  app.use(idempotent(dure))
+  app.use(idempotent(dure, { callerOf: () => 'public' }))
   app.post('/charge', async (c) => {
     const { amount } = await c.req.json<{ amount: number }>()
     return c.json({ charged: amount, number: ++effects }, 201)
@@ -162,7 +162,7 @@ test('only one of several concurrent duplicates is handled, and a retry after a 
   const dying = process()
   let effects = 0
   const app = new Hono()
-  app.use(idempotent(dying.dure))
+  app.use(idempotent(dying.dure, { callerOf: () => 'public' }))
   app.post('/', () => {
     effects++
     return new Promise<Response>(() => {})
@@ -176,7 +176,7 @@ test('only one of several concurrent duplicates is handled, and a retry after a 
   )
   await dying.dure.close()
   const next = new Hono()
-  next.use(idempotent(dure))
+  next.use(idempotent(dure, { callerOf: () => 'public' }))
   next.post('/', (c) => c.text(`${++effects}`))
   const after = await send(next)
   expect([after.status, after.headers.get('retry-after')]).toEqual([409, null])
@@ -188,7 +188,7 @@ test('each caller in a chain retries, within the deadline of the first', async (
   const left: number[] = []
   let calls = 0
   const middle = new Hono()
-  middle.use(idempotent(dure))
+  middle.use(idempotent(dure, { callerOf: () => 'public' }))
   middle.get('/', async (c) => {
     left.push(currentCall()!.leftMs)
     return c.text('', (await dure.service('last').fetch('/')).status as 503)
@@ -271,7 +271,9 @@ test('deadline propagation works when the clock of the service is an hour ahead'
   await using ahead = new Dure(new ReferenceStore(model), { ...nodeTime, clock })
   await honoServer(
     'ahead',
-    new Hono().use(idempotent(ahead)).post('/', (c) => c.json(currentCall()!.leftMs)),
+    new Hono()
+      .use(idempotent(ahead, { callerOf: () => 'public' }))
+      .post('/', (c) => c.json(currentCall()!.leftMs)),
   )
   const response = await dure.service('ahead').fetch('/', { method: 'POST', timeoutMs: 30_000 })
   expect(await response.json()).toSatisfy((leftMs: number) => leftMs > 0 && leftMs <= 30_000)

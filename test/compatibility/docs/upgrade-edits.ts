@@ -1,15 +1,24 @@
 import type { UpgradeEdit } from './apply-edits.ts'
 
+const addCallerOf = {
+  step: 'Pass `callerOf` to `idempotent`.',
+  from: 'idempotent(dure)',
+  to: "idempotent(dure, { callerOf: () => 'public' })",
+}
+
 /**
  * What a user of the previous release must change in the code of its docs, by following the changelog's upgrade steps.
- *
- * ```ts
- * {
- *   step: '`kafka()` refuses unknown options.',
- *   module: 'docs/stores/kafka.md', // or, for a program that runs: program: 'docs/stores/kafka.md:8'
- *   from: 'ssl: true',
- *   to: 'tls: {}',
- * }
- * ```
+ * `module` names a page whose types are checked, and `program` one that runs.
  */
-export const upgradeEdits: readonly UpgradeEdit[] = []
+export const upgradeEdits: readonly UpgradeEdit[] = [
+  { ...addCallerOf, module: 'docs/guides/services.md' },
+  {
+    ...addCallerOf,
+    module: 'docs/guides/services.md',
+    from: '{ rerunAfterCrash: true }',
+    to: "{ callerOf: () => 'public', rerunAfterCrash: true }",
+  },
+  { ...addCallerOf, module: 'docs/guides/web-frameworks.md' },
+  { ...addCallerOf, module: 'docs/reference/hono.md' },
+  { ...addCallerOf, program: 'docs/reference/hono.md' },
+]

@@ -7,15 +7,15 @@ const SHUTDOWN_MS_MAX = 20_000
 /** The routes of `testdata/slow-work.cjs` in each framework. */
 const routes: Readonly<Record<string, string>> = {
   express: `
-    app.post('/results/:kind', idempotent(dure), (request, response, next) => {
+    app.post('/results/:kind', idempotent(dure, { callerOf: () => 'public' }), (request, response, next) => {
       work.result(request.params.kind).then((result) => response.send(result), next)
     })
-    app.get('/events', idempotent(dure), (_request, response) => work.stream(response))`,
+    app.get('/events', idempotent(dure, { callerOf: () => 'public' }), (_request, response) => work.stream(response))`,
   fastify: `
     app.post('/results/:kind', (request) => work.result(request.params.kind))
     app.get('/events', (_request, reply) => void (reply.hijack(), work.stream(reply.raw)))`,
   hono: `
-    app.post('/results/:kind', idempotent(dure), async (c) => c.text(await work.result(c.req.param('kind'))))
+    app.post('/results/:kind', idempotent(dure, { callerOf: () => 'public' }), async (c) => c.text(await work.result(c.req.param('kind'))))
     app.get('/events', async (c) => {
       await work.stream(c.env.outgoing)
       return c.body(null, 200, { 'x-hono-already-sent': 'true' })

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -19,17 +20,16 @@ import { currentCall } from '../call-context.ts'
 const DAY_MS = 24 * 60 * 60_000
 const KEY = utf8('+request\0\0order-1')
 const BODY = '{ "n": 1 }'
-/**
- * The rows that an older Dure version (commit df238f8) stores for `POST /pay` with `BODY`, when `callerOf` returns
- * "alice".
- */
-const ROWS: Readonly<Record<string, string>> = {
-  hono: '{"print":"POST /pay 10 141rg5l","caller":"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90","id":"eocc7v99io","by":"+session\\u00006hq4zwax5m","status":200,"headers":[["content-type","text/plain;charset=UTF-8"]]}\nold charge',
-  express:
-    '{"print":"POST /pay 7 1mwjlha","caller":"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90","id":"t9s6miqyz0","by":"+session\\u0000a0go800nbf","status":200,"headers":[["x-powered-by","Express"],["content-type","text/html; charset=utf-8"],["etag","W/\\"a-Cj+Zoo+vrAb/jstRzZkVSwoqCZU\\""]]}\nold charge',
-  fastify:
-    '{"print":"POST /pay 7 1mwjlha","caller":"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90","id":"5iq233tpi3","by":"+session\\u0000nias9fy42d","status":200,"headers":[["content-type","text/plain; charset=utf-8"]]}\nold charge',
-}
+/** The row that 0.8.0 stores for `POST /pay` with `BODY`, when `callerOf` returns "alice". */
+const sharedRow = (framework: string) => ({
+  digest: `POST /pay ${framework === 'hono' ? '10 141rg5l' : '7 1mwjlha'}`,
+  caller: '2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90',
+  scoped: true,
+  by: '+session\u00006hq4zwax5m',
+  id: 'eocc7v99io',
+  status: 200,
+  headers: [['content-type', 'text/plain;charset=UTF-8']],
+})
 
 type Pay = () => { readonly status: number; readonly text: string }
 
@@ -75,13 +75,13 @@ const frameworks: Readonly<Record<string, (dure: Dure, pay: Pay) => Promise<Requ
 }
 
 describe.each(Object.keys(frameworks))('%s', (name) => {
-  async function shop(row?: string, statuses: readonly number[] = []) {
+  async function shop(row?: object, statuses: readonly number[] = []) {
     const { clock, timer } = nodeTime
     const time = { skippedMs: 0 }
     const store = new ReferenceStore(
       new ReferenceModel({ nowMs: () => clock.monotonicMs() + time.skippedMs, timer }),
     )
-    if (row !== undefined) await store.put(KEY, utf8(row), { ttlMs: DAY_MS })
+    if (row !== undefined) await store.put(KEY, utf8(`${JSON.stringify(row)}\nold charge`), { ttlMs: DAY_MS })
     const dure = new Dure(store)
     /** The idempotency key of each run of the handler. */
     const keys: string[] = []
@@ -110,7 +110,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     }
     return { send, keys, store, time }
   }
-  const old = JSON.parse(ROWS[name]!.split('\n')[0]!) as Readonly<Record<string, unknown>>
+  const old = sharedRow(name)
 
   test('each caller has its own keys, also inside the handler', async () => {
     const { send, keys } = await shop()
@@ -122,9 +122,14 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect([await send('bob', '{}'), keys.length]).toEqual([422, 3])
   })
 
-  test('an authorization header is not mistaken for an identical result of callerOf', async () => {
+  test('no header identifies a caller for whom callerOf finds no id', async () => {
     const { send } = await shop()
-    expect([await send('alice'), await send({ authorization: 'alice' })]).toEqual(['charge 1', 422])
+    const headers = { authorization: 'alice', cookie: 'session=alice' }
+    expect([await send('alice'), await send(headers), await send(headers)]).toEqual([
+      'charge 1',
+      'charge 2',
+      409,
+    ])
   })
 
   test('an anonymous request does not block the key of a caller', async () => {
@@ -132,34 +137,40 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect([await send({}), await send('alice'), await send({})]).toEqual(['charge 1', 'charge 2', 409])
   })
 
-  test('a record of df238f8 replays to its caller, and only to its caller, until it expires', async () => {
-    const { send, time } = await shop(ROWS[name])
+  test('a shared row of 0.8.0 replays to its caller, and only to its caller, until it expires', async () => {
+    const { send, time } = await shop(old)
     expect([await send('alice'), await send('alice', '{"n":2}')]).toEqual(['old charge', 422])
     time.skippedMs = DAY_MS - 60_000
-    expect([await send('bob'), await send({}), await send('alice')]).toEqual(['charge 1', 422, 'old charge'])
+    expect([await send('bob'), await send({}), await send('alice')]).toEqual([
+      'charge 1',
+      'charge 2',
+      'old charge',
+    ])
     time.skippedMs = DAY_MS + 1
     expect([await send('bob'), await send('alice'), await send('alice')]).toEqual([
       'charge 1',
-      'charge 2',
-      'charge 2',
+      'charge 3',
+      'charge 3',
     ])
   })
 
-  test('a record of df238f8 from before callerOf was set is neither replayed nor run again', async () => {
-    const { send, keys } = await shop(`${JSON.stringify({ ...old, caller: '' })}\nold charge`)
-    expect([await send('alice'), keys]).toEqual([422, []])
+  test.each([
+    ['0.8.0 for an anonymous caller', { scoped: false, caller: '' }],
+    ['0.8.0 for the header "authorization: alice"', { scoped: false }],
+    ['0.8.0 in a process that crashed', { scoped: false, status: undefined, headers: undefined }],
+    ['0.2.0', { scoped: undefined, digest: undefined, print: old.digest }],
+  ])('a row without callerOf, stored by %s, is neither replayed nor run again', async (_, fields) => {
+    const { send, keys } = await shop({ ...old, ...fields })
+    expect([await send('alice'), await send('bob'), await send({}), keys]).toEqual([409, 409, 409, []])
   })
 
-  test('the rerun of a request that crashed in df238f8 keeps its idempotency key, also after a 503', async () => {
-    const { send, keys } = await shop(
-      JSON.stringify({ ...old, status: undefined, headers: undefined }),
-      [503],
-    )
+  test('the rerun of a request that crashed in 0.8.0 keeps its idempotency key, also after a 503', async () => {
+    const { send, keys } = await shop({ ...old, status: undefined, headers: undefined }, [503])
     expect([await send('alice'), await send('alice'), await send('alice')]).toEqual([
       503,
       'charge 2',
       'charge 2',
     ])
-    expect(keys).toEqual(['order-1', 'order-1'])
+    expect(keys).toEqual(Array(2).fill(hash('sha256', `${old.caller} order-1`)))
   })
 })

@@ -50,7 +50,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
   async hono() {
     const counted = new Counted()
     const app = new Hono()
-    app.use(forHono(dure))
+    app.use(forHono(dure, { callerOf: (c) => c.req.header('authorization') ?? 'public' }))
     app.post('/*', async (c) => {
       if (c.req.path === '/waits') return c.text(await counted.waited())
       const { status, body } = counted.respond(await c.req.json())
@@ -61,7 +61,10 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
   async express() {
     const counted = new Counted()
     const app = express()
-    app.use(express.json(), forExpress(dure))
+    app.use(
+      express.json(),
+      forExpress(dure, { callerOf: ({ headers }) => headers.authorization?.toString() ?? 'public' }),
+    )
     app.post('/waits', async (_, response) => void response.send(await counted.waited()))
     app.post('/*path', (request, response) => {
       const { status, body } = counted.respond(request.body)
@@ -81,7 +84,9 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
   async fastify() {
     const counted = new Counted()
     const app = fastify()
-    await app.register(forFastify(dure))
+    await app.register(
+      forFastify(dure, { callerOf: ({ headers }) => headers.authorization?.toString() ?? 'public' }),
+    )
     app.post('/waits', () => counted.waited())
     app.post('/*', async (request, reply) => {
       const { status, body } = counted.respond(request.body as { status?: number })
@@ -107,7 +112,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
       response.headers.get('idempotency-replayed'),
       await response.json(),
     ]
-    const one = { run: 1, idempotencyKey: name, isTimed: true }
+    const one = { run: 1, idempotencyKey: expect.stringMatching(/^[0-9a-f]{64}$/), isTimed: true }
     expect(await seen(await send(name))).toEqual([201, 'yes', null, one])
     expect(await seen(await send(name))).toEqual([201, 'yes', 'true', one])
     expect((await send(name, { other: true })).status).toBe(422)
@@ -130,7 +135,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     // The handler sees a 64-character hash of a long idempotency key, which is short enough to pass to a transaction.
     expect([status, first.idempotencyKey?.length]).toEqual([201, 64])
     expect(await send('Bearer of-alice')).toEqual([201, first])
-    expect(await send('Bearer of-bob')).toEqual([422, expect.not.objectContaining({ run: 1 })])
+    expect(await send('Bearer of-bob')).toEqual([201, expect.objectContaining({ run: 2 })])
     await app.close()
   })
   test.each([undefined, 'ends'])('ends the deadline with the response (key: %s)', async (key) => {
@@ -193,10 +198,10 @@ test.each(['Express', 'Fastify'])(
     }
     if (name === 'Fastify') {
       const app = fastify()
-      await app.register(forFastify(own))
+      await app.register(forFastify(own, { callerOf: () => 'public' }))
       expect((await app.post('/', handle).inject({ method: 'POST', url: '/' })).body).toBe('stored')
     } else {
-      const app = express().use(forExpress(own))
+      const app = express().use(forExpress(own, { callerOf: () => 'public' }))
       await using server = createServer(
         app.post('/', async (_, response) => void response.send(await handle())),
       )

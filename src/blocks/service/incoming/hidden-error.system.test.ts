@@ -38,14 +38,19 @@ async function serve(listener: RequestListener) {
 
 const frameworks: Readonly<Record<string, (dure: Dure, holder: Holder) => Promise<RequestListener>>> = {
   async hono(dure, holder) {
-    const app = new Hono().use(forHono.idempotent(dure)).post('/', forHono.participant(dure, holder))
+    const app = new Hono()
+      .use(forHono.idempotent(dure, { callerOf: () => 'public' }))
+      .post('/', forHono.participant(dure, holder))
     return getRequestListener(app.fetch, { overrideGlobalObjects: false })
   },
   express: async (dure, holder) =>
-    express().use(forExpress.idempotent(dure), forExpress.participant(dure, holder)),
+    express().use(
+      forExpress.idempotent(dure, { callerOf: () => 'public' }),
+      forExpress.participant(dure, holder),
+    ),
   async fastify(dure, holder) {
     const app = fastify()
-    await app.register(forFastify.idempotent(dure))
+    await app.register(forFastify.idempotent(dure, { callerOf: () => 'public' }))
     await app.post('/', forFastify.participant(dure, holder)).ready()
     return app.routing
   },
@@ -97,7 +102,12 @@ describe.each(Object.keys(frameworks))('on %s, an external caller', (name) => {
 
 test('a malformed request record is logged, and affects only its key', async () => {
   const { dure, store, logger } = client()
-  const send = await serve(express().use(forExpress.idempotent(dure), (_, response) => void response.end()))
+  const send = await serve(
+    express().use(
+      forExpress.idempotent(dure, { callerOf: () => 'public' }),
+      (_, response) => void response.end(),
+    ),
+  )
   await store.put(utf8('+request\0\0bad'), utf8('null'))
   expect((await send({ 'idempotency-key': 'bad' })).status).toBe(500)
   expect((await send({ 'idempotency-key': 'good', 'dure-service': 's'.repeat(2_000) })).status).toBe(200)
@@ -106,7 +116,7 @@ test('a malformed request record is logged, and affects only its key', async () 
 
 test('a response that cannot be stored is still sent, and the error is logged', async () => {
   const { dure, store, logger } = client()
-  const app = new Hono().use(forHono.idempotent(dure)).post('/', (c) => {
+  const app = new Hono().use(forHono.idempotent(dure, { callerOf: () => 'public' })).post('/', (c) => {
     store.put = () => Promise.reject(new DureError('forbidden', 'the role was revoked'))
     return c.text('done')
   })

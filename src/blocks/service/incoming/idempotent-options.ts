@@ -3,16 +3,14 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
 export interface IdempotentOptions<Request> {
   /**
-   * Identifies the caller, for example by user id: a string or a number, or a promise of one. It must return the same
-   * value on every attempt, because a stored response is replayed only to the caller that first received it. By
-   * default, the `authorization` header identifies the caller. Set this option if you authenticate by cookie, or by a
-   * token that may be renewed between attempts.
+   * Identifies the caller, for example by user id: a string or a number, or a promise of one. Each caller has its own
+   * keys, and gets only its own responses. Return the same id on every attempt, and include the tenant if two tenants
+   * can have the same user id. If all callers may see each other's responses, return a constant, such as `'public'`.
    *
-   * With this option, each caller has its own keys, and `currentCall().idempotencyKey` is a hash of caller and key.
    * Authentication must run first. If the result is `undefined`, `null` or `''`, the handler still runs once per key,
    * but its response is never replayed, and retries get a 409.
    */
-  readonly callerOf?: (
+  readonly callerOf: (
     request: Request,
   ) => string | number | null | undefined | Promise<string | number | null | undefined>
   /**
@@ -36,14 +34,20 @@ export interface IdempotentOptions<Request> {
 
 /**
  * Validates the options of the `idempotent` middleware. Returns a copy, so that later changes to the caller's object
- * have no effect.
+ * have no effect. `example` is a `callerOf` for the framework, which the error of a missing one shows.
  */
 export function checkedIdempotentOptions<Request>(
   options: IdempotentOptions<Request>,
+  example: string,
 ): IdempotentOptions<Request> {
-  const { callerOf, name } = options
-  if (callerOf != null && typeof callerOf !== 'function')
-    refuseArgument(`callerOf is ${described(callerOf)}`, 'pass a function from the request to its user id')
+  const { callerOf, name } = options ?? {}
+  if (typeof callerOf !== 'function') {
+    refuseArgument(
+      `idempotent needs callerOf, so that a stored response is replayed only to its caller, but callerOf is ${described(callerOf)}`,
+      `write idempotent(dure, { callerOf: ${example} }) after your authentication, ` +
+        "or idempotent(dure, { callerOf: () => 'public' }) on a route whose responses any caller may see",
+    )
+  }
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     refuseArgument(`the name of idempotent is ${described(name)}`, 'use a string such as "payments"')
   return { ...options }

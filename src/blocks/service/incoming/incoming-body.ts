@@ -1,31 +1,16 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 
-/** The fingerprints of a request body. They detect an idempotency key that is reused with a different body. */
+/** The fingerprint of a request body. It detects an idempotency key that is reused with a different body. */
 export interface IncomingBody {
   /**
    * A hash of the body that is equal for equal content. Undefined if other middleware has consumed the body and left
    * nothing to hash.
    */
   readonly digest: string | undefined
-  /** Computes the fingerprint that the rows of 0.2.0 have: of the raw body on Hono, and of the parsed body elsewhere. */
-  print(): string
 }
 
-export const bytesPrint = (bytes: Uint8Array): string => `${bytes.length} ${checksum(bytes).toString(36)}`
-
-/**
- * Computes the legacy fingerprint (`IncomingBody.print`) of a parsed body. It is a stored format, and must not change.
- */
-export function parsedPrint(body: unknown): string {
-  if (body instanceof Uint8Array) return bytesPrint(body)
-  try {
-    return bytesPrint(utf8(typeof body === 'string' ? body : (JSON.stringify(body) ?? '')))
-  } catch {
-    // No row has the fingerprint of a body that is not JSON-serializable.
-    return 'none'
-  }
-}
+const bytesPrint = (bytes: Uint8Array): string => `${bytes.length} ${checksum(bytes).toString(36)}`
 
 /** Hashes a raw request body. Multipart boundaries are ignored, because clients choose a new one for each attempt. */
 export function rawDigest(bytes: Uint8Array, contentType = ''): string {

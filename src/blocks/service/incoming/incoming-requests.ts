@@ -43,7 +43,10 @@ type RequestHead = Pick<IncomingRequest, 'header' | 'method' | 'path'>
  * The requests whose idempotency key has been claimed. If the middleware is mounted twice on a route, the second
  * instance finds the request here and does not claim the key again.
  */
-const claimedRequests = new WeakMap<object, { readonly isScoped: boolean; isUnidentified: boolean }>()
+const claimedRequests = new WeakMap<
+  object,
+  { readonly caller: string | undefined; isUnidentified: boolean }
+>()
 
 /** Returns the `idempotency-key` header of a request. Undefined for GET, HEAD and OPTIONS, which ignore it. */
 export const idempotencyKeyOf = (request: RequestHead): string | undefined =>
@@ -59,11 +62,6 @@ const UNPROCESSED_STATUSES: ReadonlySet<number> = new Set([429, 503])
 /** Safe methods ignore the idempotency key, and never get a stored response. */
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/**
- * The longest idempotency key that is passed to the handler unchanged. A longer key is replaced by its hash, so that it
- * is still short enough for the handler to pass to other Dure operations.
- */
-const HANDLER_KEY_LENGTH_MAX = 128
 const ROW_KEY_LENGTH_MAX = 255
 const NAME_LENGTH_MAX = 64
 
@@ -93,7 +91,7 @@ export interface Responder {
 export interface Replacement extends StoredResponse {
   /**
    * Whether this is a stored response that already includes the effects of all Fastify `onSend` hooks. False for error
-   * responses that Dure generates, and for responses that earlier Dure versions stored.
+   * responses that Dure generates.
    */
   readonly isFinal: boolean
 }
@@ -135,32 +133,24 @@ export class IncomingRequests {
       return undefined
     }
     const { native, options } = request
+    const caller = callerIdOf(await options.callerOf(native))
     const outer = claimedRequests.get(native)
     if (outer !== undefined) {
       this.#warnOnce(
         'idempotent-mounted-twice',
         'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
       )
-      // The inner middleware identifies the caller with `callerOf`, but the outer one, which stores the response, does
-      // not. Mark the response as not replayable, so that it cannot be replayed to a different user.
-      if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
+      // The outer middleware stores the response. If it sees another caller, such as 'public', it could replay the
+      // response to a different user.
+      if (caller !== outer.caller) outer.isUnidentified = true
       await responder.run(false)
       return undefined
     }
-    const caller = callerIdOf(await options.callerOf?.(native))
-    const state = {
-      isScoped: caller !== undefined,
-      isUnidentified: options.callerOf != null && caller === undefined,
-    }
+    const state = { caller, isUnidentified: caller === undefined }
     if (state.isUnidentified) {
       this.#warnOnce(
         'caller-not-identified',
         'callerOf returned no id for a request with an idempotency-key, so its response is not replayed, and retries get 409; run authentication before idempotent()',
-      )
-    } else if (caller === undefined && request.header('cookie') && !request.header('authorization')) {
-      this.#warnOnce(
-        'caller-not-identified',
-        'a request with an idempotency-key has cookies and no authorization header, so any caller with its key can get its response; if you authenticate by cookie, set callerOf',
       )
     }
     const refusal = (status: number, detail: string): Replacement => ({
@@ -177,14 +167,10 @@ export class IncomingRequests {
       key = this.#fingerprintOf(`${key}\0redirected`)
       result = await this.#claim(request, key, caller, body)
     }
-    if (state.isUnidentified && 'kind' in result && result.kind === 'stored')
-      result = { kind: 'unreplayable', reason: unreplayableBecause.unidentified }
     const earlier = responder.earlierHeaders()
     if ('status' in result) return { ...withEarlierHeaders(result, earlier), isFinal: false }
-    if (result.kind !== 'new') {
-      const isFinal = result.kind === 'stored' && !result.isLegacy
-      return { ...withEarlierHeaders(responseFor(result), earlier), isFinal }
-    }
+    if (result.kind !== 'new')
+      return { ...withEarlierHeaders(responseFor(result), earlier), isFinal: result.kind === 'stored' }
     const { claim } = result
     claimedRequests.set(native, state)
     const idempotencyKey = this.#handlerKey(claim, key)
@@ -219,14 +205,12 @@ export class IncomingRequests {
   }
 
   /**
-   * Derives the idempotency key that the handler sees in `currentCall()`. The caller's identity and the service name,
-   * if known, are hashed into the key. This keeps the keys of different callers or services from colliding when
+   * Derives the idempotency key that the handler sees in `currentCall()`. The caller's identity and the service name
+   * are hashed into the key. This keeps the keys of different callers or services from colliding when
    * handlers pass them to transactions and other services.
    */
   #handlerKey({ header }: KeyClaim, key: string): string {
-    const ownKey = header.scoped
-      ? this.#fingerprintOf(`${header.caller} ${key}`)
-      : this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
+    const ownKey = this.#fingerprintOf(`${header.caller} ${key}`)
     return header.name === undefined ? ownKey : this.#fingerprintOf(`${header.name}\0${ownKey}`)
   }
 
@@ -250,14 +234,10 @@ export class IncomingRequests {
         'idempotent: other middleware has consumed the body of a request, so its retries cannot be compared and get 409; mount idempotent() before that middleware',
       )
     }
-    const authorization = request.header('authorization')
-    const defaultCaller = authorization === undefined ? '' : this.#fingerprintOf(authorization)
     const { name, rerunAfterCrash } = request.options
     const keyed = {
       key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
-      caller: caller === undefined ? defaultCaller : this.#fingerprintOf(caller),
-      isScoped: caller !== undefined,
-      defaultCaller,
+      caller: caller === undefined ? '' : this.#fingerprintOf(caller),
       service: this.#shorten(request.header(headers.service) ?? '', ROW_KEY_LENGTH_MAX),
       name: name === undefined ? undefined : this.#shorten(name, NAME_LENGTH_MAX),
       rerunAfterCrash: rerunAfterCrash === true,
@@ -401,8 +381,6 @@ function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredRespo
       )
     case 'other-request':
       return problem(422, 'this idempotency-key was used for another request: use a new key for each request')
-    case 'other-caller':
-      return problem(422, 'this idempotency-key was used by another caller: use a new key')
     default:
       return result satisfies never
   }

@@ -18,6 +18,7 @@ import { currentCall } from '../call-context.ts'
 import type { IdempotentOptions } from './idempotent-options.ts'
 
 type Options = IdempotentOptions<unknown>
+const PUBLIC = { callerOf: () => 'public' }
 type Handler = () => Promise<string>
 
 function setUp() {
@@ -75,18 +76,24 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
 
   test.each([undefined, null, ''])('nothing is replayed if callerOf returns %o', async (caller) => {
     const { dure, handler, warnings } = setUp()
-    await (await serve(dure, [{}], handler))('earlier')
+    await (await serve(dure, [PUBLIC], handler))('earlier')
     const send = await serve(dure, [{ callerOf: () => caller }], handler)
-    expect([await send('earlier'), await send(), await send()]).toEqual([409, 'run 2', 409])
+    expect([await send('earlier'), await send(), await send()]).toEqual(['run 2', 'run 3', 409])
     expect(warnings()).toContain('caller-not-identified')
   })
 
-  test('cookies without callerOf are logged once', async () => {
-    const { dure, handler, warnings } = setUp()
-    const send = await serve(dure, [{}], handler)
-    for (const key of ['a', 'b']) await send(key, { cookie: 'user=alice' })
-    expect(warnings()).toEqual(['caller-not-identified'])
-  })
+  test.each([undefined, {}, { callerOf: 'alice' }])(
+    '%o is refused with the line to write',
+    async (options) => {
+      const { dure, handler } = setUp()
+      await expect(serve(dure, [options as never], handler)).rejects.toMatchObject({
+        code: 'invalid',
+        message: expect.stringMatching(
+          /write idempotent\(dure, { callerOf: \(.*callerOf: \(\) => 'public' }\)/,
+        ),
+      })
+    },
+  )
 
   test('callerOf may return a number or a promise, and the error for an object names it', async () => {
     const { dure, handler } = setUp()
@@ -98,17 +105,17 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
 
   test('a second instance passes the request through, and is logged', async () => {
     const { dure, handler, warnings } = setUp()
-    const send = await serve(dure, [{}, { rerunAfterCrash: true }], handler)
+    const send = await serve(dure, [PUBLIC, { ...PUBLIC, rerunAfterCrash: true }], handler)
     expect([await send(), await send(), warnings()]).toEqual(['run 1', 'run 1', ['idempotent-mounted-twice']])
-    const scoped = await serve(dure, [{}, { callerOf: () => 'alice' }], handler)
+    const scoped = await serve(dure, [PUBLIC, { callerOf: () => 'alice' }], handler)
     expect([await scoped('other'), await scoped('other')]).toEqual(['run 2', 409])
   })
 
-  test.each([{}, { callerOf: () => 'alice' }])('named services have their own keys: %o', async (options) => {
+  test('named services have their own keys', async () => {
     const { dure, handler, runs } = setUp()
-    await (await serve(dure, [options], handler))('earlier')
-    const pay = await serve(dure, [{ ...options, name: 'payments' }], handler)
-    const ship = await serve(dure, [{ ...options, name: 'shipping' }], handler)
+    await (await serve(dure, [PUBLIC], handler))('earlier')
+    const pay = await serve(dure, [{ ...PUBLIC, name: 'payments' }], handler)
+    const ship = await serve(dure, [{ ...PUBLIC, name: 'shipping' }], handler)
     expect([await pay(), await ship(), await pay(), await ship()]).toEqual([
       'run 2',
       'run 3',
@@ -121,7 +128,7 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
   test('two transactions with one key are logged, unlike those with derived keys and a later retry', async () => {
     const { dure, warnings } = setUp()
     let keys = ['k/debit', 'k/credit']
-    const send = await serve(dure, [{}], async () => {
+    const send = await serve(dure, [PUBLIC], async () => {
       for (const idempotencyKey of keys) await dure.transact(() => 1, { idempotencyKey })
       return 'done'
     })
@@ -165,9 +172,13 @@ describe.each(['/route', '/scope'])('Fastify authenticates in a preHandler of th
     expect(await send('alice', 'bob', '', 'alice')).toEqual(['run 1', 'run 2', 401, 'run 1'])
   })
 
-  test('before a replay without callerOf', async () => {
+  test('before a replay with a constant caller', async () => {
     const { dure, handler } = setUp()
-    expect(await serve(forFastify(dure), handler)('alice', '', 'alice')).toEqual(['run 1', 401, 'run 1'])
+    expect(await serve(forFastify(dure, PUBLIC), handler)('alice', '', 'alice')).toEqual([
+      'run 1',
+      401,
+      'run 1',
+    ])
   })
 
   test('before rateLimit treats a request as having no key', async () => {
