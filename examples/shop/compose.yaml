@@ -12,6 +12,9 @@ x-shop: &shop
     context: .
     dockerfile: Containerfile
   init: true
+  # The password is not in the URLs, because every user of the host can see a container's arguments.
+  environment:
+    PGPASSWORD: shop
   # The storefront exits if a database is not ready in time.
   restart: on-failure
 
@@ -28,36 +31,36 @@ services:
     command: >-
       node shop/main.ts --storefront-only --host storefront --port 8100 --kafka kafka:9092
       --public-url http://127.0.0.1:8100
-      --postgres postgres://shop:shop@registry-db/shop
-      --database user=postgres://shop:shop@user-db/shop
-      --database catalogue=postgres://shop:shop@catalogue-db/shop
-      --database order=postgres://shop:shop@order-db/shop
-      --database payment=postgres://shop:shop@payment-db/shop
+      --postgres postgres://shop@registry-db/shop
+      --database user=postgres://shop@user-db/shop
+      --database catalogue=postgres://shop@catalogue-db/shop
+      --database order=postgres://shop@order-db/shop
+      --database payment=postgres://shop@payment-db/shop
     ports: ["127.0.0.1:8100:8100"]
     depends_on: [user, catalogue, order, payment]
   user:
     <<: *shop
     command: >-
       node shop/service.ts user --host user --port 8000 --kafka kafka:9092
-      --connect postgres://shop:shop@user-db/shop --registry postgres://shop:shop@registry-db/shop
+      --connect postgres://shop@user-db/shop --registry postgres://shop@registry-db/shop
     depends_on: [kafka, registry-db, user-db]
   catalogue:
     <<: *shop
     command: >-
       node shop/service.ts catalogue --host catalogue --port 8000 --kafka kafka:9092
-      --connect postgres://shop:shop@catalogue-db/shop --registry postgres://shop:shop@registry-db/shop
+      --connect postgres://shop@catalogue-db/shop --registry postgres://shop@registry-db/shop
     depends_on: [kafka, registry-db, catalogue-db]
   order:
     <<: *shop
     command: >-
       node shop/service.ts order --host order --port 8000 --kafka kafka:9092
-      --connect postgres://shop:shop@order-db/shop --registry postgres://shop:shop@registry-db/shop
+      --connect postgres://shop@order-db/shop --registry postgres://shop@registry-db/shop
     depends_on: [kafka, registry-db, order-db]
   payment:
     <<: *shop
     command: >-
       node shop/service.ts payment --host payment --port 8000 --kafka kafka:9092
-      --connect postgres://shop:shop@payment-db/shop --registry postgres://shop:shop@registry-db/shop
+      --connect postgres://shop@payment-db/shop --registry postgres://shop@registry-db/shop
     depends_on: [kafka, registry-db, payment-db]
 
   registry-db:

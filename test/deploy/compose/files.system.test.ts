@@ -72,9 +72,18 @@ test('the storefront waits for healthy services, but no service needs a particul
   }
 })
 
-test('each port is published once, and on loopback', () => {
+test.for(files.filter((path) => /(^|\/)compose\.yaml$/.test(path)))(
+  '%s publishes ports only on loopback, and has no password in a command',
+  (path) => {
+    for (const service of Object.values(load(read(path)).services)) {
+      expect(service.ports?.filter((port) => !port.startsWith('127.0.0.1:')) ?? []).toEqual([])
+      expect(wordsOf(service).filter((word) => /:\/\/[^/]*:.*@/.test(word))).toEqual([])
+    }
+  },
+)
+
+test('each port is published once', () => {
   const ports = services.flatMap(({ ports = [] }) => ports)
-  expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([])
   expect(new Set(ports.map((port) => port.split(':')[1])).size).toBe(ports.length)
 })
 

@@ -75,7 +75,7 @@ describe.runIf(kafka && requirePostgres())('services with their own databases', 
     const [, script, ...args] = compose.services[name]!.command!.replace(`--host ${name} `, `--host ${HOST} `)
       .replace(/--port \d+/, `--port ${port}`)
       .replace('kafka:9092', broker)
-      .replaceAll(/postgres:\/\/shop:shop@(\S+)\/shop/g, (_url, host: string) => urls.get(host)!)
+      .replaceAll(/postgres:\/\/shop@(\S+)\/shop/g, (_url, host: string) => urls.get(host)!)
       .split(' ')
     const logPath = join(directory, `${name}.log`)
     onTestFailed(() => console.error(`${name}:\n${readFileSync(logPath, 'utf8')}`))
