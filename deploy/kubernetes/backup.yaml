@@ -65,5 +65,6 @@ spec:
                 defaultMode: 288 # 0440
                 items:
                   - { key: authority.crt, path: authority.crt }
-                  - { key: client.crt, path: client.crt }
-                  - { key: client.key, path: client.key }
+                  # The certificate of the user `backup`, who can only take backups.
+                  - { key: backup.crt, path: client.crt }
+                  - { key: backup.key, path: client.key }

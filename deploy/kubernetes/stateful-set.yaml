@@ -105,7 +105,16 @@ spec:
             - { name: tmp, mountPath: /tmp }
       volumes:
         - name: certificates
-          secret: { secretName: dure-certificates, defaultMode: 288 } # 0440
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret: { name: dure-certificates }
+              # The scripts and commands in this pod present a node's certificate, so the administrator's stays offline.
+              - secret:
+                  name: dure-certificates
+                  items:
+                    - { key: node-1.crt, path: client.crt }
+                    - { key: node-1.key, path: client.key }
         - name: scripts
           configMap: { name: dure-scripts }
         - name: tmp

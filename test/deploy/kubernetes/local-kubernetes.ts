@@ -135,6 +135,13 @@ export class LocalKubernetes {
     return { code: await job.exitCode, output: job.output }
   }
 
+  /** Runs a command with the credentials and mounts of a node's pod, but needs no particular pod to be running. */
+  async runAsNode(command: readonly string[]): Promise<JobResult> {
+    const spec = { ...podSpec, volumes: [...podSpec.volumes!, { name: 'data', emptyDir: {} }] }
+    const container = new Container(this.#sandbox('dure-0', spec, this.#hub), command)
+    return { code: await container.exitCode, output: container.output }
+  }
+
   /** The directory of a PersistentVolumeClaim. */
   volume(claimName: string): string {
     return join(this.directory, 'volumes', claimName)
@@ -177,17 +184,17 @@ export class LocalKubernetes {
   }
 
   /** Creates the directory of a volume. As with `fsGroup`, root owns its files and the group has access. */
-  #provide({ persistentVolumeClaim: claim, secret, configMap }: IVolume, group: number): string {
+  #provide({ persistentVolumeClaim: claim, secret, projected, configMap }: IVolume, group: number): string {
     const directory = claim ? this.volume(claim.claimName) : mkdtempSync(join(this.directory, 'volume-'))
     mkdirSync(directory, { recursive: true })
     chownSync(directory, 0, group)
     chmodSync(directory, 0o2775)
-    if (secret !== undefined) {
-      const items = secret.items ?? readdirSync(this.secret).map((key) => ({ key, path: key }))
+    const secrets = secret ? [secret] : (projected?.sources?.map((source) => source.secret!) ?? [])
+    for (const { items = readdirSync(this.secret).map((key) => ({ key, path: key })) } of secrets) {
       for (const { key, path } of items) {
         copyFileSync(join(this.secret, key), join(directory, path))
         chownSync(join(directory, path), 0, group)
-        chmodSync(join(directory, path), secret.defaultMode!)
+        chmodSync(join(directory, path), (secret ?? projected)!.defaultMode!)
       }
     }
     const generator = kustomization.configMapGenerator.find(({ name }) => name === configMap?.name)

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { createCertificates } from '../../../src/cli/certificates/create-certificates.ts'
@@ -19,6 +19,13 @@ const canRunPods = hasPrerequisite({
 const PATIENCE = { timeout: 120_000, interval: 1_000 }
 const KEYSPACES = ['plain', 'split', 'quorum', 'primary']
 const WAITS = 'waiting to join the cluster'
+const manual = readFileSync(join(ROOT, 'docs/operating/kubernetes.md'), 'utf8')
+
+/** A command of Dure in a pod, which reaches the cluster through the client service. */
+const commandOf = (...args: readonly string[]): string[] => [
+  ...['node', '/opt/dure/node_modules/dure/bin/dure.js', ...args],
+  ...['--connect', 'dure:7001', '--certificates', '/etc/dure/certificates'],
+]
 
 // Each test continues with the cluster that the previous one left.
 describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () => {
@@ -26,15 +33,17 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
 
   beforeAll(() => {
     kubernetes = new LocalKubernetes()
-    const manual = readFileSync(join(ROOT, 'docs/operating/kubernetes.md'), 'utf8')
     const args = /npx dure (certificates create .*)/.exec(manual)![1]!.split(' ')
     execFileSync(process.execPath, [join(ROOT, 'bin/dure.js'), ...args], { cwd: kubernetes.directory })
-    cpSync(join(kubernetes.directory, 'certificates'), kubernetes.secret, {
-      recursive: true,
-      filter: (path) => !path.endsWith('authority.key'),
-    })
+    createSecret()
   })
   afterAll(() => kubernetes.close())
+
+  /** Puts the files that the manual selects into the secret. */
+  function createSecret(): void {
+    const selection = /\$\((ls certificates.*) \| sed/.exec(manual)![1]!
+    execFileSync('sh', ['-ec', `cp $(${selection}) "$0"`, kubernetes.secret], { cwd: kubernetes.directory })
+  }
 
   /** Only the pod's user and group may use what it has created on these volumes. */
   function expectPrivate(...claims: readonly string[]): void {
@@ -44,11 +53,8 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     }
   }
 
-  /** Runs a command of Dure in another pod, through the client service. */
   async function dure(...args: readonly string[]): Promise<string> {
-    const target = ['--connect', 'dure:7001', '--certificates', '/etc/dure/certificates']
-    const command = ['node', '/opt/dure/node_modules/dure/bin/dure.js', ...args, ...target]
-    const { code, output } = await kubernetes.runJob('dure-backup', { command })
+    const { code, output } = await kubernetes.runAsNode(commandOf(...args))
     expect(code, output).toBe(0)
     return output
   }
@@ -98,6 +104,14 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     await dure('keyspace', 'create', 'split', '--split', 'ring', '--partitions', '2')
     for (const kind of ['quorum', 'primary']) await dure('keyspace', 'create', kind, '--copy', kind)
     for (const keyspace of KEYSPACES) await dure('put', 'key', 'kept', '--keyspace', keyspace)
+  })
+
+  test("the secret has no administrator's key, and the backup job's user cannot write", async () => {
+    const keys = readdirSync(kubernetes.secret).filter((name) => /^(?!node-).*\.key$/.test(name))
+    expect(keys).toEqual(['backup.key'])
+    await dure(.../user add backup --role \S+/.exec(manual)![0].split(' '))
+    const { output } = await kubernetes.runJob('dure-backup', { command: commandOf('put', 'key', 'changed') })
+    expect(output).toContain('backup may not write')
   })
 
   test('a rolling restart gives each pod a new address, and needs no Kubernetes API', async () => {
@@ -211,6 +225,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     expect(await voters()).toEqual([1, 4, 5])
     expect(await dure('get', 'backed-up')).toContain('yes')
     await expectData()
+    expect(await kubernetes.runJob('dure-backup')).toMatchObject({ code: 0 })
   })
 
   test('expired certificates make a pod unready, but do not restart it', async () => {
@@ -218,10 +233,7 @@ describe.runIf(canRunPods)('the Kubernetes manifests, on local processes', () =>
     const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 2 * 86_400_000)
     await createCertificates({ directory, nodes: 3, hosts: [], days: 1 })
     clock.mockRestore()
-    cpSync(directory, kubernetes.secret, {
-      recursive: true,
-      filter: (path) => !path.endsWith('authority.key'),
-    })
+    createSecret()
     // The stand-in copies a secret when a pod starts.
     await kubernetes.deleteAllPods()
     start(0)

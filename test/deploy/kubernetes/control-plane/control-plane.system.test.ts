@@ -105,7 +105,7 @@ describe.runIf(hasKubernetes).each([false, true])('with MaxUnavailableStatefulSe
     const lines = guide.match(/kubectl -n dure create job (?:[^`\n]*\|\n)?[^`\n]*/g)!
     for (const line of lines) await plane.shell(line)
     const jobs = async () => (await pods('job-name')).map(({ metadata }) => metadata!.labels!['job-name'])
-    await expect.poll(jobs, PATIENCE).toEqual(['backup-now', 'recover', 'restore'])
+    await expect.poll(jobs, PATIENCE).toEqual(['backup-now', 'first-backup', 'recover', 'restore'])
   })
 
   test('the pods are scheduled in three zones, although one zone has room for all', async () => {
