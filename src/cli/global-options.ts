@@ -1,13 +1,14 @@
 import { type Command, Option } from 'commander'
 import { NODE_NUMBER_MAX } from '../cluster/local/layout.ts'
 import { messageOf } from '../foundation/error-details.ts'
+import type { CommandContext } from './command-context.ts'
 import type { GlobalOptions } from './options.ts'
-import { addressList, storeNumber, wholeNumber } from './parse/arguments.ts'
+import { addressList, secretUrl, storeNumber, wholeNumber } from './parse/arguments.ts'
 
 /** The default for `--timeout-ms`. It is short, because a user is waiting at the terminal. */
 const TIMEOUT_MS = 5_000
 
-export function addGlobalOptions(program: Command): void {
+export function addGlobalOptions(program: Command, context: CommandContext): void {
   program
     .optionsGroup('Store options:')
     .option('--directory <path>', 'data directory of a local cluster or an embedded store', './data/local')
@@ -28,7 +29,11 @@ export function addGlobalOptions(program: Command): void {
       // password would leave fragments that error messages fail to redact.
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
-    .option('--postgres <url>', 'PostgreSQL URL; also reads PGPASSWORD and DURE_POSTGRES_SCHEMA')
+    .option(
+      '--postgres <url>',
+      'PostgreSQL URL, or env:NAME; also reads PGPASSWORD and DURE_POSTGRES_SCHEMA',
+      secretUrl(context),
+    )
     .option(
       '--server <name=url>',
       'a server of openStores; repeat it, or set DURE_POSTGRES_SERVERS',

@@ -28,3 +28,14 @@ test.for<[readonly string[], NodeJS.ProcessEnv, string]>([
   const { code, stderr } = await runInProcess(['--etcd', '127.0.0.1:1', ...args], { env })
   expect([code, stderr]).toEqual([64, expect.stringContaining(message)])
 })
+
+test.for([
+  'get a --postgres',
+  'migrate --engine',
+  'copy --to new --from',
+  'copy --from old --to',
+  'restore a --into',
+])('dure %s reads its URL from the environment', async (line) => {
+  const { code, stderr } = await runInProcess([...line.split(' '), 'env:SHOP_URL'])
+  expect([code, stderr]).toEqual([64, expect.stringContaining('SHOP_URL is empty or not set')])
+})

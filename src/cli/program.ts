@@ -93,7 +93,7 @@ function emptyProgram(context: CommandContext, version: string, args: readonly s
       new Command('help').argument('[command]').description('print the help of a command').helpGroup('More:'),
     )
     .exitOverride()
-  addGlobalOptions(program)
+  addGlobalOptions(program, context)
   program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
   return program
 }
@@ -103,7 +103,7 @@ const examples = [
   ['dure status', 'the role and lag of each node'],
   ['dure queue list', 'queues and their backlogs'],
   ['dure dead-letter list mails', 'the failed jobs of a queue'],
-  ['dure dashboard --postgres $DATABASE_URL', 'the dashboard, on PostgreSQL'],
+  ['dure dashboard --postgres env:DATABASE_URL', 'the dashboard, on PostgreSQL'],
   [`dure put city:seoul '{"population":9602000}'`, ''],
   ['dure get city:seoul --json', 'a value and its version'],
   ['dure lock deploy -- ./deploy.sh', 'run a script under a lock'],

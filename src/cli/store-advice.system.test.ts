@@ -35,12 +35,12 @@ test.for<[string, number, RegExp]>([
   [
     'queue pause mails',
     3,
-    /add --postgres "\$DATABASE_URL"\n.*add --postgres "\$\(cat data\/postgres\/url\)"/,
+    /add --postgres env:DATABASE_URL\n.*after export DATABASE_URL=\$\(cat data\/postgres\/url\)/,
   ],
   ['saga list --json', 3, /"code":"unavailable".*DATABASE_URL/],
   ['saga list --postgres=', 64, /--postgres is empty.*cat data\/postgres\/url/s],
-  ['migrate', 3, /add --postgres "\$DATABASE_URL"/],
-  ['dashboard', 64, /add --postgres "\$DATABASE_URL"/],
+  ['migrate', 3, /add --postgres env:DATABASE_URL/],
+  ['dashboard', 64, /add --postgres env:DATABASE_URL/],
   ['status', 3, /DATABASE_URL.*does not work on that kind of store/],
 ])(
   '%s mentions the visible databases, and neither uses nor prints their URLs',

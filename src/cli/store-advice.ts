@@ -42,9 +42,11 @@ export function withVisibleStores(
     accepted[kind] ? `: add --${kind} ${value}` : ', but this command does not work on that kind of store.'
   const lines: string[] = []
   if (/^postgres(ql)?:/.test(env.DATABASE_URL ?? ''))
-    lines.push(`DATABASE_URL names a PostgreSQL database${use('postgres', '"$DATABASE_URL"')}`)
+    lines.push(`DATABASE_URL names a PostgreSQL database${use('postgres', 'env:DATABASE_URL')}`)
   if (existsSync(URL_FILE))
-    lines.push(`./data/postgres holds a development server${use('postgres', `"$(cat ${URL_FILE})"`)}`)
+    lines.push(
+      `./data/postgres holds a development server${use('postgres', `env:DATABASE_URL, after export DATABASE_URL=$(cat ${URL_FILE})`)}`,
+    )
   if (existsSync(join(DIRECTORY, IDENTITY_NAME)))
     lines.push(`${DIRECTORY} holds the store of an application${use('directory', DIRECTORY)}`, CONSOLE_ADVICE)
   else if (lines.length > 0) lines.push('The console of your application (adminApp) also shows its store.')

@@ -10,6 +10,7 @@ import { nextStep, type TargetOptions, targetOf, withTargetOptions } from '../co
 import { exitCodeOf } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
+import { secretUrl } from '../parse/arguments.ts'
 
 interface RestoreOptions extends TargetOptions {
   readonly into: string
@@ -23,7 +24,7 @@ export function addRestoreCommand(program: Command, context: CommandContext): vo
     ['dure restore ./snapshot.dure --into postgres://app@127.0.0.1/shop', 'into PostgreSQL'],
   ])
     .description('create a new store from a backup')
-    .requiredOption('--into <store>', 'an empty directory, or postgres://…')
+    .requiredOption('--into <store>', 'an empty directory, postgres://… or env:NAME', secretUrl(context))
   withTargetOptions(command).action((file: string, own: RestoreOptions) =>
     restore(context, file, own, command.optsWithGlobals()),
   )

@@ -37,7 +37,7 @@ import { runImport, wasImported } from '../import/run-import.ts'
 import { kafkaOptions } from '../kafka-options.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
-import { wholeNumber } from '../parse/arguments.ts'
+import { secretUrl, wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { startWithFirstUser } from '../user/first-user.ts'
 import { requireFreePorts } from './free-ports.ts'
@@ -106,12 +106,20 @@ export function addUpCommand(program: Command, context: CommandContext): void {
       wholeNumber(0, 65_535),
       OTLP_PORT,
     )
-    .option('--traces-to <url>', 'export traces to an OpenTelemetry collector or Zipkin')
+    .option(
+      '--traces-to <url>',
+      'export traces to an OpenTelemetry collector or Zipkin; a URL, or env:NAME',
+      secretUrl(context),
+    )
     .option(
       '--traces-share <number>',
       'sampling rate for traces that are neither failed nor slow (default: 0.05)',
     )
-    .option('--webhook <url>', 'URL that receives alerts: lost majority, diverged replicas, dead letters')
+    .option(
+      '--webhook <url>',
+      'URL, or env:NAME, that receives alerts: lost majority, diverged replicas, dead letters',
+      secretUrl(context),
+    )
     .option('--read-only', "refuse every change on the dashboard's port; the nodes still accept changes")
     .action((words, own, command) => up(context, { ...own, program: words }, command.optsWithGlobals()))
 }
@@ -293,6 +301,8 @@ function nodeCommand(directory: string, file: ClusterFile, node: number, own: Up
   const main = fileURLToPath(new URL(`../node/main${extname(import.meta.url)}`, import.meta.url))
   return {
     file: process.execPath,
+    // These URLs may hold secrets, which the arguments would show to every user of the machine.
+    env: { ...process.env, DURE_TRACES_TO: own.tracesTo, DURE_WEBHOOK: own.webhook },
     args: [
       main,
       '--node-id',
@@ -320,9 +330,9 @@ function nodeCommand(directory: string, file: ClusterFile, node: number, own: Up
 
 const monitoringArguments = ({ otlpPort, tracesTo, tracesShare, webhook }: UpOptions): readonly string[] => [
   ...(otlpPort === 0 ? [] : ['--otlp-port', String(otlpPort)]),
-  ...(tracesTo === undefined ? [] : ['--traces-to', tracesTo]),
+  ...(tracesTo === undefined ? [] : ['--traces-to', 'env:DURE_TRACES_TO']),
   ...(tracesShare === undefined ? [] : ['--traces-share', tracesShare]),
-  ...(webhook === undefined ? [] : ['--webhook', webhook]),
+  ...(webhook === undefined ? [] : ['--webhook', 'env:DURE_WEBHOOK']),
 ]
 
 /**

@@ -5,7 +5,7 @@ import type { CommandContext } from '../command-context.ts'
 import { copyKeyspace, isKeyspaceCopy } from '../keyspace/copy-keyspace.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
-import { wholeNumber } from '../parse/arguments.ts'
+import { secretUrl, wholeNumber } from '../parse/arguments.ts'
 import { type TargetOptions, targetOf, withTargetOptions } from './target-options.ts'
 
 interface CopyCommandOptions extends GlobalOptions, TargetOptions {
@@ -26,14 +26,18 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
   const command = withExamples(program.command('copy'), [
     ['dure copy --from ./data --to postgres://app@127.0.0.1/shop', 'from one process to PostgreSQL'],
     ['dure copy --from postgres://app@127.0.0.1/shop --to ./new', 'then: dure up --directory ./new'],
-    ['dure copy --from $OLD_URL --to $NEW_URL --seal', 'from PostgreSQL, while programs still run'],
+    ['dure copy --from env:OLD_URL --to env:NEW_URL --seal', 'from PostgreSQL, while programs still run'],
     ['dure copy --from http://10.0.0.5:8080 --to ./data --embedded', 'from a cluster to one process'],
     ['dure copy --from etcd://10.0.0.5:2379 --to ./new --nodes 3', 'from etcd to a cluster'],
     ['dure copy --keyspace carts --to-keyspace carts-2', 'into another kind of keyspace, in the same store'],
   ])
     .description('move a whole store to a directory, a new cluster or PostgreSQL, or copy a keyspace')
-    .option('--from <store>', 'a directory, postgres://…, http://host:port,… or etcd://host:port,…')
-    .option('--to <store>', 'an empty directory, or postgres://…')
+    .option(
+      '--from <store>',
+      'a directory, postgres://…, http://host:port,…, etcd://host:port,… or env:NAME',
+      secretUrl(context),
+    )
+    .option('--to <store>', 'an empty directory, postgres://… or env:NAME', secretUrl(context))
     .option('--to-keyspace <name>', 'copy --keyspace into this keyspace of the same store')
     .option('--drop-ttls', 'with --to-keyspace: make every key permanent')
   withTargetOptions(command)

@@ -1,5 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { described } from '../../foundation/text/described.ts'
+import { fromEnvironment } from '../../foundation/text/from-environment.ts'
+import type { CommandContext } from '../command-context.ts'
 
 /** Commander parser for an integer in a range. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
@@ -47,3 +49,9 @@ export function addressList(text: string): string[] {
   }
   return addresses
 }
+
+/** Parses a URL that may hold a secret, and so can also be given as `env:NAME`. */
+export const secretUrl =
+  (context: CommandContext) =>
+  (text: string): string =>
+    fromEnvironment(text, context.shell.env)

@@ -1,8 +1,8 @@
-const ADDRESS = /^postgres(ql)?:\/\//
+const ADDRESS = /^(postgres(ql)?:\/\/|env:)/
 
 /**
- * Rewrites the argument `--engine postgres://…` to `--postgres`. `--engine` cannot be declared as a global option,
- * because some commands have their own `--engine`.
+ * Rewrites the argument `--engine postgres://…` or `--engine env:NAME` to `--postgres`. `--engine` cannot be declared
+ * as a global option, because some commands have their own `--engine`.
  */
 export function withEngineAddress(args: readonly string[]): readonly string[] {
   const end = args.includes('--') ? args.indexOf('--') : args.length

@@ -71,6 +71,8 @@ describe('a development server', { timeout: 120_000 }, () => {
   test('keeps its data, and reports a server that dies', async () => {
     const { url, code, stderr } = await start('kept')
     expect(await query(url, 'select id from notes')).toEqual([{ id: 7 }])
+    const listed = await runInProcess(['queue', 'list', '--postgres', 'env:URL'], { env: { URL: url } })
+    expect(listed.code, listed.stderr).toBe(0)
     process.kill(Number.parseInt(readFileSync(pidFile, 'utf8'), 10), 'SIGQUIT')
     expect(await code).toBe(3)
     expect(await stderr).toMatch(/PostgreSQL stopped.*immediate shutdown/s)

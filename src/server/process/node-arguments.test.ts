@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { parseNodeArguments } from './node-arguments.ts'
 
 const good = {
@@ -112,4 +112,13 @@ test('--election-timeout and --backup-warning accept durations, and refuse inval
   for (const time of ['50ms', '6s', '400'])
     expect(() => parse({}, '--election-timeout', time)).toThrow('--election-timeout is not a time from 100ms')
   expect(() => parse({}, '--backup-warning', 'daily')).toThrow('--backup-warning is not a time')
+})
+
+test('the webhook and the collector are read from the environment, and validated like a flag', () => {
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('HOOK', 'https://hooks.example/secret')
+  const { webhook, tracesTo } = parse({ webhook: 'env:HOOK', 'traces-to': 'env:HOOK' })
+  expect([webhook?.href, tracesTo?.url.href]).toEqual(Array(2).fill('https://hooks.example/secret'))
+  vi.stubEnv('HOOK', 'https://app:secret@hooks.example')
+  expect(() => parse({ webhook: 'env:HOOK' })).toThrow('--webhook contains a password')
 })

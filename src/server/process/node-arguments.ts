@@ -10,6 +10,7 @@ import {
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { described } from '../../foundation/text/described.ts'
+import { fromEnvironment } from '../../foundation/text/from-environment.ts'
 import { parseDuration, UNIT_MS } from '../../foundation/text/parse-duration.ts'
 import { redactUsageError } from '../../foundation/text/redact.ts'
 import { isZoneName, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts'
@@ -69,7 +70,9 @@ type FaultDisk = (typeof faultDisks)[number]
 
 const httpUrl = (example: string) =>
   z
-    .url({ protocol: /^https?$/, error: `is not an HTTP URL: write ${example}` })
+    .string()
+    .transform((text) => fromEnvironment(text, process.env))
+    .pipe(z.url({ protocol: /^https?$/, error: `is not an HTTP URL: write ${example}` }))
     .transform((text) => new URL(text))
     .refine(
       ({ username, password }) => username + password === '',

@@ -37,12 +37,13 @@ const groups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   'Monitoring:': {
     '--log-level <level>': `${logLevels.join(', ')} (default: info)`,
-    '--webhook <url>': 'URL that receives alerts: lost majority, diverged replicas, warnings, dead letters',
+    '--webhook <url>':
+      'URL, or env:NAME, that receives alerts: lost majority, diverged replicas, warnings, dead letters',
     '--backup-warning <time>': 'warn when the last backup is this old, or off (default: 2d)',
     '--otlp-port <port>':
       'also receive OpenTelemetry traces on this port of 127.0.0.1, such as 4318; one node per machine holds it',
     '--traces-to <url>':
-      'export failed and slow traces to an OpenTelemetry collector or Zipkin (http://…/api/v2/spans)',
+      'export failed and slow traces to an OpenTelemetry collector or Zipkin (http://…/api/v2/spans); a URL, or env:NAME',
     '--traces-share <fraction>': 'sampling rate for exporting the other traces (default: 0.05)',
   },
   'Testing:': {
