@@ -11,7 +11,9 @@ await Promise.all(pages.map(buildPage))
 
 async function buildPage({ main, sources, output }) {
   const bundle = await rolldown({ input: join(sources, main), platform: 'browser', logLevel: 'warn' })
-  const [script] = (await bundle.generate({ format: 'iife', minify: true })).output
+  // Annotations such as `@__PURE__` serve only a later bundler. Licence comments stay.
+  const comments = { annotation: false }
+  const [script] = (await bundle.generate({ format: 'iife', minify: true, comments })).output
   const scripts = (await bundle.watchFiles).filter((path) => !path.startsWith('\0'))
   await bundle.close()
   const ownStyles = readdirSync(sources, { recursive: true }).filter((name) => name.endsWith('.css'))

@@ -177,11 +177,13 @@ describe.runIf(requirePostgres())('the console of several stores', SLOW, () => {
       ])
   })
 
-  test('dure dashboard writes to one store, and refuses other host names', async () => {
+  test('dure dashboard writes to one store, and refuses other host names and requests without its token', async () => {
     const [port] = await freePorts(1)
     const stop = new AbortController()
     onTestFinished(() => stop.abort())
-    const env = { DURE_POSTGRES_SERVERS: `a=${servers.a} b=${servers.b}` }
+    const token = 'the-token-of-the-workers'
+    const headers = { authorization: `Bearer ${token}` }
+    const env = { DURE_POSTGRES_SERVERS: `a=${servers.a} b=${servers.b}`, DURE_DASHBOARD_TOKEN: token }
     const missing = await runInProcess(['dashboard', '--store', '2'], { env })
     expect(missing.stderr).toContain('there is no store 2')
     const args = ['dashboard', '--store', '1', '--port', `${port}`]
@@ -189,13 +191,21 @@ describe.runIf(requirePostgres())('the console of several stores', SLOW, () => {
     const url = `http://127.0.0.1:${port}`
     await expect.poll(() => statusOf(url), SLOW).toBe(200)
     const key = 'v1/keys/a%2Fb'
-    expect(await statusOf(`${url}/stores/1/${key}`, { method: 'PUT', body: 'gold' })).toBeLessThan(300)
-    expect(await (await fetch(`${url}/stores/1/${key}`)).text()).toContain('gold')
-    expect(await statusOf(`${url}/stores/0/${key}`)).toBe(404)
+    expect(await statusOf(`${url}/stores/1/${key}`, { method: 'PUT', body: 'gold', headers })).toBeLessThan(
+      300,
+    )
+    expect(await (await fetch(`${url}/stores/1/${key}`, { headers })).text()).toContain('gold')
+    expect(await statusOf(`${url}/stores/0/${key}`, { headers })).toBe(404)
+    for (const path of [`stores/1/${key}`, 'v1/stores', 'metrics', 'stores/2/'])
+      expect(await statusOf(`${url}/${path}`), path).toBe(401)
+    expect(await (await fetch(`${url}/stores/1/`)).text()).toContain('name="dure-store" content="1"')
     const [response] = await once(get(url, { headers: { host: 'other.example' } }), 'response')
     expect(response.resume().statusCode).toBe(403)
     stop.abort()
-    expect(await running).toMatchObject({ code: 0, stdout: `${url}/stores/1\n` })
+    expect(await running).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(`^${url}/stores/1/#token=[0-9a-f]{48}\n$`),
+    })
   })
 
   test.runIf(requireChromium())(

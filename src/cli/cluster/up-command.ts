@@ -31,6 +31,7 @@ import { DirectoryLock } from '../../runtime/node/disk/directory-lock.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { requireProgram } from '../child-process/child-launcher.ts'
 import { type CommandContext, say } from '../command-context.ts'
+import { createAccess, withToken } from '../dashboard/dashboard-access.ts'
 import { serveDashboard } from '../dashboard/serve-dashboard.ts'
 import { IMPORT_CONCURRENCY } from '../import/import-command.ts'
 import { runImport, wasImported } from '../import/run-import.ts'
@@ -160,15 +161,19 @@ async function run(
   const openDashboard = async (): Promise<void> => {
     const port = file.basePort + DASHBOARD_AFTER_BASE_PORT
     try {
+      const kafka = options.kafka && kafkaOptions(options.kafka, context.shell.env)
+      // The nodes serve every local process anyway, but the dashboard must not lend out a login to Kafka.
+      const access = kafka?.sasl || kafka?.tls?.key ? createAccess(context.shell.env) : undefined
       dashboard = await serveDashboard({
         supervisor,
         nodes: () => addressesOf(file),
         port: isPortConflict(file, port) ? 0 : port,
         where: whereOption(options),
         readOnly: own.readOnly,
-        kafka: options.kafka && kafkaOptions(options.kafka, context.shell.env),
+        kafka,
+        tokens: access?.tokens,
       })
-      await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
+      await showDashboard(context, withToken(`http://127.0.0.1:${dashboard.port}`, access?.token), options)
     } catch (error) {
       // Only warn if the dashboard cannot start, because the cluster keeps running without it.
       say(context, stderr('warn', (error as Error).message))

@@ -11,16 +11,22 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { playOnThread } from '../simulate/play-on-thread.ts'
 import { NoStoreError } from '../store-advice.ts'
 import { hasServers } from '../stores/servers.ts'
+import { createAccess, type DashboardAccess, withToken } from './dashboard-access.ts'
 
 const PORT = 8090
+const HINTS = [
+  'Keep this address private: its token gives access to your data.',
+  'Programs send the token as "Authorization: Bearer …". Press Ctrl-C to stop.',
+]
 
-type Options = GlobalOptions & { readonly port: number; readonly readOnly?: boolean }
+type Options = GlobalOptions & DashboardAccess & { readonly port: number; readonly readOnly?: boolean }
 
 export function addDashboardCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('dashboard'), [
     ['dure dashboard --postgres postgres://app@127.0.0.1/shop', ''],
     ['dure dashboard --server a=postgres://one/shop --server b=postgres://two/shop', ''],
     ['dure dashboard --etcd 127.0.0.1:2379', ''],
+    ['export DURE_DASHBOARD_TOKEN=…', 'also accept this token, which survives a restart'],
   ])
     .description('serve the web console and the HTTP API for PostgreSQL or etcd')
     .option(
@@ -31,7 +37,7 @@ export function addDashboardCommand(program: Command, context: CommandContext): 
     )
     .option('--read-only', 'refuse every change, from the console and from the HTTP API')
     .action((_own, command: Command) => {
-      const options = command.optsWithGlobals<Options>()
+      const options = { ...command.optsWithGlobals<Options>(), ...createAccess(context.shell.env) }
       // `--postgres` and `--etcd` take precedence over the environment.
       const isSingle = options.postgres !== undefined || options.etcd !== undefined
       const isSeveral = options.storeNumber !== undefined || hasServers(context.shell.env, options)
@@ -52,6 +58,7 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
       dure,
       readOnly: options.readOnly,
       port: options.port,
+      tokens: options.tokens,
       playStory: playOnThread,
       commands: { program: 'npx dure', where },
     })
@@ -61,7 +68,7 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
 
 /** Serves all stores of `openStores`. `--store` only chooses the page whose address is printed. */
 async function serveStores(context: CommandContext, options: Options): Promise<void> {
-  const { port, readOnly, storeNumber, kafka } = options
+  const { port, tokens, readOnly, storeNumber, kafka } = options
   if (kafka !== undefined)
     throw new DureError('invalid', 'each store of openStores keeps its own topics: omit --kafka')
   const { startStoresDashboard } = await import('../../dashboard/api/stores-dashboard.ts')
@@ -69,7 +76,7 @@ async function serveStores(context: CommandContext, options: Options): Promise<v
   const { withStores } = await import('../stores/with-stores.ts')
   await withStores(context, options, 'dashboard', async (stores) => {
     if (storeNumber !== undefined) requireStore({ count: stores.all.length }, storeNumber)
-    const dashboard = await startStoresDashboard({ stores, port, readOnly })
+    const dashboard = await startStoresDashboard({ stores, port, tokens, readOnly })
     await serveUntilInterrupted(
       context,
       options,
@@ -81,14 +88,14 @@ async function serveStores(context: CommandContext, options: Options): Promise<v
 
 async function serveUntilInterrupted(
   context: CommandContext,
-  { json }: Options,
+  { json, token }: Options,
   dashboard: RunningDashboard,
   path = '',
 ): Promise<void> {
   const { interrupted } = context.shell
   const url = `http://127.0.0.1:${dashboard.port}${path}`
-  await (json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
-  if (!json) say(context, context.styles.stderr('quiet', 'Press Ctrl-C to stop.'))
+  await (json ? writeJson(context, { url, token }) : writeData(context, `${withToken(url, token)}\n`))
+  if (!json) for (const line of HINTS) say(context, context.styles.stderr('quiet', line))
   if (!interrupted.aborted) await once(interrupted, 'abort')
   await dashboard.close()
 }

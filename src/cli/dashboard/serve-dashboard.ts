@@ -16,6 +16,8 @@ export interface ServedCluster {
   /** Returns the current members. */
   readonly nodes: () => readonly NodeAddress[]
   readonly port: number
+  /** If set, a request needs one of them. */
+  readonly tokens?: readonly string[] | undefined
   /** The flag to append to displayed commands (` --directory …`), or '' if they find this cluster without it. */
   readonly where: string
   readonly readOnly?: boolean | undefined
@@ -30,6 +32,7 @@ export async function serveDashboard({
   supervisor,
   nodes,
   port,
+  tokens,
   where,
   readOnly,
   kafka,
@@ -47,6 +50,7 @@ export async function serveDashboard({
     keyspace,
     playStory: playOnThread,
     port,
+    tokens,
     readOnly,
     events: kafka && (await import('../../engines/kafka/kafka.ts')).kafka(kafka),
     commands: { program: 'npx dure', where },

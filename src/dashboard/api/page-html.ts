@@ -31,6 +31,8 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><circl
 interface PageOptions {
   /** The CSRF token (base64url) that lets the page act on a local cluster. */
   readonly token?: string
+  /** Whether the page must send the access token in its address with every request. */
+  readonly needsToken?: boolean
   readonly referrerPolicy?: 'no-referrer' | 'same-origin'
   /** Which of the stores of `openStores` the page shows. */
   readonly store?: number | 'all' | undefined
@@ -38,24 +40,23 @@ interface PageOptions {
 
 /** Returns the function that serves the console's page. With a state, the headline is visible before any script runs. */
 export const consolePage =
-  ({ token = '', referrerPolicy = 'no-referrer', store }: PageOptions = {}): ServePage =>
+  ({ referrerPolicy = 'no-referrer', ...options }: PageOptions = {}): ServePage =>
   (c, state) =>
-    c.html(pageHtml(token, store, languageOf(c.req.header('accept-language') ?? ''), state), 200, {
+    c.html(pageHtml(options, languageOf(c.req.header('accept-language') ?? ''), state), 200, {
       'content-security-policy': pagePolicy,
       'x-content-type-options': 'nosniff',
       'referrer-policy': referrerPolicy,
     })
 
 const pageHtml = (
-  token: string,
-  store: PageOptions['store'],
+  { token = '', needsToken = false, store }: PageOptions,
   language: Language,
   state?: DashboardState,
 ) => html`<!doctype html>
 <html lang="${language}"><head><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<meta name="dure-token" content="${token}">${store !== undefined && html`<meta name="dure-store" content="${store}">`}
+<meta name="dure-token" content="${token}">${store !== undefined && html`<meta name="dure-store" content="${store}">`}${needsToken && html`<meta name="dure-needs-token">`}
 <title>Dure</title>
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(ICON)}">
 <style>${raw(pageStyle)}</style></head>

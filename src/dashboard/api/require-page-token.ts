@@ -1,7 +1,7 @@
-import { timingSafeEqual } from 'node:crypto'
 import type { MiddlewareHandler } from 'hono'
 import type { NodeEnv } from '../../server/transport/environment.ts'
 import { respondForbidden } from '../../server/transport/error-responses.ts'
+import { isSameSecret } from './is-same-secret.ts'
 
 const TOKEN_HEADER = 'x-dure-token'
 
@@ -10,11 +10,9 @@ const TOKEN_HEADER = 'x-dure-token'
  * checked the origin.
  */
 export function requirePageToken(token: string): MiddlewareHandler<NodeEnv> {
-  const expected = Buffer.from(token)
   return async (c, next) => {
     if (c.req.method === 'GET' || c.req.method === 'HEAD') return next()
-    const given = Buffer.from(c.req.header(TOKEN_HEADER) ?? '')
-    const isOurs = given.length === expected.length && timingSafeEqual(given, expected)
+    const isOurs = isSameSecret(c.req.header(TOKEN_HEADER) ?? '', token)
     if (isOurs && c.req.header('origin') !== undefined) return next()
     return respondForbidden(
       c,

@@ -22,6 +22,7 @@ import { actionRoute } from './action-route.ts'
 import { dataRoutes } from './data-routes.ts'
 import { type GuardOptions, operationGuard } from './operation-guard.ts'
 import { consolePage } from './page-html.ts'
+import { requireAccessToken } from './require-access-token.ts'
 import { requirePageToken } from './require-page-token.ts'
 import { type RunningDashboard, serveOnLoopback } from './serve-on-loopback.ts'
 import { type PlayStory, sharedStories, storyRoute } from './story-route.ts'
@@ -29,6 +30,8 @@ import { type PlayStory, sharedStories, storyRoute } from './story-route.ts'
 export interface DashboardOptions extends ObserverOptions {
   /** The port to listen on. If it is in use, a free port is chosen. */
   readonly port: number
+  /** Every request but the one for the page needs one of these. Without them, every local process is served. */
+  readonly tokens?: readonly string[] | undefined
   /** Performs a button's action. Resolves to a note for the user, if there is one. */
   readonly act: (action: ClusterAction) => Promise<string | undefined>
   /**
@@ -60,7 +63,7 @@ export async function startDashboard(
   options: DashboardOptions,
   observer = new ClusterObserver(options),
 ): Promise<RunningDashboard> {
-  const { engine, readOnly = false, log = createLog() } = options
+  const { engine, tokens, readOnly = false, log = createLog() } = options
   const stopping = new AbortController()
   let connected: Promise<Dure> | undefined
   const dure = (): Promise<Dure> =>
@@ -83,10 +86,10 @@ export async function startDashboard(
     readOnlyReason: readOnly ? 'this dashboard was started with --read-only' : undefined,
     audit: auditTo(log),
   })
-  const token = randomBytes(18).toString('base64url')
+  const pageToken = randomBytes(18).toString('base64url')
+  const page = consolePage({ token: readOnly ? '' : pageToken, needsToken: tokens !== undefined })
   const application = new Hono<NodeEnv>()
   application.use(refuseCrossSiteRequests([]))
-  application.use(actionRoute.path, requirePageToken(token))
   application.use(async (c, next) => {
     c.header('cache-control', 'no-store')
     await next()
@@ -98,11 +101,17 @@ export async function startDashboard(
     c.env.outgoing.once('finish', () => void dure().catch(() => undefined))
     return next()
   })
+  if (tokens !== undefined) {
+    // A browser cannot send the token before it has the page, so anyone gets the page, without the state.
+    application.get('/', (c) => page(c))
+    application.use(requireAccessToken(tokens))
+  }
+  application.use(actionRoute.path, requirePageToken(pageToken))
   const dependencies = {
     ...options,
     dure,
     observer,
-    page: consolePage({ token: readOnly ? '' : token }),
+    page,
     placementCache: createPlacementCache(),
     playStory: sharedStories(options.playStory),
     stopping: stopping.signal,

@@ -19,18 +19,19 @@ interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
   /** The store's address, without credentials. */
   readonly address: string
   readonly port: number
+  readonly tokens: readonly string[]
   readonly playStory: PlayStory
 }
 
 /** Serves the dashboard for a store on PostgreSQL or etcd: its health and its contents. */
 export function startStoreDashboard(options: StoreDashboardOptions): Promise<RunningDashboard> {
-  const { dure, engine, port, commands, playStory, readOnly } = options
+  const { dure, engine, port, tokens, commands, playStory, readOnly } = options
   const refuse = (): never => {
     throw new DureError('unsupported', `this needs a Dure cluster, but the store is on ${engine}`)
   }
   const store = { connect: async () => dure, engine: dure.store.guarantees.engine }
   return startDashboard(
-    { ...store, port, commands, nodes: () => [], act: refuse, keyspace: refuse, playStory, readOnly },
+    { ...store, port, tokens, commands, nodes: () => [], act: refuse, keyspace: refuse, playStory, readOnly },
     new StoreObserver(options),
   )
 }

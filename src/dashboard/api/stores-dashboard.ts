@@ -3,7 +3,9 @@ import { createLog } from '../../server/log/log.ts'
 import { refuseCrossSiteRequests } from '../../server/transport/cross-site-requests.ts'
 import type { NodeEnv } from '../../server/transport/environment.ts'
 import type { AdminStores } from './admin/admin-stores.ts'
-import { storesServer } from './admin/stores/stores-server.ts'
+import { locate, storesServer } from './admin/stores/stores-server.ts'
+import { consolePage } from './page-html.ts'
+import { requireAccessToken } from './require-access-token.ts'
 import { type RunningDashboard, serveOnLoopback } from './serve-on-loopback.ts'
 import { auditTo } from './start-dashboard.ts'
 
@@ -11,6 +13,7 @@ interface StoresDashboardOptions {
   /** The dashboard closes them. */
   readonly stores: AdminStores & { close(): Promise<void> }
   readonly port: number
+  readonly tokens: readonly string[]
   readonly readOnly?: boolean | undefined
 }
 
@@ -18,16 +21,25 @@ interface StoresDashboardOptions {
 export async function startStoresDashboard({
   stores,
   port,
+  tokens,
   readOnly,
 }: StoresDashboardOptions): Promise<RunningDashboard> {
   const handle = storesServer<Context>(stores, {
+    // `requireAccessToken` has already refused everyone else.
     authorize: () => true,
     readOnly,
     onAudit: auditTo(createLog()),
   })
   const application = new Hono<NodeEnv>()
-  // Nothing here requires a login, so this also checks the host name, against DNS rebinding.
   application.use(refuseCrossSiteRequests([]))
+  // A browser cannot send the token before it has the page, so anyone gets the pages, which contain no data.
+  application.get('*', async (c, next) => {
+    const { store, path } = locate(stores, c.req.path)
+    if (path !== '/') return next()
+    c.header('cache-control', 'no-store')
+    return consolePage({ store, needsToken: true, referrerPolicy: 'same-origin' })(c)
+  })
+  application.use(requireAccessToken(tokens))
   application.all('*', (c) => {
     const { url, method, headers, signal } = c.req.raw
     const { pathname, search } = new URL(url)

@@ -207,16 +207,23 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
       '--port',
       `${port}`,
     ]
-    const running = runInProcess(args, { interrupted: stop.signal })
-    const text = async (path = '') => (await fetch(`http://127.0.0.1:${port}/${path}`)).text()
-    await expect.poll(() => text()).toContain('<h1>PostgreSQL is responding</h1>')
-    expect(await text('v1/dashboard')).not.toContain('hunter2')
+    const env = { DURE_DASHBOARD_TOKEN: 'the-token-of-the-workers' }
+    const running = runInProcess(args, { env, interrupted: stop.signal })
+    const url = `http://127.0.0.1:${port}`
+    const headers = { authorization: `Bearer ${env.DURE_DASHBOARD_TOKEN}` }
+    const text = async (path: string) => (await fetch(`${url}/${path}`, { headers })).text()
+    await expect.poll(() => text('v1/dashboard')).toContain('"engine":"PostgreSQL"')
+    expect((await fetch(`${url}/v1/contents?kind=queues`)).status).toBe(401)
+    expect(await text('v1/dashboard')).not.toMatch(/hunter2|"problem"/)
     expect(await text('v1/contents?kind=queues')).toContain('"mails"')
     await expect.poll(() => text('v1/contents?kind=databases')).toContain('"primary"')
     await door[Symbol.asyncDispose]()
     await expect.poll(() => text('v1/dashboard')).toContain('"problem"')
     stop.abort()
-    expect(await running).toMatchObject({ code: 0, stdout: `http://127.0.0.1:${port}\n` })
+    expect(await running).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(`^${url}/#token=[0-9a-f]{48}\n$`),
+    })
     expect(await runInProcess(['dashboard'])).toMatchObject({ code: 64 })
   })
 })

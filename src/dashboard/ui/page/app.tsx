@@ -2,6 +2,8 @@ import { computed } from '@preact/signals'
 import type { FunctionComponent } from 'preact'
 import { href } from '../view/address.ts'
 import { tourMessages } from '../view/tour-messages.ts'
+import { isLockedOut } from './access/access-token.ts'
+import { TokenPage } from './access/token-page.tsx'
 import { ClusterSection } from './cluster/cluster-section.tsx'
 import { LiveMark } from './cluster/headline.tsx'
 import { DataSection } from './data/data-section.tsx'
@@ -38,7 +40,10 @@ type Section = keyof typeof sections
 const offered = computed(() =>
   (Object.keys(sections) as Section[]).filter(
     (name) =>
-      !isAllStores && (name !== 'cluster' || hasNodes.value) && (name !== 'traces' || hasTraces.value),
+      !isAllStores &&
+      !isLockedOut.value &&
+      (name !== 'cluster' || hasNodes.value) &&
+      (name !== 'traces' || hasTraces.value),
   ),
 )
 
@@ -101,7 +106,7 @@ export function App() {
             <LiveMark />
           </div>
         )}
-        <Shown path={address.value.path.slice(1)} />
+        {isLockedOut.value ? <TokenPage /> : <Shown path={address.value.path.slice(1)} />}
       </main>
       <ChangeOverlays />
     </>

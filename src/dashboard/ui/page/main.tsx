@@ -2,6 +2,7 @@ import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
 import type { Capabilities } from '../../../server/api/console/capabilities-route.ts'
 import { listenToTheme } from '../common/page/theme.ts'
+import { isLockedOut, loadToken, needsToken, rememberToken } from './access/access-token.ts'
 import { App, currentSection, isTimelinePage } from './app.tsx'
 import { redrawLanes } from './cluster/lanes.tsx'
 import { language, messages, shellText } from './language.tsx'
@@ -19,17 +20,19 @@ const app = document.querySelector('#app')!
 async function start(): Promise<void> {
   try {
     consoleInfo.value = await get<Capabilities>('/v1/console', {}, { timeoutMs: TIMEOUT_MS })
+    rememberToken()
   } catch (error) {
-    app.textContent = shellText.value.notLoaded((error as Error).message)
-    return
+    if (!isLockedOut.value) {
+      app.textContent = shellText.value.notLoaded((error as Error).message)
+      return
+    }
   }
-  // Subscribe to the server's state if it has any. A console mounted in an application gets no such updates, so it
-  // takes the current time from the browser instead.
-  if (hasNodes.value || dashboardState.value !== undefined) listenToServer()
-  else {
-    now.value = Date.now()
-    setInterval(() => (now.value = Date.now()), 1_000)
-  }
+  // The servers of a cluster and `dure dashboard` for one store send a state, which has the current time. The other
+  // consoles take it from the browser.
+  const isSingleStore = !isAllStores && storeNumber === undefined
+  now.value ||= Date.now()
+  if (hasNodes.value || (needsToken && isSingleStore)) listenToServer()
+  else setInterval(() => (now.value = Date.now()), 1_000)
   keepTimeInAddress()
   app.replaceChildren()
   render(<App />, app)
@@ -52,6 +55,7 @@ const isHidden = signal(document.hidden)
 document.addEventListener('visibilitychange', () => (isHidden.value = document.hidden))
 
 function titleParts(): readonly string[] {
+  if (isLockedOut.value) return []
   if (isAllStores) return [storesText.value.all]
   const section = currentSection.value
   if (section === undefined) return []
@@ -62,5 +66,6 @@ function titleParts(): readonly string[] {
   return isCurrent ? [condition.value.headline] : []
 }
 
+if (needsToken) loadToken()
 loadInitialState()
 void start()

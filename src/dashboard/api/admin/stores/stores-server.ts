@@ -26,13 +26,18 @@ export function storesServer<Native>(
   const consoles: AdminHandler<Native>[] = []
   return (request) => {
     const { pathname, search } = urlOfTarget(request.target)
-    const [, digits, path = '/'] = STORE_PATH.exec(pathname) ?? []
-    const number = Number(digits)
-    const store = stores.all[number]
-    if (store === undefined) return root(request)
-    consoles[number] ??= adminServer(store.dure, options, number)
-    return consoles[number]({ ...request, target: path + search })
+    const { store, path } = locate(stores, pathname)
+    if (store === 'all') return root(request)
+    consoles[store] ??= adminServer(stores.all[store]!.dure, options, store)
+    return consoles[store]({ ...request, target: path + search })
   }
+}
+
+/** Returns the store that a path belongs to, and the path within that store's console. */
+export function locate(stores: AdminStores, pathname: string): { store: number | 'all'; path: string } {
+  const [, digits, path = '/'] = STORE_PATH.exec(pathname) ?? []
+  const store = Number(digits)
+  return store < stores.all.length ? { store, path } : { store: 'all', path: pathname }
 }
 
 function rootRoutes(

@@ -3,6 +3,7 @@ import type { DashboardState } from '../../../../server/observer/dashboard-state
 import type { Action } from '../../../action.ts'
 import { type Query, searchOf } from '../../view/address.ts'
 import { applyState, type NodeHistory } from '../../view/histories.ts'
+import { isLockedOut, needsToken, tokenHeader } from '../access/access-token.ts'
 import { range } from '../selected-time.ts'
 import { dashboardState, histories, lostSince, now, refusal } from '../state.ts'
 import { type Poll, poll } from './poll.ts'
@@ -117,13 +118,20 @@ export class Forbidden extends Error {}
 /** The server has nothing at this URL. */
 export class Missing extends Error {}
 
+/** Sends a request with the access token, if the page has one. */
+async function request(url: string, { headers, ...init }: RequestInit): Promise<Response> {
+  const response = await fetch(url, { ...init, headers: { ...tokenHeader(), ...headers } })
+  if (needsToken && response.status === 401) isLockedOut.value = true
+  return response
+}
+
 /** Sends a GET request and returns its JSON body. Rejects with the server's error message. */
 export async function get<Body>(
   path: string,
   query: Query,
   { cache = 'default', timeoutMs = TIMEOUT_MS, onAge }: GetOptions = {},
 ): Promise<Body> {
-  const response = await fetch(urlOf(path, query), {
+  const response = await request(urlOf(path, query), {
     signal: AbortSignal.timeout(timeoutMs),
     cache,
   })
@@ -178,8 +186,8 @@ export async function change(
   body: string | Blob,
   headers: Record<string, string>,
 ): Promise<Response> {
-  const request = { method, headers: { 'x-dure-token': token, ...headers }, body }
-  const response = await fetch(urlOf(path, {}), request).catch(({ message }: Error) => {
+  const init = { method, headers: { 'x-dure-token': token, ...headers }, body }
+  const response = await request(urlOf(path, {}), init).catch(({ message }: Error) => {
     throw new RequestError(message, true)
   })
   if (response.ok) return response

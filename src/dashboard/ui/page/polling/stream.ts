@@ -1,4 +1,5 @@
 import { EventSplitter } from '../../../../foundation/text/event-splitter.ts'
+import { tokenHeader } from '../access/access-token.ts'
 
 /** A stream counts as dead after this long without data. The server sends an event at least once a second. */
 const SILENCE_MS = 4_000
@@ -22,7 +23,8 @@ async function read<Event>(url: string, take: (event: Event) => boolean): Promis
   let silence = setTimeout(end, SILENCE_MS)
   document.addEventListener('visibilitychange', end, { signal })
   try {
-    const response = await fetch(url, { signal, cache: 'no-store', headers: { accept: 'text/event-stream' } })
+    const headers = { ...tokenHeader(), accept: 'text/event-stream' }
+    const response = await fetch(url, { signal, cache: 'no-store', headers })
     const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
     const splitter = new EventSplitter<Event>()
     for (let text = await reader.read(); !text.done; text = await reader.read()) {

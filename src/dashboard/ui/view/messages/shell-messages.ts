@@ -20,6 +20,18 @@ export const shellMessages = sectionMessages(
     readOnly: 'Read-only',
     notFound: 'There is no page at this address',
     notFoundHint: 'Choose a section from the menu.',
+    token: {
+      missing: {
+        title: 'This dashboard needs its token',
+        reason: 'The token keeps your data from other users of this machine.',
+      },
+      refused: {
+        title: 'This token is not valid',
+        reason: 'The dashboard creates a new token each time it starts.',
+      },
+      open: 'Open the whole address that Dure printed in the terminal:',
+      afterwards: 'This browser then remembers the token, and this tab continues by itself.',
+    },
     notLoaded: (error: string) => `Could not load this data: ${error}`,
     tryAgain: 'Try again',
     goBack: 'Go back',
@@ -62,6 +74,18 @@ export const shellMessages = sectionMessages(
     readOnly: '읽기 전용',
     notFound: '이 주소에는 페이지가 없습니다',
     notFoundHint: '메뉴에서 섹션을 고르세요.',
+    token: {
+      missing: {
+        title: '이 대시보드에는 토큰이 필요합니다',
+        reason: '토큰은 이 컴퓨터의 다른 사용자로부터 데이터를 보호합니다.',
+      },
+      refused: {
+        title: '이 토큰은 유효하지 않습니다',
+        reason: '대시보드는 시작할 때마다 새 토큰을 만듭니다.',
+      },
+      open: '터미널에 출력된 주소 전체를 여세요:',
+      afterwards: '그러면 이 브라우저가 토큰을 기억하고, 이 탭도 자동으로 이어집니다.',
+    },
     notLoaded: (error) => `데이터를 불러오지 못했습니다: ${error}`,
     tryAgain: '다시 시도',
     goBack: '돌아가기',
