@@ -14,6 +14,7 @@ export const STREAMS = '+stream\0'
 
 /** The keys of one stream's rows. */
 export class StreamRows {
+  readonly eventStore: string
   readonly stream: string
   /** The key of the row that holds the stream's length. */
   readonly head: Uint8Array
@@ -33,6 +34,7 @@ export class StreamRows {
         `use ${STREAM_BYTES_MAX} at most`,
       )
     }
+    this.eventStore = store
     this.stream = stream
     this.#prefix = `${STREAMS}${store}\0${stream}\0`
     this.head = utf8(`${this.#prefix}head`)

@@ -163,10 +163,8 @@ async function oldestTimeOf(
   for (const [partition, endOffset] of end.entries()) {
     const offset = position[partition] ?? 0
     if (offset >= endOffset) continue
-    // Every offset of a stored log holds an event. In Kafka, the next event can follow a gap.
-    const to = log instanceof StoredEventLog ? [offset + 1] : end
     try {
-      for await (const [event] of log.read(topic, { from: end.with(partition, offset), to, signal })) {
+      for await (const [event] of log.read(topic, { from: end.with(partition, offset), to: end, signal })) {
         if (event === undefined) continue
         timesMs.push(event.timeMs)
         break

@@ -1,12 +1,8 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { detached } from '../../foundation/detached.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, housekeepingTimers, pause } from '../core/block-context.ts'
-import { hasCode } from '../core/classify-error.ts'
-import { closable } from '../core/graceful-close.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { trimTopic } from './trim.ts'
@@ -17,8 +13,6 @@ import { trimTopic } from './trim.ts'
 const SPACE = '+keep\0'
 /** How far the clocks of a topic's publishers may differ. */
 const SKEW_MS = 60_000
-const FIRST_SWEEP_MS = 1_000
-export const SWEEP_INTERVAL_MS = 60 * 60_000
 
 /** States that the events published up to the time `untilMs` are kept for `keepMs`. */
 interface KeepRow {
@@ -30,32 +24,6 @@ export const keepKey = (topic: string): Uint8Array => utf8(`${SPACE}${topic}`)
 
 export async function storeKeepRow(store: KeyValueStore, topic: string, row: KeepRow): Promise<void> {
   await store.put(keepKey(topic), utf8(JSON.stringify(row)))
-}
-
-/** Sweeps at intervals until the client is closed, and then calls `onClose`. */
-export function startSweeps(context: BlockContext, onClose: () => void): void {
-  const closed = new AbortController()
-  closed.signal.addEventListener('abort', onClose)
-  closable(context, 'topics', { stop: async () => closed.abort(), release: () => {} })
-  void detached(() => sweepUntil(context, closed.signal))
-}
-
-async function sweepUntil(context: BlockContext, signal: AbortSignal): Promise<void> {
-  const { runtime } = context
-  const task = new BackgroundTask(context, { where: 'topics', action: 'remove old events' })
-  await pause(housekeepingTimers(runtime, 0), FIRST_SWEEP_MS, signal)
-  while (!signal.aborted) {
-    let dueInMs = 0
-    try {
-      dueInMs = (await sweepTopics(context)) - runtime.clock.wallMs()
-      task.succeeded()
-    } catch (error) {
-      // On a cluster the leader sweeps too, so a user without access to all topics can leave it.
-      if (hasCode(error, 'forbidden') || hasCode(error, 'closed')) return
-      task.failed(error)
-    }
-    await pause(housekeepingTimers(runtime, dueInMs), SWEEP_INTERVAL_MS, signal)
-  }
 }
 
 /**

@@ -30,9 +30,10 @@ export async function hasStreams(
   name: string,
   options?: CallOptions,
 ): Promise<boolean> {
+  // The rows before `from` are not those of a stream; see event-store/removal-records.ts.
+  const streams = { ...prefixRange(utf8(`+stream\0${name}\0`)), from: utf8(`+stream\0${name}\0\x01`) }
   try {
-    for await (const _ of store.range(prefixRange(utf8(`+stream\0${name}\0`)), { ...options, limit: 1 }))
-      return true
+    for await (const _ of store.range(streams, { ...options, limit: 1 })) return true
   } catch (error) {
     // A user of a topic may lack read access to event stores. The topic is then treated as an ordinary one.
     if (!hasCode(error, 'forbidden')) throw error

@@ -7,7 +7,8 @@ import { BackgroundTask } from '../core/background-task.ts'
 import { housekeepingTimers } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { logOf } from '../core/monitor.ts'
-import { startSweeps, storeKeepRow } from './abandoned-topics.ts'
+import { startSweeps } from '../core/sweeps.ts'
+import { storeKeepRow, sweepTopics } from './abandoned-topics.ts'
 import { requestOffsets, requestTrim } from './retention-requests.ts'
 import type { TopicContext } from './topic-context.ts'
 import { trimTopic } from './trim.ts'
@@ -72,7 +73,10 @@ export class Retention {
     this.#topic = topic
     this.#keepMs = keepMs
     this.#name = `${topic} ${keepMs}`
-    if (!statesByStore.has(context.store)) startSweeps(context, () => stopRetention(context.store))
+    if (!statesByStore.has(context.store)) {
+      const sweep = { where: 'topics', action: 'remove old events', run: () => sweepTopics(context) }
+      startSweeps(context, sweep).addEventListener('abort', () => stopRetention(context.store))
+    }
     this.#states = statesByStore.get(context.store) ?? new Map()
     statesByStore.set(context.store, this.#states)
   }

@@ -1,7 +1,7 @@
 import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
-import type { EventLog, LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
+import type { EventLog, EventPlace, LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -89,9 +89,10 @@ export async function firstSince(
   timeMs: number,
 ): Promise<LogPosition> {
   let [next, to] = [start, end]
+  const onGap = (last: EventPlace): void => void (next = after(next, last))
   scan: while (countBetween(next, to) > 0) {
     try {
-      for await (const events of log.read(topic, { from: next, to })) {
+      for await (const events of log.read(topic, { from: next, to, onGap })) {
         for (const event of events) {
           next = after(next, event)
           if (event.timeMs < timeMs) continue

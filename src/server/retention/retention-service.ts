@@ -1,5 +1,7 @@
 import { COLLECTION_INTERVAL_MS, collectAll } from '../../blocks/blob/collect.ts'
-import { SWEEP_INTERVAL_MS, sweepTopics } from '../../blocks/topic/abandoned-topics.ts'
+import { SWEEP_INTERVAL_MS } from '../../blocks/core/sweeps.ts'
+import { eraseRemovedStreams } from '../../blocks/event-store/erase-copies.ts'
+import { sweepTopics } from '../../blocks/topic/abandoned-topics.ts'
 import { retentionRequests, serveRetentionRequest } from '../../blocks/topic/retention-requests.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { text } from '../../foundation/bytes.ts'
@@ -23,7 +25,7 @@ const CONCURRENCY = 8
 
 /**
  * Deletes events that are older than a topic's retention time (`keepMs`), on behalf of publishers that have no
- * permission to delete them, and the unused chunks of blobs. It runs only while this node is the Raft leader.
+ * permission to delete them, the events of removed streams, and the unused chunks of blobs. It runs only while this node is the Raft leader.
  */
 export class RetentionService {
   readonly #dependencies: RetentionDependencies
@@ -52,8 +54,9 @@ export class RetentionService {
 
   #sweep(): void {
     const { store, isLeading } = this.#dependencies
-    if (isLeading())
-      sweepTopics({ store, runtime: nodeTime }).catch((error: unknown) => this.#warn({ error }))
+    if (!isLeading()) return
+    for (const sweep of [sweepTopics, eraseRemovedStreams])
+      sweep({ store, runtime: nodeTime }).catch((error: unknown) => this.#warn({ error }))
   }
 
   async #collectBlobs(): Promise<void> {

@@ -14,7 +14,6 @@ import type {
 import type {
   Append,
   CallOptions,
-  KeyRange,
   KeyValueStore,
   Operation,
   RangeOptions,
@@ -23,13 +22,13 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
-import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { scopedKey } from '../../core/key-scope.ts'
 import { readLogRows } from '../../core/rows/read-pages.ts'
 import { noteKeyRow, type Renewal } from '../../core/saved-keys.ts'
 import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
+import { rangeFrom, sequenceOf } from './log-keys.ts'
 import { rowsOfCommit } from './rows-of-commit.ts'
 
 /** The most rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
@@ -191,12 +190,14 @@ export class StoredEventLog implements EventLog {
 
   async *read(
     topic: string,
-    { from, isSavedCursor, to, signal }: ReadLogOptions,
+    { from, isSavedCursor, to, signal, onGap }: ReadLogOptions,
   ): AsyncIterable<readonly LogEvent[]> {
     const options = { ...this.#readOptions, ...(signal !== undefined && { signal }) }
     const end = to === undefined ? Number.POSITIVE_INFINITY : (to[0] ?? 0)
     let next = from[0] ?? 0
     let lastId: string | undefined
+    /** Whether the last event that was passed is erased, and `onGap` has not been told. */
+    let isInGap = false
     if (isSavedCursor && next > 0) {
       const previous = await this.#eventAt(topic, next - 1, signal)
       if (previous === 'beyond-end') throw beyondEnd(topic, from)
@@ -213,7 +214,12 @@ export class StoredEventLog implements EventLog {
         .map((event, i) => ({ ...event, partition: 0, offset: next + i }))
       next = last
       lastId = events.at(-1)?.id
-      return found
+      isInGap = found.at(-1)?.isErased === true
+      return found.filter(({ isErased }) => !isErased)
+    }
+    const reportGap = async (): Promise<void> => {
+      if (isInGap) await onGap?.({ partition: 0, offset: Math.min(next, end) - 1 })
+      isInGap = false
     }
     let pageRows = this.#firstPageRows
     while (next < end) {
@@ -233,8 +239,9 @@ export class StoredEventLog implements EventLog {
           sizeBytes += value.length
           const events = unreadEvents(key, value)
           if (events.length > 0) yield events
-          if (next >= end) return
+          if (next >= end) return await reportGap()
         }
+        await reportGap()
         if (next === pageStart) continue
         const growth = Math.min(PAGE_BYTES / sizeBytes, (end - next) / (next - pageStart))
         pageRows = Math.min(PAGE_ROWS_MAX, Math.ceil(rows * growth))
@@ -245,6 +252,7 @@ export class StoredEventLog implements EventLog {
           if (change.kind !== 'put') continue
           const events = unreadEvents(change.key, change.value)
           if (events.length > 0) yield events
+          await reportGap()
         }
       } catch (error) {
         // The watch failed because this reader fell behind the store's change history. Loop again: the next range read
@@ -385,14 +393,3 @@ function offsetIn(newestFirst: readonly Batch[], id: string | undefined): number
   }
   return undefined
 }
-
-const sequenceOf = (topic: string): Uint8Array => utf8(`+topic\0${topic}\0`)
-
-/**
- * Returns the key range from the row that holds the event at `offset` to the end of the topic. A row's sequence number
- * is the offset of its last event plus 1.
- */
-const rangeFrom = (topic: string, offset: number): KeyRange => ({
-  ...prefixRange(sequenceOf(topic)),
-  from: numberedKey(sequenceOf(topic), offset + 1),
-})

@@ -92,17 +92,9 @@ async function lagWithin(
     for (const { weight, ...bounds } of read >= eventsMax ? samplesOf(checked, last, eventsMax) : [])
       for await (const found of log.read(rows.topic, bounds)) events += weight * unfinishedOf(found)
   }
-  // If n events after `last` are done, reading n + 1 events of a partition is enough to find an unhandled one. Kafka's
-  // offsets can have gaps, so there the read is bounded only by the end of the log.
-  const bound = log.guarantees.atomic
-    ? earlier(
-        end,
-        last.map((offset) => offset + doneAfter.length + 1),
-      )
-    : end
   let next = last
   const unsearched = (): LogPosition =>
-    bound.map((offset, partition) => (firstAtMs.has(partition) ? next[partition]! : offset))
+    end.map((offset, partition) => (firstAtMs.has(partition) ? next[partition]! : offset))
   search: while (events > 0 && countBetween(next, unsearched()) > 0) {
     for await (const found of log.read(rows.topic, { from: next, to: unsearched() })) {
       const isWasted = found.every(({ partition }) => firstAtMs.has(partition))
@@ -113,7 +105,7 @@ async function lagWithin(
     }
     break
   }
-  // Without an unhandled event, the remaining offsets are Kafka's transaction markers.
+  // Without an unhandled event, the remaining offsets are erased events, or Kafka's transaction markers.
   if (firstAtMs.size === 0) return { events: 0, oldestAtMs: undefined }
   return { events: Math.round(events), oldestAtMs: Math.min(...firstAtMs.values()) }
 }
