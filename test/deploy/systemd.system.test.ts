@@ -1,11 +1,12 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createCertificates } from '../../src/cli/certificates/create-certificates.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { systemHas } from '../support/system-features.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { ROOT } from './compose/build-context.ts'
 
 const unit = readFileSync(join(ROOT, 'deploy/dure.service'), 'utf8')
@@ -15,19 +16,15 @@ interface Start {
   /** The mode of the data directory, in octal. */
   readonly mode: string
   readonly umask: string
-  readonly parentMode?: string
   readonly peerHost?: string
 }
 
 /** Runs a node with certificates until it is ready or has failed. */
-async function runNode({ mode, umask, parentMode = '755', peerHost = '127.0.0.1' }: Start) {
-  // Other users cannot enter the temporary directory of a test run, but they can enter /tmp.
-  const parent = mkdtempSync('/tmp/dure-unit-')
-  onTestFinished(() => rmSync(parent, { recursive: true }))
+async function runNode({ mode, umask, peerHost = '127.0.0.1' }: Start) {
+  const parent = temporaryDirectory('unit')
   const [directory, certificates] = [join(parent, 'data'), join(parent, 'certificates')]
   mkdirSync(directory)
   chmodSync(directory, mode)
-  chmodSync(parent, parentMode)
   await createCertificates({ directory: certificates, nodes: 1, hosts: [], days: 365 })
   const [peer, http] = await freePorts(2)
   const command = [
@@ -56,19 +53,13 @@ describe.runIf(systemHas('posix'))('a node', () => {
     const paths = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
     expect(paths).toContain('identity')
     expect(paths.filter((path) => (statSync(join(directory, path)).mode & 0o077) !== 0)).toEqual([])
-    expect(output).not.toContain('directory-not-private')
   })
 
-  test.each([
-    ['755', '755', true],
-    ['750', '755', false],
-    ['755', '700', false],
-  ])('keeps the mode %s of a directory in one of %s, and warns: %s', async (mode, parentMode, warns) => {
-    const { code, output, directory } = await runNode({ mode, parentMode, umask: '022' })
+  test('keeps the mode of a directory that it did not create, and makes its own files private', async () => {
+    const { code, output, directory } = await runNode({ mode: '755', umask: '022' })
     expect(code, output).toBe(0)
     const modes = ['.', 'identity'].map((path) => (statSync(join(directory, path)).mode & 0o777).toString(8))
-    expect(modes).toEqual([mode, '644'])
-    expect(output.includes('directory-not-private')).toBe(warns)
+    expect(modes).toEqual(['755', '600'])
   })
 
   test('exits with 64 while its address is missing, and the unit restarts it without a limit', async () => {

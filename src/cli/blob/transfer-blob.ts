@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs'
-import { stat, writeFile } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { addAbortSignal } from 'node:stream'
 import type { Dure } from '../../app/dure.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -78,7 +78,7 @@ export async function getBlob(
     }
     if (file === '-') for await (const chunk of chunks()) await writeData(context, chunk)
     else if (await isStream(file, options.overwrite === true)) await writeStream(file, chunks())
-    else await writeAtomically(file, (partial) => writeFile(partial, chunks()))
+    else await writeAtomically(file, (partial) => partial.writeFile(chunks()))
     if (options.json) await writeJson(context, blob)
     return `downloaded ${printable(key)}: ${formatBytes(blob.sizeBytes)}`
   })

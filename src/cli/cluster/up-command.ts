@@ -1,4 +1,3 @@
-import { mkdirSync } from 'node:fs'
 import { extname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
@@ -22,12 +21,14 @@ import {
   ELECTION_TIMEOUT_ADVICE,
   isElectionTimeout,
 } from '../../cluster/node/options/node-options.ts'
+import { LOCAL_CLUSTER_ENTRIES } from '../../cluster/storage/identity/directory-kinds.ts'
 import { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { RunningDashboard } from '../../dashboard/api/serve-on-loopback.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { isZoneName, roundRobinZone, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts'
 import { DirectoryLock } from '../../runtime/node/disk/directory-lock.ts'
+import { closeToOthers } from '../../runtime/node/platform/private-files.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { requireProgram } from '../child-process/child-launcher.ts'
 import { type CommandContext, say } from '../command-context.ts'
@@ -133,6 +134,7 @@ async function up(context: CommandContext, own: UpOptions, options: GlobalOption
   const lock = await lockDirectory(directory)
   try {
     const file = { ...clusterFile(directory, own, options), ...(own.zones && { zones: own.zones }) }
+    closeToOthers(directory, LOCAL_CLUSTER_ENTRIES)
     await run(context, directory, file, own, options)
   } finally {
     lock.release()
@@ -263,7 +265,6 @@ function checkOptions({ import: file, key, firstUser, zones, deadAfter, election
 async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const lock = new DirectoryLock()
   try {
-    mkdirSync(directory, { recursive: true })
     await lock.acquire(directory)
     return lock
   } catch (cause) {

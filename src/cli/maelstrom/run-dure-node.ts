@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -8,6 +8,7 @@ import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureNode } from '../../proof/maelstrom/node/dure-node.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { removeSync } from '../../runtime/node/platform/files.ts'
+import { makePrivateDirectorySync } from '../../runtime/node/platform/private-files.ts'
 
 export interface DureNodeStreams {
   readonly stdin: Readable
@@ -22,7 +23,7 @@ const QUEUE_BYTES_MAX = 32 << 20
 /** Runs a Dure node that speaks the Maelstrom protocol on stdin and stdout, until stdin is closed. */
 export async function runDureNode({ stdin, stdout, directory }: DureNodeStreams): Promise<void> {
   const own = directory ?? mkdtempSync(join(tmpdir(), 'dure-maelstrom-'))
-  mkdirSync(own, { recursive: true })
+  makePrivateDirectorySync(own)
   const runtime = await createNodeRuntime({
     directory: own,
     network: { framing: tcpFraming, clusterId: 'maelstrom', nodeId: 0 },

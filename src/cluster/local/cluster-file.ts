@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { DureError } from '../../foundation/errors.ts'
 import { renameSync } from '../../runtime/node/platform/files.ts'
+import { makePrivateDirectorySync, writePrivateFileSync } from '../../runtime/node/platform/private-files.ts'
 import { UNFINISHED_RESTORE, unfinishedRestore } from '../storage/identity/unfinished-restore.ts'
 import { NODE_NUMBER_MAX, NODES_MAX } from './layout.ts'
 
@@ -69,9 +70,9 @@ export function readClusterFile(directory: string): ClusterFile | undefined {
 export function writeClusterFile(directory: string, file: ClusterFile): void {
   const path = join(directory, NAME)
   try {
-    mkdirSync(directory, { recursive: true })
+    makePrivateDirectorySync(directory)
     // Write and rename, so that a reader sees either the old file or the new one.
-    writeFileSync(`${path}.new`, `${JSON.stringify(file, null, 2)}\n`, { flush: true })
+    writePrivateFileSync(`${path}.new`, `${JSON.stringify(file, null, 2)}\n`)
     renameSync(`${path}.new`, path)
   } catch (cause) {
     const problem = (cause as Error).message

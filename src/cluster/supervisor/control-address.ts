@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
-import { readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { writePrivateFileSync } from '../../runtime/node/platform/private-files.ts'
 import { platform } from '../../runtime/node/platform/system.ts'
 
 /** A socket path is limited to 104 bytes on macOS and 108 on Linux, including the terminating zero. */
@@ -25,7 +26,7 @@ export function chooseControlAddress(directory: string, system: NodeJS.Platform 
  * be in the temporary directory, which can differ between terminals.
  */
 export function recordControlAddress(directory: string, address: string): void {
-  writeFileSync(join(directory, RECORD), `${address}\n`)
+  writePrivateFileSync(join(directory, RECORD), `${address}\n`)
 }
 
 export function forgetControlAddress(directory: string): void {

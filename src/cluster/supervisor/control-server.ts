@@ -1,5 +1,7 @@
-import { rmSync } from 'node:fs'
+import { once } from 'node:events'
+import { chmodSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createServer, type Server, type Socket } from 'node:net'
+import { dirname, join } from 'node:path'
 import { DureError } from '../../foundation/errors.ts'
 import {
   type ControlRequest,
@@ -8,30 +10,42 @@ import {
   REQUEST_BYTES_MAX,
 } from './control-protocol.ts'
 
-/**
- * Listens for CLI requests on the control socket. An existing socket file is removed first: this process holds the
- * directory lock, so the file can only be left over from a crashed supervisor.
- */
+/** Listens for CLI requests on the control socket, which only its owner can use. Returns a function that closes it. */
 export async function listenForControl(
   address: string,
   handle: (request: ControlRequest) => Promise<ControlResponse>,
-): Promise<Server> {
-  if (!address.startsWith('\\\\')) rmSync(address, { force: true })
+): Promise<() => void> {
+  const isNamedPipe = address.startsWith('\\\\')
   const server = createServer((socket) => serve(socket, handle))
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) => {
-      reject(
-        new DureError('data-directory', `cannot create the control socket ${address}: ${cause.message}`, {
-          cause,
-        }),
-      )
-    })
-    // The umask restricts the socket to its owner from the moment it is created.
-    const before = process.umask(0o077)
-    server.listen(address, resolve)
-    process.umask(before)
-  })
-  return server
+  try {
+    if (isNamedPipe) await once(server.listen(address), 'listening')
+    else await listenPrivately(server, address)
+  } catch (cause) {
+    server.close()
+    const message = `cannot create the control socket ${address}: ${(cause as Error).message}`
+    throw new DureError('data-directory', message, { cause })
+  }
+  return () => {
+    if (server.listening && !isNamedPipe) rmSync(address, { force: true })
+    server.close()
+  }
+}
+
+/**
+ * A socket cannot be created with a mode, so it gets one in a private directory and is then moved. It may replace the
+ * socket of a crashed supervisor: this process holds the directory lock, so no other one is running.
+ */
+async function listenPrivately(server: Server, address: string): Promise<void> {
+  // The names are short, so that this path is no longer than `address`.
+  const hidden = mkdtempSync(join(dirname(address), '.c'))
+  try {
+    const path = join(hidden, 's')
+    await once(server.listen(path), 'listening')
+    chmodSync(path, 0o600)
+    renameSync(path, address)
+  } finally {
+    rmSync(hidden, { recursive: true, force: true })
+  }
 }
 
 function serve(socket: Socket, handle: (request: ControlRequest) => Promise<ControlResponse>): void {

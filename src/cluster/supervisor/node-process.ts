@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, mkdirSync, openSync } from 'node:fs'
+import { closeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { DureError } from '../../foundation/errors.ts'
+import { makePrivateDirectorySync, openPrivateSync } from '../../runtime/node/platform/private-files.ts'
 import { requirePausing } from '../../runtime/node/platform/processes.ts'
 import { hasSignals } from '../../runtime/node/platform/system.ts'
 import type { ProcessInfo, ProcessState } from './control-protocol.ts'
@@ -80,8 +81,8 @@ export class NodeProcess {
     this.#require('start', 'dead')
     const { command, logPath } = this.#options
     const { file, args, env } = command()
-    mkdirSync(dirname(logPath), { recursive: true })
-    const log = openSync(logPath, 'a')
+    makePrivateDirectorySync(dirname(logPath))
+    const log = openPrivateSync(logPath, 'a')
     const child = spawn(file, args, {
       stdio: ['pipe', 'pipe', log],
       detached: true,

@@ -1,4 +1,3 @@
-import type { Server } from 'node:net'
 import { DureError } from '../../foundation/errors.ts'
 import { chooseControlAddress, forgetControlAddress, recordControlAddress } from './control-address.ts'
 import type { ControlRequest, ControlResponse, ProcessInfo } from './control-protocol.ts'
@@ -38,7 +37,7 @@ const STAY_MS = 500
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #processes: Map<number, NodeProcess>
-  #control: Server | undefined
+  #stopListening: (() => void) | undefined
   #isStopping = false
   /** Resolves when `dure down` has stopped the cluster. */
   readonly stoppedByCommand: Promise<void>
@@ -80,7 +79,7 @@ export class Supervisor {
   async start(): Promise<void> {
     const { directory } = this.#options
     const address = chooseControlAddress(directory)
-    this.#control = await listenForControl(address, (request) => this.control(request))
+    this.#stopListening = await listenForControl(address, (request) => this.control(request))
     recordControlAddress(directory, address)
     const results = await Promise.allSettled([...this.#processes.values()].map((node) => this.#start(node)))
     const failed = results.find((result) => result.status === 'rejected')
@@ -171,7 +170,7 @@ export class Supervisor {
   }
 
   #closeControl(): void {
-    this.#control?.close()
+    this.#stopListening?.()
     forgetControlAddress(this.#options.directory)
   }
 }

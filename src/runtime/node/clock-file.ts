@@ -1,7 +1,8 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Clock } from '../clock.ts'
 import { renameSync } from './platform/files.ts'
+import { writePrivateFileSync } from './platform/private-files.ts'
 
 /** The file is rewritten when a clock has fallen this far behind the wall clock, as after a process pause. */
 const DRIFT_MS_MAX = 50
@@ -59,7 +60,7 @@ export class ClockFile {
     if (driftMs <= DRIFT_MS_MAX) return
     this.#originsMs.set(id, originMs)
     try {
-      writeFileSync(`${this.#path}.new`, JSON.stringify([...this.#originsMs]), { flush: true })
+      writePrivateFileSync(`${this.#path}.new`, JSON.stringify([...this.#originsMs]))
       renameSync(`${this.#path}.new`, this.#path)
     } catch (error) {
       this.#onError(error)

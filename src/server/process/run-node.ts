@@ -8,6 +8,7 @@ import { embeddedMembers, embeddedStore, storeFor } from '../../cluster/node/hos
 import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import { openNode } from '../../cluster/node/host/node.ts'
 import type { NodeOptions } from '../../cluster/node/options/node-options.ts'
+import { NODE_ENTRIES } from '../../cluster/storage/identity/directory-kinds.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
 import type { ErrorResponse } from '../../cluster/wire/envelope/envelope.ts'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
@@ -18,9 +19,9 @@ import { DureError } from '../../foundation/errors.ts'
 import { nodeId } from '../../foundation/ids.ts'
 import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import { raftDefaults } from '../../protocols/raft/config.ts'
-import { isOpenToOthers } from '../../runtime/node/disk/open-to-others.ts'
 import { certificatesIn, hostNamesOf } from '../../runtime/node/network/tls.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
+import { closeToOthers } from '../../runtime/node/platform/private-files.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { webhook } from '../../webhook/webhook.ts'
 import { certificateCheck } from '../alerts/certificate-check.ts'
@@ -108,11 +109,7 @@ export async function runNode(
     const warnings = () => monitor?.warnings ?? []
     const opened = await open(disturbable, given, observer, { callers: runtime.network, warnings })
     node = opened
-    // The mode is the operator's choice, so it is not changed. Without certificates, the ports are open to all anyway.
-    if (tls !== undefined && isOpenToOthers(directory)) {
-      const message = `every user of this machine can enter the data directory: run chmod o-rwx ${directory}`
-      log.warn('directory-not-private', { directory, message })
-    }
+    closeToOthers(directory, NODE_ENTRIES)
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
     const audit = new AuditLog(runtime, store, given.nodeId, log)

@@ -1,4 +1,4 @@
-import { constants, existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs'
+import { constants, existsSync, readdirSync, rmdirSync } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { newClusterId, writeClusterFile } from '../../cluster/local/cluster-file.ts'
@@ -22,6 +22,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { groupId, type NodeId, nodeId } from '../../foundation/ids.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { removeSync, renameSync, syncDirectorySync, syncFileSync } from '../../runtime/node/platform/files.ts'
+import { makePrivateDirectorySync } from '../../runtime/node/platform/private-files.ts'
 
 /**
  * The error codes after which the partly written store is deleted, even if `resume` is set. After `corrupt` or
@@ -210,7 +211,8 @@ export function requireEmpty(into: string, purpose: Purpose): void {
 function makeStaging(into: string): string {
   const staging = join(into, UNFINISHED_RESTORE)
   try {
-    mkdirSync(staging, { recursive: true })
+    makePrivateDirectorySync(into)
+    makePrivateDirectorySync(staging)
   } catch (cause) {
     const advice = 'choose a writable directory'
     throw new DureError('disk', `${into} cannot be written (${(cause as Error).message}): ${advice}`, {

@@ -1,4 +1,4 @@
-import { accessSync, constants, mkdirSync } from 'node:fs'
+import { accessSync, constants } from 'node:fs'
 import { belongsToLease, internalSpaceOf } from '../../cluster/node/backup/portable-rows.ts'
 import { restoredPositions, tablesKey } from '../../cluster/node/backup/seed-directory.ts'
 import { keepsReplica, type RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
@@ -9,6 +9,7 @@ import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-stor
 import type { Row, TableStore } from '../../cluster/storage/table/table.ts'
 import { messageOf } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { makePrivateDirectorySync } from '../../runtime/node/platform/private-files.ts'
 import { createStore } from '../backup/create-store.ts'
 import { Checksum } from './checksum.ts'
 import type { Sink, Transfer, Transferred } from './sink.ts'
@@ -32,7 +33,7 @@ export function openDirectoryTarget(target: DirectoryTarget, onDiskFailure: (err
 
 function requireWritable({ path, name }: DirectoryTarget): void {
   try {
-    mkdirSync(path, { recursive: true })
+    makePrivateDirectorySync(path)
     accessSync(path, constants.W_OK)
   } catch (cause) {
     const found = `${name} cannot be written (${messageOf(cause)})`

@@ -1,10 +1,11 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { restoredPositions, tablesKey } from '../../cluster/node/backup/seed-directory.ts'
 import type { RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
 import { UNFINISHED_RESTORE } from '../../cluster/storage/identity/unfinished-restore.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { removeSync, renameSync } from '../../runtime/node/platform/files.ts'
+import { writePrivateFileSync } from '../../runtime/node/platform/private-files.ts'
 import { isRunning } from '../../runtime/node/platform/processes.ts'
 import { removeMoved, requireEmpty } from '../backup/create-store.ts'
 import type { DirectoryTarget } from './target.ts'
@@ -54,7 +55,7 @@ export function requireAvailable(target: DirectoryTarget): void {
  * because a log index cannot be lowered. Outdated rows in them are corrected later by `ResumingSeeder`.
  */
 export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): void {
-  writeFileSync(join(staging, OWNER_NAME), String(process.pid), { flush: true })
+  writePrivateFileSync(join(staging, OWNER_NAME), String(process.pid))
   const file = join(staging, LAYOUT_NAME)
   const layout = layoutOf(nodes)
   const earlier: Layout | undefined = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
@@ -65,7 +66,7 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
     removeSync(file)
     removeAllBut(staging, OWNER_NAME)
   }
-  writeFileSync(`${file}.new`, JSON.stringify(layout), { flush: true })
+  writePrivateFileSync(`${file}.new`, JSON.stringify(layout))
   renameSync(`${file}.new`, file)
 }
 
@@ -74,7 +75,7 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
  * once the operating system reused that id.
  */
 export function endAttempt(target: DirectoryTarget): void {
-  if (ownerOf(target) === process.pid) writeFileSync(ownerFileOf(target), '')
+  if (ownerOf(target) === process.pid) writePrivateFileSync(ownerFileOf(target), '')
 }
 
 function layoutOf(nodes: readonly RestoreTarget[]): Layout {

@@ -1,14 +1,17 @@
 import { randomBytes } from 'node:crypto'
-import { createWriteStream, type Stats } from 'node:fs'
-import { type FileHandle, open, realpath, stat } from 'node:fs/promises'
+import type { Stats } from 'node:fs'
+import { type FileHandle, realpath, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { DureError } from '../../foundation/errors.ts'
 import { removeSync, rename, unlink } from '../../runtime/node/platform/files.ts'
+import { openPrivate } from '../../runtime/node/platform/private-files.ts'
 
 const CHUNK_BYTES = 64 << 10
+/** The names of this process's open descriptors. The shell may have redirected one to a file. */
+const DESCRIPTOR = /^\/dev\/(stdout|stderr|fd\/\d+)$/
 
 /** Runs `use` with a temporary file. The file has no name, so nothing is left behind even if the process is killed. */
 export async function withSpool<Result>(use: (spool: FileHandle) => Promise<Result>): Promise<Result> {
@@ -17,7 +20,7 @@ export async function withSpool<Result>(use: (spool: FileHandle) => Promise<Resu
     `a temporary file in ${tmpdir()}`,
     'free space there, or set TMPDIR to another directory',
     async () => {
-      const spool = await open(path, 'ax+', 0o600)
+      const spool = await openPrivate(path, 'ax+')
       try {
         await promisify(unlink)(path)
         return await use(spool)
@@ -47,15 +50,17 @@ export async function isStream(path: string, overwrite: boolean): Promise<boolea
   const found = await existing(path)
   if (found === undefined) return false
   if (found.isDirectory()) throw new DureError('invalid', `${path} is a directory: name a file in it`)
-  if (!found.isFile()) return true
+  if (!found.isFile() || DESCRIPTOR.test(path)) return true
   if (overwrite) return false
   throw new DureError('invalid', `${path} already exists: name another file, or add --overwrite`)
 }
 
 export const writeStream = (path: string, chunks: AsyncIterable<string | Uint8Array>): Promise<void> =>
-  explained(path, 'check the program that reads it', () => pipeline(chunks, createWriteStream(path)))
+  explained(path, 'check the program that reads it', async () =>
+    pipeline(chunks, (await openPrivate(path, 'a')).createWriteStream()),
+  )
 
-/** Runs `write` on a temporary file, and renames that file to `path` only when it is complete and on disk. */
+/** Runs `write` on a private temporary file, and renames that file to `path` only when it is complete and on disk. */
 export function writeAtomically<Result>(
   path: string,
   write: (file: FileHandle) => Promise<Result>,
@@ -65,7 +70,7 @@ export function writeAtomically<Result>(
     // If `path` is a symbolic link, replace the file that it points to and keep the link.
     const final = replaced === undefined ? path : await realpath(path)
     const partial = `${final}.${randomBytes(4).toString('hex')}.partial`
-    const file = await open(partial, 'ax', replaced?.mode)
+    const file = await openPrivate(partial, 'ax')
     try {
       const result = await write(file)
       await file.sync()

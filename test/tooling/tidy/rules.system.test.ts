@@ -6,6 +6,7 @@ import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
+import { checkPrivateFiles } from './rules/private-files.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkWords } from './rules/words.ts'
 
@@ -85,6 +86,17 @@ test('an import cycle is reported with its files, also through a type; a shared 
     'src/worker.ts': `import type { Job } from './shared.ts'`,
   })
   expect(checkCycles(files)).toEqual([expect.stringContaining('src/a.ts → src/b.ts → src/c.ts → src/a.ts.')])
+})
+
+test.for([
+  [`import { readFileSync, mkdtempSync } from 'node:fs'`, 0],
+  [`import { writeFileSync as write, mkdirSync } from 'node:fs'`, 2],
+  [`import { open } from 'node:fs/promises'`, 1],
+  [`import fs from 'node:fs'`, 1],
+  [`const fs = await import('node:fs')`, 1],
+  ['process.umask(0o077)', 1],
+] as const)('the rule for private files finds in "%s" %i violations', ([text, count]) => {
+  expect(checkPrivateFiles(readVirtualProject({ 'src/cli/save.ts': text }))).toHaveLength(count)
 })
 
 describe('forbidden calls', () => {

@@ -13,6 +13,7 @@ import { checkExampleImports } from './rules/example-imports.ts'
 import { checkFolderCycles } from './rules/folder-cycles.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
+import { checkPrivateFiles } from './rules/private-files.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkTestKinds } from './rules/test-kinds.ts'
 import { checkTestSubjects } from './rules/test-subjects.ts'
@@ -32,6 +33,7 @@ test.for([
   ['there is no import cycle', checkCycles],
   ['there is no cycle between sibling folders', checkFolderCycles],
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
+  ['new files are private', checkPrivateFiles],
   ['delays grow by the one backoff formula', checkBackoff],
   ['every file is reached', (files: readonly SourceFile[]) => checkDeadFiles([...files, ...readPages(root)])],
   [

@@ -3,12 +3,14 @@ import type { Logger } from '../../../foundation/logger.ts'
 import { ClockFile } from '../../../runtime/node/clock-file.ts'
 import { createNodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
+import { closeToOthers } from '../../../runtime/node/platform/private-files.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import {
   bothKinds,
   EMBEDDED,
   holdsLocalCluster,
   isSingleProcessDirectory,
+  NODE_ENTRIES,
 } from '../../storage/identity/directory-kinds.ts'
 import { readDirectory } from '../../storage/identity/read-directory.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
@@ -79,6 +81,7 @@ export async function shareDirectory(
       logger.warn({ event: 'clock-file-failed', where: directory, err }, message)
     })
     const node = await openOnlyNode(around(runtime), directory, await clusterIdOf(runtime), clocks)
+    closeToOthers(directory, NODE_ENTRIES)
     await awaitExpiries(runtime, node, clocks)
     return {
       open(onClose) {

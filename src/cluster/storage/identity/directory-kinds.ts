@@ -18,3 +18,13 @@ export const CLUSTER_DIRECTORY =
 
 export const bothKinds = (directory: string): string =>
   `${directory} holds two separate stores, that of a single process (identity, log, tables) and a cluster of dure up (cluster.json, node-*): stop the cluster, and move cluster.json and node-* to a directory of their own`
+
+const NODE_PATHS = String.raw`identity|lock|clock|different-copy|log(/\d{16}\.log)?|tables(/(data|lock)\.mdb)?`
+
+/** Matches the relative paths of what Dure keeps in the directory of a node or of a single process. */
+export const NODE_ENTRIES = new RegExp(`^(${NODE_PATHS})$`)
+
+/** The same for `dure up`. It includes the directories of removed nodes, which no node opens again. */
+export const LOCAL_CLUSTER_ENTRIES = new RegExp(
+  String.raw`^(cluster\.json|lock|node-\d+(\.log|/(${NODE_PATHS}))?)$`,
+)

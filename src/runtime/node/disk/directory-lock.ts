@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs'
+import { makePrivateDirectorySync } from '../platform/private-files.ts'
 import { isWindows } from '../platform/system.ts'
 import { diskError } from './disk-error.ts'
 import { lockOnPosix } from './lock/posix-lock.ts'
@@ -15,7 +15,7 @@ export class DirectoryLock {
   async acquire(directory: string): Promise<void> {
     if (this.#unlock !== undefined) return
     try {
-      mkdirSync(directory, { recursive: true })
+      makePrivateDirectorySync(directory)
     } catch (error) {
       throw diskError('create the data directory', directory, error as NodeJS.ErrnoException)
     }

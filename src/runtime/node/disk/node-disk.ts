@@ -2,6 +2,7 @@ import { mkdir, readdir } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import type { Disk, DiskCallback, DiskError, DiskFile } from '../../disk.ts'
 import { rename, syncDirectory, unlink } from '../platform/files.ts'
+import { privateDirectoryMode } from '../platform/private-files.ts'
 import { DirectoryLock } from './directory-lock.ts'
 import { diskError } from './disk-error.ts'
 import { NodeFile } from './node-file.ts'
@@ -34,7 +35,8 @@ export class NodeDisk implements Disk {
 
   makeDirectory(path: string, done: DiskCallback): void {
     const full = this.#full(path)
-    mkdir(full, { recursive: true }, (error) => done(error ? diskError('create', full, error) : undefined))
+    const options = { recursive: true, mode: privateDirectoryMode(full) }
+    mkdir(full, options, (error) => done(error ? diskError('create', full, error) : undefined))
   }
 
   list(directory: string, done: DiskCallback<readonly string[]>): void {

@@ -1,5 +1,6 @@
 import { close, constants, fdatasync, fstat, ftruncate, open, read, write } from 'node:fs'
 import type { Disk, DiskCallback, DiskError, DiskFile } from '../../disk.ts'
+import { privateFileMode } from '../platform/private-files.ts'
 import { hasSyncedWrites } from '../platform/system.ts'
 import { DirectAppends } from './direct-appends.ts'
 import { diskError } from './disk-error.ts'
@@ -31,7 +32,7 @@ export class NodeFile implements DiskFile {
     done: DiskCallback<DiskFile>,
   ): void {
     const flags = constants.O_RDWR | (options.create ? constants.O_CREAT : 0)
-    open(fullPath, flags, 0o644, (error, descriptor) => {
+    open(fullPath, flags, options.create ? privateFileMode(fullPath) : undefined, (error, descriptor) => {
       if (error) return done(diskError('open', fullPath, error), undefined as never)
       fstat(descriptor, (statError, stats) => {
         if (statError) return giveUp(statError, descriptor)

@@ -1,10 +1,11 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, statSync } from 'node:fs'
-import { type FileHandle, open } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { DureError } from '../../../../foundation/errors.ts'
 import { removeSync, rename, syncDirectory } from '../../../../runtime/node/platform/files.ts'
+import { openPrivate } from '../../../../runtime/node/platform/private-files.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import { ContentsCounter } from '../backup-contents.ts'
 import { incomplete } from '../missing-data.ts'
@@ -39,7 +40,7 @@ export async function writeBackupFile(
   const path = resolve(options.path)
   requireDestination(path, options)
   const part = `${path}.${randomBytes(4).toString('hex')}.part`
-  const file = await onDisk(path, open(part, 'wx'))
+  const file = await onDisk(path, openPrivate(part, 'wx'))
   try {
     const summary = await fill(file, source, bytes, { ...options, path })
     if (summary.contents.missing.length > 0 && !options.allowIncomplete)
@@ -95,8 +96,12 @@ export function requireDestination(path: string, { force }: FileOptions): void {
     )
   }
   if (!existsSync(path)) return
-  if (statSync(path).isDirectory()) {
+  const found = statSync(path)
+  if (found.isDirectory()) {
     throw new DureError('invalid', `${path} is a directory: name the backup file itself`)
+  }
+  if (!found.isFile()) {
+    throw new DureError('invalid', `${path} is a pipe or a device, which a backup would replace: name a file`)
   }
   if (force) return
   throw new DureError(

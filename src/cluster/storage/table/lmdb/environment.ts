@@ -1,10 +1,11 @@
-import { mkdirSync, type StatsFs, statfsSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { type StatsFs, statfsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { RootDatabase } from 'lmdb'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { nativePackage } from '../../../../runtime/node/native-package.ts'
 import { syncDirectorySync } from '../../../../runtime/node/platform/files.ts'
+import { makePrivateDirectorySync, privateFileMode } from '../../../../runtime/node/platform/private-files.ts'
 import { REPLACE_NODE } from '../../identity/replace-node.ts'
 import type { DiskSpace } from '../table.ts'
 import { FORMAT_KEY } from './key.ts'
@@ -32,6 +33,8 @@ const WHOLE_BATCHES = {
  */
 export function openDatabase(directory: string): Database {
   const { open } = nativePackage('lmdb') as typeof import('lmdb')
+  // lmdb passes this option to `mdb_env_open`, but its types do not declare it.
+  const mode = { permissionsMode: privateFileMode(join(directory, 'data.mdb')) }
   return open<Uint8Array, Uint8Array>({
     path: directory,
     noSubdir: false,
@@ -42,6 +45,7 @@ export function openDatabase(directory: string): Database {
     mapSize: MAP_BYTES,
     maxReaders: 1_024,
     ...WHOLE_BATCHES,
+    ...mode,
   })
 }
 
@@ -49,7 +53,7 @@ export function openDatabase(directory: string): Database {
 export function openEnvironment(directory: string): Database {
   let database: Database | undefined
   try {
-    mkdirSync(directory, { recursive: true })
+    makePrivateDirectorySync(directory)
     database = openDatabase(directory)
     const found = database.get(FORMAT_KEY)
     if (found === undefined) database.putSync(FORMAT_KEY, utf8(String(FORMAT)))

@@ -1,5 +1,6 @@
-import { closeSync, constants, openSync } from 'node:fs'
+import { closeSync, constants } from 'node:fs'
 import { join } from 'node:path'
+import { openPrivateSync } from '../../platform/private-files.ts'
 import { diskError } from '../disk-error.ts'
 import { inUse } from './in-use.ts'
 import { loadKernelLocks } from './kernel-locks.ts'
@@ -17,7 +18,7 @@ export async function lockOnPosix(directory: string): Promise<() => void> {
     for (const descriptor of held.splice(0)) closeSync(descriptor)
   }
   const hold = (path: string, flags: number, lock: (descriptor: number) => void): void => {
-    const descriptor = openSync(path, flags, 0o644)
+    const descriptor = openPrivateSync(path, flags)
     held.push(descriptor)
     lock(descriptor)
   }

@@ -1,6 +1,7 @@
-import { closeSync, constants, openSync } from 'node:fs'
+import { closeSync, constants } from 'node:fs'
 import { join } from 'node:path'
 import type { DatabaseSync } from 'node:sqlite'
+import { openPrivateSync } from '../../platform/private-files.ts'
 import { diskError } from '../disk-error.ts'
 import { inUse } from './in-use.ts'
 
@@ -16,7 +17,7 @@ export async function lockOnWindows(directory: string): Promise<() => void> {
   const sqlite = await import('node:sqlite')
   try {
     // This also checks for write access: SQLite would open a read-only file, and its lock would then exclude no one.
-    closeSync(openSync(path, constants.O_RDWR | constants.O_CREAT))
+    closeSync(openPrivateSync(path, constants.O_RDWR | constants.O_CREAT))
   } catch (thrown) {
     const error = thrown as NodeJS.ErrnoException
     throw error.code === 'EBUSY' ? inUse(directory, error) : diskError('lock', path, error)
