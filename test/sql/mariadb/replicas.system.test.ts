@@ -11,7 +11,7 @@ import { ReferenceStore } from '../../../src/ports/key-value/reference/reference
 import { nodeTime } from '../../../src/runtime/node/node-time.ts'
 import { SqlSession } from '../../../src/sql/replicas/sql-sessions.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
-import { catchUp, type Servers, tested } from '../../support/servers/tested-server.ts'
+import { addAdministrator, catchUp, type Servers, tested } from '../../support/servers/tested-server.ts'
 import { newDure } from '../shard-servers.ts'
 import { onMariadb } from '../statements.ts'
 import { libraries, sessionResets } from './mysql2-clients.ts'
@@ -28,6 +28,7 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
   let servers: Servers
   beforeAll(async () => {
     servers = await tested.start({ replicas: 2 })
+    await addAdministrator(servers)
     await servers.query('1', 'create table app.noted (id int primary key, value int not null)')
   }, 120_000)
   afterAll(() => servers?.close())
@@ -206,15 +207,20 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
     })
   })
 
+  test.skipIf(isMysql)('root, which can read local files, needs its password', async () => {
+    await using db = dure.databases({ kind, primary: servers.urls[0]!.replace('app@', 'root@') })
+    await expect(rows(db.pool, 'select 1')).rejects.toThrow(/Access denied/)
+  })
+
   test('a replica takes no write from an administrator either, even after a reset', async () => {
-    const [primary, replica] = servers.urls.map((url) => url.replace('app@', 'root@'))
+    const [primary, replica] = servers.urls.map((url) => url.replace('app@', 'administrator@'))
     const pool = { connectionLimit: 1, resetOnRelease: true }
     await using db = dure.databases({ kind, primary: primary!, replicas: [replica!], pool })
     for (const id of [98, 99])
       await expect(rows(db.replica, `insert into noted values (${id}, 0)`)).rejects.toThrow(/read.only/i)
   })
 
-  test.for(['root', 'by_role', 'app'])(
+  test.for(['administrator', 'by_role', 'app'])(
     'a user who can write despite read_only is reported: %s',
     async (user) => {
       if (user === 'by_role') {

@@ -8,7 +8,7 @@ import { postgres } from '../../../src/entries/postgres.ts'
 import type { JoinableDatabase } from '../../../src/ports/sql/sql-database.ts'
 import { PostgresServer } from '../../support/servers/postgres-server.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
-import { catchUp, type Servers, tested } from '../../support/servers/tested-server.ts'
+import { addAdministrator, catchUp, type Servers, tested } from '../../support/servers/tested-server.ts'
 
 const bankAt = tested.isMysql ? mysql : mariadb
 
@@ -22,6 +22,7 @@ describe.runIf(tested.isInstalled())(
     let bank: mysql2.Pool
     beforeAll(async () => {
       ;[servers] = await Promise.all([tested.start({ replicas: 1 }), server.start()])
+      await addAdministrator(servers)
       shop = new pg.Client(server.url)
       await shop.connect()
       bank = mysql2.createPool(servers.urls[0]!)
@@ -50,7 +51,7 @@ describe.runIf(tested.isInstalled())(
       (await rowsOf('select id from payments where id = ?', [id])).length,
     ]
     const poolWith = (setting: string) => {
-      const pool = mysql2.createPool(bankUrl().replace('app@', 'root@'))
+      const pool = mysql2.createPool(bankUrl().replace('app@', 'administrator@'))
       pool.pool.on('connection', (connection) => connection.query(setting))
       onTestFinished(() => pool.end())
       return pool

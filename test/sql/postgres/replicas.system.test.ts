@@ -254,7 +254,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
   test('after a write whose response was lost, the next read shows whether it committed', async () => {
     await ask(servers.urls[0]!, 'truncate noted')
     await using door = await TcpDoor.before(new URL(servers.urls[0]!).host)
-    const primary = `postgres://app@${door.endpoint}/postgres`
+    const primary = servers.urls[0]!.replace(/(?<=@)[^/]+/, door.endpoint)
     await using db = dure.databases({ primary, replicas: servers.urls.slice(1) })
     await db.pool.query('insert into noted values (1, 1)')
     await whileReplicasStand(async () => {
@@ -333,8 +333,13 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     })
   })
 
+  test('the superuser, which can run local programs, needs the password in the URL of each server', async () => {
+    for (const url of servers.urls)
+      await expect(ask(url.replace(/:\w+@/, ':wrong@'), 'select 1')).rejects.toMatchObject({ code: '28P01' })
+  })
+
   test("an unknown user gets the server's own error", async () => {
-    await using db = dure.databases({ primary: servers.urls[0]!.replace('app@', 'stranger@') })
+    await using db = dure.databases({ primary: servers.urls[0]!.replace('//app', '//stranger') })
     await expect(db.pool.query('select 1')).rejects.toMatchObject({ code: '28000' })
   })
 
@@ -420,7 +425,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     const { stdout, code } = await runInProcess([
       'database',
       'status',
-      ...[2, 0, 1].map((i) => servers.urls[i]!.replace('app@', 'web@')),
+      ...[2, 0, 1].map((i) => servers.urls[i]!.replace('//app', '//web')),
     ])
     expect(code).toBe(0)
     const place = '[0-9A-F]+/[0-9A-F]+ on 1'
@@ -441,7 +446,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     await expect.poll(status).toMatchObject({
       servers: [{ role: 'primary' }, { role: 'replica', timeline: 1 }, { role: 'replica', timeline: 1 }],
     })
-    expect(JSON.stringify(await status())).not.toContain('app@')
+    expect(JSON.stringify(await status())).not.toMatch(/app(:\w+)?@/)
     await Promise.all(databases.map((db) => db.close()))
   })
 })

@@ -76,7 +76,7 @@ describe.runIf(requirePostgres())('two-phase commit on cloned databases', { time
 
   test('a promoted replica resolves the transactions of its primary', async () => {
     const hosts = [original, replica].map((url) => new URL(url).host)
-    const shop = `postgres://app@${hosts}/postgres?target_session_attrs=primary`
+    const shop = `postgres://app:${new URL(original).password}@${hosts}/postgres?target_session_attrs=primary`
     const recoveries = [await interrupt({ shop }, []), await interrupt({ shop }, ['shop'])]
     await servers.stop('1')
     await servers.promote('3')

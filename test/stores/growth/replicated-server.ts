@@ -32,7 +32,8 @@ export class ReplicatedServer {
 
   /** The URL lists both hosts. */
   urlOf(database: string): string {
-    return `postgres://app@${this.#nodes.urls.map((url) => new URL(url).host).join()}/${database}`
+    const urls = this.#nodes.urls.map((url) => new URL(url))
+    return `postgres://app:${urls[0]!.password}@${urls.map(({ host }) => host).join()}/${database}`
   }
 
   ask(text: string, database = LIVE) {

@@ -29,11 +29,13 @@ export async function startPooler(
   chownToNobody(directory)
   const [port] = await freePorts(1)
   const settings = join(directory, 'pgbouncer.ini')
+  const { port: serverPort, password } = new URL(serverUrl)
+  const server = `host=127.0.0.1 port=${serverPort} user=app${password && ` password=${password}`}`
   writeFileSync(
     settings,
     `[databases]
-postgres = host=127.0.0.1 port=${new URL(serverUrl).port} user=app
-postgres_dure = host=127.0.0.1 port=${new URL(serverUrl).port} user=app dbname=postgres pool_size=5
+postgres = ${server}
+postgres_dure = ${server} dbname=postgres pool_size=5
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = ${port}

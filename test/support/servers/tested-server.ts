@@ -53,6 +53,13 @@ export const tested = chosen(process.env.DURE_ON_MYSQL)
 /** The server of the tests that run only on MySQL: 8.0, unless `DURE_ON_MYSQL` is `newest`. */
 export const testedMysql = tested.isMysql ? tested : oldestMysql
 
+/** Creates `administrator`, which has every privilege and, unlike `root`, no password. */
+export async function addAdministrator(servers: Servers): Promise<void> {
+  await servers.query('1', "create user administrator@'127.0.0.1'")
+  await servers.query('1', "grant all on *.* to administrator@'127.0.0.1'")
+  await catchUp(servers, servers.nodes.slice(1))
+}
+
 /** Waits until `replicas` have applied everything that the primary has written. */
 export async function catchUp(servers: Servers, replicas: readonly string[]): Promise<void> {
   const [position, wait] =

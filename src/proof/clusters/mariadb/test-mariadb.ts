@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -16,9 +17,11 @@ const REPLICAS_MAX = 8
 const PLACES = ['/usr/sbin', '/usr/local/sbin']
 /**
  * The SQL that creates the test's database and user. Each server runs it with binary logging off, so that no replica
- * has a transaction that the primary lacks.
+ * has a transaction that the primary lacks. `root` needs a password, because it can read and write the files of the
+ * server's user.
  */
-const USERS = `set sql_log_bin = 0;
+const usersSql = (rootPassword: string): string => `set sql_log_bin = 0;
+alter user root@'127.0.0.1' identified by '${rootPassword}', root@localhost identified by '${rootPassword}';
 create database if not exists app;
 create user if not exists app@'127.0.0.1';
 grant all on app.* to app@'127.0.0.1';
@@ -76,6 +79,7 @@ export class TestMariadb implements AsyncDisposable {
   readonly nodes: readonly string[]
   readonly #directory: string
   readonly #servers: readonly Server[]
+  readonly #rootPassword = randomBytes(12).toString('hex')
   #leader = '1'
   #cutOff: readonly string[] = []
 
@@ -109,7 +113,7 @@ export class TestMariadb implements AsyncDisposable {
   ) {
     this.#directory = directory
     const users = join(directory, 'users.sql')
-    writeFileSync(users, USERS)
+    writeFileSync(users, usersSql(this.#rootPassword))
     this.nodes = ports.map((_, index) => String(index + 1))
     this.#servers = ports.map((port, index) => {
       const place = join(directory, String(index + 1))
@@ -212,7 +216,7 @@ export class TestMariadb implements AsyncDisposable {
   /** Runs one statement on this server, as its administrator. */
   async query(node: string, text: string): Promise<readonly Readonly<Record<string, unknown>>[]> {
     const url = this.urls[this.nodes.indexOf(node)] ?? this.#server(node).data
-    const pool = await openPool(url.replace('//app@', '//root@').replace(/app$/, ''))
+    const pool = await openPool(url.replace('//app@', `//root:${this.#rootPassword}@`).replace(/app$/, ''))
     try {
       const [rows] = await pool.query(text)
       return Array.isArray(rows) ? (rows as Record<string, unknown>[]) : []
@@ -244,7 +248,7 @@ export class TestMariadb implements AsyncDisposable {
     await this.query(node, 'set global gtid_slave_pos = @@gtid_current_pos')
     await this.query(
       node,
-      `change master to master_host = '127.0.0.1', master_port = ${port}, master_user = 'root', master_use_gtid = slave_pos, master_connect_retry = 1`,
+      `change master to master_host = '127.0.0.1', master_port = ${port}, master_user = 'root', master_password = '${this.#rootPassword}', master_use_gtid = slave_pos, master_connect_retry = 1`,
     )
     await this.query(node, 'start slave sql_thread')
     await this.#link(node)

@@ -1,10 +1,18 @@
 import { execFile } from 'node:child_process'
-import { rm } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { DureError } from '../../../foundation/errors.ts'
-import { asNobody } from '../../../runtime/node/programs/as-nobody.ts'
+import { asNobody, chownToNobody } from '../../../runtime/node/programs/as-nobody.ts'
 import { embeddedPostgres, installedPostgres } from '../../../runtime/node/programs/find-postgres.ts'
+
+/**
+ * The superuser needs its password, because `copy … program` would let any local user run programs as the server's
+ * user. The roles that a test creates need none.
+ */
+const HBA = `host all,replication app 127.0.0.1/32 scram-sha-256
+host all,replication all 127.0.0.1/32 trust
+`
 
 /** Locates and runs the programs of a PostgreSQL installation. */
 export class PostgresPrograms {
@@ -38,10 +46,13 @@ export class PostgresPrograms {
    * Initializes the first data directory and copies it to the others. Its server has never run, so a plain copy is a
    * consistent backup.
    */
-  async initialize([first, ...others]: readonly string[]): Promise<void> {
-    await run(
-      this.command('initdb', ['-D', first!, '-U', 'app', '--auth=trust', '--no-sync', '--encoding=UTF8']),
-    )
+  async initialize([first, ...others]: readonly string[], password: string): Promise<void> {
+    const passwordFile = `${first}.password`
+    await writeFile(passwordFile, password, { mode: 0o600 })
+    chownToNobody(passwordFile)
+    const login = ['-U', 'app', '--auth=scram-sha-256', `--pwfile=${passwordFile}`]
+    await run(this.command('initdb', ['-D', first!, ...login, '--no-sync', '--encoding=UTF8']))
+    await writeFile(join(first!, 'pg_hba.conf'), HBA)
     for (const data of others) await run(asNobody('cp', ['-r', first!, data]))
   }
 }

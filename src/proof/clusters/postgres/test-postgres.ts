@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DureError } from '../../../foundation/errors.ts'
@@ -81,6 +82,7 @@ export class TestPostgres implements AsyncDisposable {
   readonly nodes: readonly string[]
   readonly #directory: string
   readonly #servers: readonly Server[]
+  readonly #password = randomBytes(12).toString('hex')
   #leader = '1'
   #cutOff: readonly string[] = []
 
@@ -97,7 +99,10 @@ export class TestPostgres implements AsyncDisposable {
     const programs = await PostgresPrograms.find(directory)
     const servers = new TestPostgres({ directory, logDirectory, ports, programs })
     try {
-      await programs.initialize(servers.#servers.map(({ data }) => data))
+      await programs.initialize(
+        servers.#servers.map(({ data }) => data),
+        servers.#password,
+      )
       for (const { data, port } of servers.#servers) {
         const settings = { listen_addresses: '127.0.0.1', port, unix_socket_directories: '' }
         servers.#configure(data, {
@@ -144,9 +149,9 @@ export class TestPostgres implements AsyncDisposable {
     })
   }
 
-  /** The servers' connection URLs, in the order of `nodes`. */
+  /** The servers' connection URLs, in the order of `nodes`. They have the superuser's random password. */
   get urls(): readonly string[] {
-    return this.#servers.map(({ port }) => `postgres://app@127.0.0.1:${port}/postgres`)
+    return this.#servers.map(({ port }) => `postgres://app:${this.#password}@127.0.0.1:${port}/postgres`)
   }
 
   async leader(): Promise<string> {
@@ -270,9 +275,8 @@ export class TestPostgres implements AsyncDisposable {
   #follow(node: string): void {
     const { data, process: server } = this.#server(node)
     const { port } = this.#server(this.#leader)
-    this.#configure(data, {
-      primary_conninfo: this.#cutOff.includes(node) ? '' : `host=127.0.0.1 port=${port} user=app`,
-    })
+    const primary = `host=127.0.0.1 port=${port} user=app password=${this.#password}`
+    this.#configure(data, { primary_conninfo: this.#cutOff.includes(node) ? '' : primary })
     // Make the server reload its settings. If it is paused, it handles the signal when it resumes.
     if (server.pid !== undefined) process.kill(server.pid, 'SIGHUP')
     const signal = join(data, 'standby.signal')
