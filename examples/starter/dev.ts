@@ -8,6 +8,9 @@ import { join } from 'node:path'
 const SOURCE = /\.([cm]?[jt]sx?|json)$/
 const IGNORED_FOLDER = /^(\.|(data|dist)$)|node_modules$/
 
+// One password for all restarts, so that an open console stays signed in.
+process.env.CONSOLE_PASSWORD ||= crypto.randomUUID()
+
 let app: ChildProcess
 let watchers: FSWatcher[] = []
 let isRestarting = false

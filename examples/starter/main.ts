@@ -4,9 +4,11 @@ import { open } from 'dure'
 import { postgres } from 'dure/engines/postgres'
 import { adminApp } from 'dure/hono'
 import { Hono } from 'hono'
+import { basicAuth } from 'hono/basic-auth'
 import { defineOrders, OutOfStock } from './orders.ts'
 
 const { DATABASE_URL: url, API_HOST = '127.0.0.1', PORT = '3000', CONSOLE_PORT = '3001' } = process.env
+const isDev = process.argv.includes('--dev')
 const dure = await open(url ? { engine: postgres({ url }) } : { directory: './data' })
 console.log(`store    ${url ? 'PostgreSQL' : './data'}`)
 
@@ -52,9 +54,14 @@ app.get('/orders/:id{[\\w-]{1,100}}', async (c) => {
   return value ? c.json({ ...value, state: (await shop.fulfilment.get(id).state())?.state }) : c.notFound()
 })
 
-// The console has no sign-in, so it listens only on loopback, and answers only to local host names.
-const isLocal = (address: string) => ['127.0.0.1', 'localhost'].includes(new URL(address).hostname)
-const admin = new Hono().use('*', adminApp(dure, { authorize: (c) => isLocal(c.req.url) }))
+// The console shows and changes all data, and every user of this machine can reach its port, so it has a password.
+const consolePassword = process.env.CONSOLE_PASSWORD || crypto.randomUUID()
+const admin = new Hono()
+  .use('*', basicAuth({ username: 'admin', password: consolePassword }))
+  .use('*', adminApp(dure, { authorize: () => ({ user: 'admin' }) }))
+// The printed address signs you in. A password that you set for production stays out of the log.
+const consoleLogin =
+  process.env.CONSOLE_PASSWORD && !isDev ? '' : `admin:${encodeURIComponent(consolePassword)}@`
 
 const server = serve(
   { fetch: app.fetch, port: Number(PORT), hostname: API_HOST },
@@ -62,12 +69,11 @@ const server = serve(
     console.log(`API      http://${family === 'IPv6' ? `[${address}]` : address}:${port}`),
 )
 serve({ fetch: admin.fetch, port: Number(CONSOLE_PORT), hostname: '127.0.0.1' }, ({ port }) =>
-  console.log(`console  http://127.0.0.1:${port}`),
+  console.log(`console  http://${consoleLogin}127.0.0.1:${port}`),
 )
 
 // Graceful shutdown: requests and then handlers get time to finish, and unfinished work passes to the next process.
 // In development they get little, so that a reload is quick.
-const isDev = process.argv.includes('--dev')
 async function shutDown() {
   await Promise.race([new Promise((resolve) => server.close(resolve)), sleep(isDev ? 500 : 4_000)])
   await dure.close(isDev ? { timeoutMs: 500 } : {})

@@ -1,7 +1,6 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, mkdir, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
-import { get } from 'node:http'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -83,6 +82,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
       printed,
       url: /http:\S+/.exec(output)![0],
       consoleUrl: `http://127.0.0.1:${consolePort}/`,
+      consoleLogin: () => /console +http:\/\/(\S+)@/.exec(output)![1]!,
       place: async (id: string, body: string) => (await order(id, { method: 'PUT', body })).status,
       stateOf: async (id: string) => ((await (await order(id)).json()) as { state: string }).state,
       async stop() {
@@ -94,7 +94,7 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
   }
 
   async function servesOrders(...command: Parameters<typeof run>): Promise<void> {
-    const { place, stateOf, printed, url, consoleUrl, stop } = await run(...command)
+    const { place, stateOf, printed, url, consoleUrl, consoleLogin, stop } = await run(...command)
     expect(await (await fetch(url)).text()).toContain(`curl ${url}/orders/o-1`)
     await expect.poll(async () => (await fetch(`${url}/readyz`)).status, SLOW).toBe(200)
     const tea = '{"item":"tea","cents":450}'
@@ -105,9 +105,9 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
     await place('o-3', '{"item":"unicorn","cents":1}')
     await expect.poll(() => Promise.all(['o-1', 'o-3'].map(stateOf)), SLOW).toEqual(['done', 'undone'])
     await printed('mail: Thank you for ordering tea')
-    expect((await fetch(consoleUrl)).status).toBe(200)
-    const [response] = await once(get(consoleUrl, { headers: { host: 'shop.example' } }), 'response')
-    expect(response.resume().statusCode).toBe(403)
+    const headers = { authorization: `Basic ${btoa(consoleLogin())}` }
+    expect((await fetch(consoleUrl, { headers })).status).toBe(200)
+    expect((await fetch(`${consoleUrl}v1/range`)).status).toBe(401)
     expect((await stop()).match(/charged 450|refunded/g)).toEqual(['charged 450', 'refunded'])
   }
 
