@@ -114,6 +114,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     const open = await newProfile()
     const page = await open(`${url}/#/queues`)
     await shows(page, 'This dashboard needs its token')
+    expect(await page.getByText('Read-only').count()).toBe(0)
     await shows(await open(withToken(url, TOKEN)), 'PostgreSQL is responding')
     await shows(page, 'invoices')
 

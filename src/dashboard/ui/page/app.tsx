@@ -92,7 +92,7 @@ export function App() {
               </a>
             ))}
           </nav>
-          {isReadOnly.value && <Badge tone="neutral">{text.readOnly}</Badge>}
+          {isReadOnly.value && !isLockedOut.value && <Badge tone="neutral">{text.readOnly}</Badge>}
           <button type="button" lang={other} onClick={() => setLanguage(other)}>
             {tourMessages[other].name}
           </button>
