@@ -17,7 +17,7 @@ export interface Health {
   readonly workers: readonly WorkerHealth[]
   /** How much of its storage quota the store has used. Only etcd reports this. */
   readonly space?: StoreSpace
-  /** Present while the store needs an operator: it is full or nearly full, or it was restored, copied or renamed. */
+  /** Present while the store needs an operator: it or PostgreSQL's notification queue is filling up, or it was restored, copied or renamed. */
   readonly warning?: string
 }
 
@@ -32,8 +32,16 @@ export const PROBE_TIMEOUT_MS = 2_000
 /** If a timer of this delay takes twice as long, the event loop was blocked before the store had had that time to respond. */
 const LAG_CHECK_MS = 500
 
+/** `Health`, and what only the metrics show. */
+export interface HealthReport extends Pick<SpaceReport, 'notificationQueueUsage'> {
+  readonly health: Health
+}
+
+export const checkHealth = async (context: BlockContext, options?: CallOptions): Promise<Health> =>
+  (await reportHealth(context, options)).health
+
 /** Probes the store with one strong read, and collects its space and the state of the workers. */
-export async function checkHealth(context: BlockContext, options: CallOptions = {}): Promise<Health> {
+export async function reportHealth(context: BlockContext, options: CallOptions = {}): Promise<HealthReport> {
   const { clock } = context.runtime
   const { signal, timeoutMs = PROBE_TIMEOUT_MS } = options
   const startMs = clock.monotonicMs()
@@ -58,10 +66,11 @@ export async function checkHealth(context: BlockContext, options: CallOptions = 
   const workers = [...monitorOf(context).workers].map(({ health }) => health)
   const areWorking = workers.every(({ state }) => state === 'running' || state === 'degraded')
   const isUp = connection.state === 'up'
-  const { space, warning: spaceWarning } = (isUp && (await readingSpace)) || {}
+  const { space, warning: spaceWarning, ...figures } = (isUp && (await readingSpace)) || {}
   const warning = [isRestored && RESTORED_WARNING, spaceWarning].filter(Boolean).join('; ')
   const isHealthy = isUp && !space?.isFull && areWorking
-  return { isHealthy, connection, workers, ...(space && { space }), ...(warning && { warning }) }
+  const health = { isHealthy, connection, workers, ...(space && { space }), ...(warning && { warning }) }
+  return { health, ...figures }
 }
 
 /** Repeats a read that timed out because this process was blocked, so that the store is not blamed for that. */
@@ -89,7 +98,7 @@ async function probe(
 }
 
 /** Never rejects. A store that serves reads but not its space, as behind some proxies, gets only a warning. */
-function readSpace({ store }: BlockContext, options: CallOptions): Promise<Partial<SpaceReport>> | undefined {
+function readSpace({ store }: BlockContext, options: CallOptions): Promise<SpaceReport> | undefined {
   if (!reportsSpace(store)) return undefined
   return store
     .reportSpace(options)

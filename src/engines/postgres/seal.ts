@@ -5,8 +5,8 @@ import { isStatementAborted } from '../../drivers/postgres/server-errors.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { lockKeySql } from './schema/lock-function.ts'
 import { findBlocker, type RunSql } from './schema/migration.ts'
+import { STAGED_NOTIFICATION, tryNotifySql } from './schema/notifications.ts'
 import { leadsSql } from './schema/timeline.ts'
-import { STAGED_NOTIFICATION } from './schema/watchers.ts'
 
 /** How long each attempt waits for open transactions. All exceed `deadlock_timeout`, after which autovacuum yields. */
 const WAITS_MS = [1_500, 1_500, 3_000, 3_000, 6_000, 12_000]
@@ -86,7 +86,7 @@ do $seal$ declare target regclass; begin
   end if;
   -- Idle clients then send a statement, and find the seal.
   if to_regclass('${schema}.watcher') is not null then
-    perform pg_notify(channel, '${STAGED_NOTIFICATION}') from ${schema}.watcher;
+    perform ${tryNotifySql('channel', `'${STAGED_NOTIFICATION}'`)} from ${schema}.watcher;
   end if;
 end $seal$;
 ${triggerFunctionSql(schema, refuse)};

@@ -1,5 +1,6 @@
 import type { OfferTaker } from './job-offers.ts'
 import type { KeyRange, KeyValueStore } from './key-value-store.ts'
+import type { Version } from './version.ts'
 
 /**
  * An optional capability of stores that can tell one waiting worker of a new job, where a watch would wake them all. Any
@@ -17,12 +18,19 @@ export interface JobHints {
 
 export interface Hint {
   /**
-   * `claim`: the subscriber should claim these rows. `scan`: the same, but the commit has put more rows than `keys` names.
+   * `claim`: the subscriber should claim these rows. `scan`: the same, but the commit has put more rows than the hint names.
    * `standby`: another subscriber should claim them, and this one should soon check that it does. `reserve`: the same, but
    * there is a standby, so the check can wait.
    */
   readonly kind: 'claim' | 'scan' | 'standby' | 'reserve'
-  readonly keys: readonly Uint8Array[]
+  readonly rows: readonly HintedRow[]
+}
+
+export interface HintedRow {
+  /** The row's key, or only its start. That shows its kind, priority and due time, but omits the id of the job or of its key. */
+  readonly key: Uint8Array
+  /** The commit that changed the row, by which the store finds the rest of the key. */
+  readonly version: Version
 }
 
 /** Whether the receiver of this hint must claim its rows, or pass them on. */
@@ -39,10 +47,12 @@ export interface HintListener {
 export interface HintSubscription {
   /** Reports that the subscriber has claimed a row. If no hint had asked it to, hints may be getting lost. */
   noticeClaim(wasAsked: boolean): void
+  /** Returns those of the rows that still exist. Only a store that appoints standbys has it. */
+  findWaiting?(rows: readonly HintedRow[]): Promise<readonly HintedRow[]>
   /** Reports that the subscriber is about to wait, so that no write of its own may soon show that it is ready for offers. */
   noticeIdle?(): void
-  /** Ends the subscription, and sends the keys that it has not dealt with to other subscribers. */
-  end(unclaimed: readonly Uint8Array[]): void
+  /** Ends the subscription, and sends the rows that it has not dealt with to other subscribers. */
+  end(unclaimed: readonly HintedRow[]): void
 }
 
 export const jobHintsOf = (store: KeyValueStore): JobHints => store as JobHints

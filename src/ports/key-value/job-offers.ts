@@ -1,3 +1,4 @@
+import type { HintedRow } from './job-hints.ts'
 import type { CallOptions, Comparison, KeyValueStore, StoredRow } from './key-value-store.ts'
 
 /** An optional capability of stores that make offers. */
@@ -36,11 +37,9 @@ export interface Permit {
 }
 
 export interface Offer {
-  /** The `run` row, without its label. */
-  readonly row: StoredRow
   /**
-   * Resolves to whether the job may start, which it may not while one of the rows `ahead` exists. After an error, call it
-   * again until the permit's signal aborts.
+   * Resolves to the job's `run` row, without its label. It resolves to undefined if there is no such offer any more, or while one
+   * of the rows `ahead` exists. After an error, call it again until the permit's signal aborts.
    */
-  accept(ahead: readonly Uint8Array[]): Promise<boolean>
+  accept(ahead: readonly HintedRow[]): Promise<StoredRow | undefined>
 }

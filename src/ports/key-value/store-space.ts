@@ -9,12 +9,19 @@ export interface StoreSpace {
 }
 
 export interface SpaceReport {
-  readonly space: StoreSpace
-  /** What an operator should do, if the store is full or nearly full. */
+  readonly space?: StoreSpace
+  /** The share of PostgreSQL's notification queue that is in use, from 0 to 1. */
+  readonly notificationQueueUsage?: number
+  /** What an operator should do, if either is full or nearly full. */
   readonly warning?: string
 }
 
-/** A store with a storage quota. It still serves reads when it is full, so a read does not show its health. */
+/** The report of a store with a storage quota. */
+export interface QuotaReport extends SpaceReport {
+  readonly space: StoreSpace
+}
+
+/** A store in which something can fill up. It still serves reads then, so a read does not show its health. */
 export interface ReportsSpace {
   reportSpace(options?: CallOptions): Promise<SpaceReport>
 }

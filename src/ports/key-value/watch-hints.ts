@@ -1,6 +1,6 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
-import type { HintListener, HintSubscription } from './job-hints.ts'
+import type { HintedRow, HintListener, HintSubscription } from './job-hints.ts'
 import type { KeyRange, KeyValueStore } from './key-value-store.ts'
 
 /** The delay of a worker that has lost several jobs in a row to other workers. */
@@ -24,31 +24,31 @@ export async function hintsFromWatch(
   listener: HintListener,
 ): Promise<HintSubscription> {
   const watch = store.watch(range, { from: await store.cursor() })
-  const waiting = new Map<string, Uint8Array>()
+  const waiting = new Map<string, HintedRow>()
   let hasMore = false
   let lostRaces = 0
   let backoff: ReturnType<Timing['timer']> | undefined
   let isEnded = false
 
   const deliver = (): void => {
-    const hint = { kind: hasMore ? 'scan' : 'claim', keys: [...waiting.values()] } as const
+    const hint = { kind: hasMore ? 'scan' : 'claim', rows: [...waiting.values()] } as const
     backoff = undefined
     hasMore = false
     waiting.clear()
     lostRaces++
-    if (hint.kind === 'scan' || hint.keys.length > 0) listener.onHint(hint)
+    if (hint.kind === 'scan' || hint.rows.length > 0) listener.onHint(hint)
   }
-  const onPut = (key: Uint8Array): void => {
-    if (waiting.size < KEYS_MAX) waiting.set(text(key), key)
+  const onPut = (row: HintedRow): void => {
+    if (waiting.size < KEYS_MAX) waiting.set(text(row.key), row)
     else hasMore = true
     if (backoff !== undefined) return
     if (lostRaces <= 1) deliver()
     else backoff = runtime.timer(backoffMs(LOST_RACE_BACKOFF, lostRaces, runtime.random.next()), deliver)
   }
   const follow = async (): Promise<void> => {
-    for await (const { kind, key } of watch) {
+    for await (const { kind, key, version } of watch) {
       if (isEnded) return
-      if (kind === 'put') onPut(key)
+      if (kind === 'put') onPut({ key, version })
       else waiting.delete(text(key))
     }
   }

@@ -7,6 +7,7 @@ import { makeCopy, prepareTest, readSource } from '../mutated-copy.ts'
 
 const folder = import.meta.dirname
 const OFFERS = 'test/engines/postgres/jobs/offers.system.test.ts'
+const NOTIFICATIONS = 'test/engines/postgres/jobs/notifications.system.test.ts'
 const MODEL = 'test/model/offers/offers.system.test.ts'
 
 /** A patch begins with its title, a part of the name of the test that detects it, and whether the model does too. */
@@ -42,7 +43,8 @@ describe('known bugs of offers, kept as patches', () => {
   test.runIf(process.env.DURE_MUTANTS !== undefined).for(mutants)(
     'the tests detect: %s',
     { timeout: 600_000 },
-    ([, { name, patch }]) => expect(errorsWith(patch, [OFFERS, '-t', name])).toContain('AssertionError'),
+    ([, { name, patch }]) =>
+      expect(errorsWith(patch, [OFFERS, NOTIFICATIONS, '-t', name])).toContain('AssertionError'),
   )
 
   test.runIf(process.env.DURE_MUTANTS !== undefined).for(mutants.filter(([, { isInModel }]) => isInModel))(

@@ -1,6 +1,8 @@
 import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
 import {
   type Hint,
+  type HintedRow,
   type HintListener,
   isAssignment,
   type JobHints,
@@ -24,6 +26,8 @@ export class SimulatedHints {
   readonly #latencyMs: number
   /** A process that has died stays in the list, as one does whose machine has vanished. */
   #subscribers: Subscriber[] = []
+  /** A hint has only the start of each key. */
+  readonly #fullKeys = new WeakMap<HintedRow, Uint8Array>()
 
   constructor(processes: Processes, latencyMs = 1) {
     this.#processes = processes
@@ -33,7 +37,7 @@ export class SimulatedHints {
   }
 
   /** Returns the capability of one process. While `isAlive` returns false, that process receives and sends nothing. */
-  connect(isAlive: () => boolean): JobHints {
+  connect(store: KeyValueStore, isAlive: () => boolean): JobHints {
     return {
       subscribeToHints: async (range, { onHint, onEnd }) => {
         const listener = {
@@ -41,18 +45,22 @@ export class SimulatedHints {
           onHint: (hint: Hint) => {
             if (!isAlive()) return
             if (!subscriber.isEnded) onHint(hint)
-            else if (isAssignment(hint)) void this.#send(hint.keys)
+            else if (isAssignment(hint)) void this.#send(this.#keysOf(hint.rows))
           },
         }
         const subscriber = { range, listener, isEnded: false }
         this.#subscribers.push(subscriber)
         return {
           noticeClaim: () => {},
+          findWaiting: async (rows) => {
+            const stored = await getMany(store, this.#keysOf(rows))
+            return rows.filter((_, at) => stored[at]!.exists)
+          },
           end: (unclaimed) => {
             if (!isAlive()) return
             subscriber.isEnded = true
             this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
-            void this.#send(unclaimed)
+            void this.#send(this.#keysOf(unclaimed))
           },
         }
       },
@@ -67,6 +75,10 @@ export class SimulatedHints {
     }
   }
 
+  #keysOf(rows: readonly HintedRow[]): Uint8Array[] {
+    return rows.map((row) => this.#fullKeys.get(row)!)
+  }
+
   async #follow(): Promise<void> {
     for await (const { kind, key } of this.#store.watch(prefixRange(utf8('+queue\0'))))
       if (kind === 'put') void this.#send([key])
@@ -74,20 +86,25 @@ export class SimulatedHints {
 
   async #send(written: readonly Uint8Array[]): Promise<void> {
     const { runtime, sleep } = this.#processes
-    const rows = await Promise.all(written.map((key) => this.#store.get(key)))
-    const keys = written.filter((_, at) => rows[at]!.exists)
-    const [first] = keys
+    const stored = await Promise.all(written.map((key) => this.#store.get(key)))
+    const rows = written.flatMap((key, at) => {
+      const { exists, version } = stored[at]!
+      const row = { key: key.subarray(0, key.lastIndexOf(0) + 1), version }
+      this.#fullKeys.set(row, key)
+      return exists ? [row] : []
+    })
+    const [first] = this.#keysOf(rows)
     if (first === undefined) return
     const all = this.#subscribers.filter(
       ({ range }) => compareBytes(first, range.from) >= 0 && compareBytes(first, range.to!) < 0,
     )
     const send = (kind: Hint['kind'], { listener }: Subscriber): void => {
       if (runtime.random.next() < this.lossRate) return
-      void sleep(runtime.random.next() * this.#latencyMs).then(() => listener.onHint({ kind, keys }))
+      void sleep(runtime.random.next() * this.#latencyMs).then(() => listener.onHint({ kind, rows }))
     }
     for (let rank = 0; all.length > 0; rank++) {
       const [subscriber] = all.splice(runtime.random.integer(0, all.length - 1), 1)
-      send(rank < keys.length ? 'claim' : rank === keys.length ? 'standby' : 'reserve', subscriber!)
+      send(rank < rows.length ? 'claim' : rank === rows.length ? 'standby' : 'reserve', subscriber!)
     }
   }
 }

@@ -11,7 +11,7 @@ type Step = 'claim' | 'wait' | 'scan'
 interface Dependencies {
   readonly hints: QueueHints
   readonly scans: QueueScans
-  /** Called with the key of each row that a hint names. */
+  /** Called with the key of each row that a hint names; see `HintedRow.key`. */
   readonly onHint: (key: Uint8Array) => void
 }
 
@@ -52,8 +52,8 @@ export class HintWait {
 
   readHints(): void {
     const { hints, onHint } = this.#dependencies
-    for (const { kind, keys } of hints.take()) {
-      for (const key of keys) onHint(key)
+    for (const { kind, rows } of hints.take()) {
+      for (const { key } of rows) onHint(key)
       if (kind === 'scan') this.requestScan()
     }
   }
@@ -61,7 +61,7 @@ export class HintWait {
   async wait(signal: AbortSignal): Promise<false> {
     const { hints, onHint } = this.#dependencies
     const overdue = await hints.wait(this.#scanAtMs, signal)
-    for (const key of overdue) onHint(key)
+    for (const { key } of overdue) onHint(key)
     this.isSteppingIn = overdue.length > 0
     this.caughtUp()
     return false

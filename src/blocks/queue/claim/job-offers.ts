@@ -62,34 +62,46 @@ export class JobOffers implements OfferTaker {
     }
   }
 
-  #take(grant: Grant, { row, accept }: Offer): boolean {
-    const { writer, finder, offers, slots, claimer } = this.#dependencies
-    const { attempt } = grant
-    const { signal } = attempt.session.lease
-    const job = decodeJobOrError(row)
-    if (job instanceof Error || signal.aborted) {
+  #take(grant: Grant, { accept }: Offer): boolean {
+    const { finder, offers, slots, claimer } = this.#dependencies
+    const { signal } = grant.attempt.session.lease
+    if (signal.aborted) {
       // Otherwise the worker would stay ready, and get the same offer again.
       finder.expectWork()
       return false
     }
     finder.offered(slots.free === 1)
     claimer.isCaughtUp = slots.free > 1
-    // The store has created the key's state in the same commit.
-    if (job.group !== undefined) Object.assign(job, { keyStateVersion: job.version })
     offers.start(() => {
       const accepting: Promise<ClaimedJob | undefined> = this.#task
         .retryUntilAborted(signal, () => accept(finder.hints.leftToOthers))
-        .then((isAccepted) => {
+        .then((row) => {
           if (this.#accepting === accepting) this.#accepting = undefined
-          if (!isAccepted) return undefined
-          grant.acceptedVersion = row.version
-          return writer.adopt(attempt, job)
+          return row && this.#adopt(grant, row)
         })
       this.#accepting = accepting
       grant.accepting = accepting
       return accepting
     })
     return true
+  }
+
+  #adopt(grant: Grant, row: StoredRow): ClaimedJob | Promise<undefined> {
+    grant.acceptedVersion = row.version
+    const job = decodeJobOrError(row)
+    if (job instanceof Error) return this.#requeueMalformed(grant, row)
+    // The store has created the key's state in the same commit.
+    if (job.group !== undefined) Object.assign(job, { keyStateVersion: job.version })
+    return this.#dependencies.writer.adopt(grant.attempt, job)
+  }
+
+  /** An ordinary claim or scan then finds the row, and reports it. */
+  async #requeueMalformed({ attempt }: Grant, row: StoredRow): Promise<undefined> {
+    const { context, queue, finder } = this.#dependencies
+    // This ends the permit, under which the row would be offered again.
+    finder.expectWork()
+    const requeues = [requeueUnchanged(queue, row)]
+    await this.#task.retryUntilAborted(attempt.session.lease.signal, () => requeue(context, requeues))
   }
 
   /** Returns the job of an offer that the store has forgotten. Recovery would charge it an attempt. */

@@ -21,7 +21,7 @@ async function startWorkers(processes: Processes, count: number, concurrency = 5
       dure: new Dure(
         Object.assign(
           store,
-          hints.connect((): boolean => worker.isAlive),
+          hints.connect(store, (): boolean => worker.isAlive),
         ),
         runtime,
       ),

@@ -1,7 +1,7 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
-import { getMany } from '../../../ports/key-value/get-many.ts'
 import {
   type Hint,
+  type HintedRow,
   type HintSubscription,
   isAssignment,
   jobHintsOf,
@@ -44,9 +44,9 @@ export class QueueHints {
   /** The hints that the worker has not looked at yet. */
   #unread: Hint[] = []
   /** The rows that this worker is expected to claim. */
-  #unclaimed: Uint8Array[] = []
+  #unclaimed: HintedRow[] = []
   /** The rows that another worker is expected to claim, each with the time at which this one checks that it has. */
-  #standby: { readonly key: Uint8Array; readonly atMs: number }[] = []
+  #standby: { readonly row: HintedRow; readonly atMs: number }[] = []
   /** Why the store has ended the subscription. The next attempt to subscribe throws it, so that the worker backs off. */
   #error: unknown
   #isBusy = false
@@ -73,9 +73,9 @@ export class QueueHints {
   }
 
   /** The due rows that other workers were asked to claim, and may not have claimed yet. */
-  get leftToOthers(): Uint8Array[] {
+  get leftToOthers(): HintedRow[] {
     const nowMs = this.#context.runtime.clock.wallMs()
-    return this.#standby.map(({ key }) => key).filter((key) => dueAtOf(key) <= nowMs)
+    return this.#standby.map(({ row }) => row).filter(({ key }) => dueAtOf(key) <= nowMs)
   }
 
   /** Records that the queue has a new row. A job that is not due soon does not make it active. */
@@ -118,11 +118,15 @@ export class QueueHints {
   /** Forgets the rows that a claim has taken. If it left none, the other due rows of earlier hints are gone too. */
   claimed(keys: readonly Uint8Array[], mayHaveMore: boolean): void {
     if (this.#unclaimed.length === 0) return
-    const isLeft = (key: Uint8Array): boolean => !keys.some((claimed) => equalBytes(claimed, key))
+    for (const claimed of keys) {
+      // Several rows may have the same start, and a claimed row accounts for only one of them.
+      const at = this.#unclaimed.findIndex(({ key }) => equalBytes(claimed.subarray(0, key.length), key))
+      if (at >= 0) this.#unclaimed.splice(at, 1)
+    }
     const nowMs = this.#context.runtime.clock.wallMs()
-    const mayBeWaiting = (key: Uint8Array): boolean =>
-      mayHaveMore || dueAtOf(key) > nowMs || this.#unread.some((hint) => hint.keys.includes(key))
-    this.#unclaimed = this.#unclaimed.filter((key) => isLeft(key) && mayBeWaiting(key))
+    const mayBeWaiting = (row: HintedRow): boolean =>
+      mayHaveMore || dueAtOf(row.key) > nowMs || this.#unread.some((hint) => hint.rows.includes(row))
+    this.#unclaimed = this.#unclaimed.filter(mayBeWaiting)
   }
 
   /** Passes all hints on until `ended` resolves. The first one ends the subscription, so a full worker gets no more. */
@@ -137,7 +141,7 @@ export class QueueHints {
    * Waits for a hint, the signal, or the time of the next scan. Returns the rows that another worker should have claimed
    * by now, and has not.
    */
-  async wait(untilMs: number, signal: AbortSignal): Promise<readonly Uint8Array[]> {
+  async wait(untilMs: number, signal: AbortSignal): Promise<readonly HintedRow[]> {
     this.#subscription?.noticeIdle?.()
     while (this.isSubscribed && !this.hasUnread && !signal.aborted && this.#nowMs < untilMs) {
       const overdue = await this.#checkStandby()
@@ -147,13 +151,12 @@ export class QueueHints {
     return []
   }
 
-  async #checkStandby(): Promise<readonly Uint8Array[]> {
+  async #checkStandby(): Promise<readonly HintedRow[]> {
     const nowMs = this.#nowMs
-    const keys = this.#standby.filter(({ atMs }) => atMs <= nowMs).map(({ key }) => key)
-    if (keys.length === 0) return []
+    const rows = this.#standby.filter(({ atMs }) => atMs <= nowMs).map(({ row }) => row)
+    if (rows.length === 0) return []
     this.#standby = this.#standby.filter(({ atMs }) => atMs > nowMs)
-    const rows = await getMany(this.#context.store, keys)
-    return keys.filter((_, at) => rows[at]!.exists)
+    return (await this.#subscription?.findWaiting?.(rows)) ?? []
   }
 
   #pause(untilMs: number, signal: AbortSignal): Promise<void> | undefined {
@@ -174,16 +177,16 @@ export class QueueHints {
   }
 
   #onHint(hint: Hint): void {
-    if (hint.kind !== 'scan' && hint.keys.every((key) => this.#isDistant(key))) return
-    for (const key of hint.keys) {
-      this.noticeRow(key)
-      const dueInMs = Math.max(0, dueAtOf(key) - this.#context.runtime.clock.wallMs())
+    if (hint.kind !== 'scan' && hint.rows.every(({ key }) => this.#isDistant(key))) return
+    for (const row of hint.rows) {
+      this.noticeRow(row.key)
+      const dueInMs = Math.max(0, dueAtOf(row.key) - this.#context.runtime.clock.wallMs())
       if (dueInMs > HINTED_POLL_MS) continue
       // With more rows than can be remembered, the first few are enough to wake the next workers.
       if (hint.kind === 'standby' || hint.kind === 'reserve') {
         const atMs = nextTick(this.#nowMs + dueInMs + GRACE_MS, CHECK_INTERVAL_MS[hint.kind])
-        if (this.#standby.length < CHECKED_KEYS_MAX) this.#standby.push({ key, atMs })
-      } else if (this.#unclaimed.length < KEYS_MAX) this.#unclaimed.push(key)
+        if (this.#standby.length < CHECKED_KEYS_MAX) this.#standby.push({ row, atMs })
+      } else if (this.#unclaimed.length < KEYS_MAX) this.#unclaimed.push(row)
     }
     if (isAssignment(hint)) {
       this.#onOwnHint()

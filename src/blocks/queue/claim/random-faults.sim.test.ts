@@ -73,7 +73,7 @@ class Network {
       this.#send(isWrite, losesRequests, request)
     let isAlive = true
     const remote: KeyValueStore & JobHints = {
-      ...this.hints?.connect(() => isAlive),
+      ...this.hints?.connect(store, () => isAlive),
       ...(this.#wakeUp === 'hints from a watch' && {
         subscribeToHints: (range, listener) => hintsFromWatch(remote, runtime, range, listener),
       }),

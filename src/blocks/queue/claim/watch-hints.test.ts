@@ -8,7 +8,8 @@ async function subscribe({ start, runtime, sleep }: Processes) {
   const [{ store }, { store: own }] = [start(), start()]
   const received: string[] = []
   const subscription = await hintsFromWatch(own, runtime, prefixRange(utf8('q')), {
-    onHint: ({ kind, keys }) => received.push(`${kind} ${keys.length > 2 ? keys.length : keys.map(text)}`),
+    onHint: ({ kind, rows }) =>
+      received.push(`${kind} ${rows.length > 2 ? rows.length : rows.map(({ key }) => text(key))}`),
     onEnd: (error) => received.push(`${(error as { code: string }).code}`),
   })
   const put = (key: string) => store.put(utf8(key), utf8(''))

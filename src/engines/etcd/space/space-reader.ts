@@ -1,4 +1,4 @@
-import type { SpaceReport } from '../../../ports/key-value/store-space.ts'
+import type { QuotaReport } from '../../../ports/key-value/store-space.ts'
 import type { Call } from '../../core/call.ts'
 import { grpc } from '../connection/grpc-status.ts'
 import { FULL_ADVICE, SPACE_ADVICE } from '../connection/to-dure-error.ts'
@@ -28,7 +28,7 @@ export class SpaceReader {
     this.#rpc = rpc
   }
 
-  async read(call: Call): Promise<SpaceReport> {
+  async read(call: Call): Promise<QuotaReport> {
     const status = await this.#readStatus(call)
     const isFull =
       status?.errors.some((error) => error.includes('NOSPACE')) ??
@@ -72,7 +72,7 @@ export class SpaceReader {
   }
 }
 
-function reportOf(isFull: boolean, { sizeBytes, quotaBytes = 0 }: Usage): SpaceReport {
+function reportOf(isFull: boolean, { sizeBytes, quotaBytes = 0 }: Usage): QuotaReport {
   const space = {
     isFull,
     ...(sizeBytes !== undefined && { sizeBytes }),

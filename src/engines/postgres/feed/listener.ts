@@ -2,7 +2,9 @@ import { randomUUID } from 'node:crypto'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { ASYNCHRONOUS_COMMIT } from '../schema/clients.ts'
+import { QUEUE_USAGE_MAX, tryNotifySql } from '../schema/notifications.ts'
 import { ListeningSession } from './listening-session.ts'
+import { readQueueUsage } from './notification-queue.ts'
 
 const CALL_MS = 5_000
 const RECONNECT_MS = 1_000
@@ -49,6 +51,8 @@ export class Listener {
     let client: Client | undefined
     let retryInMs = RECONNECT_MS
     try {
+      // No notification would be sent, and LISTEN would first read all that are in the queue.
+      if ((await readQueueUsage(this.#connections, new Call(CALL_MS))) >= QUEUE_USAGE_MAX) return
       const opened = (client = await this.#connections.connect(new Call(CALL_MS), { mayShare: true }))
       let hasEnded = false
       opened.once('end', () => {
@@ -65,9 +69,10 @@ export class Listener {
     } catch {
       // Ignore the failure to listen. Watches poll until a later attempt succeeds, and their reads report any problem
       // with the server.
+    } finally {
+      this.#connectAtMs = performance.now() + retryInMs
+      this.#isBusy = false
     }
-    this.#connectAtMs = performance.now() + retryInMs
-    this.#isBusy = false
     if (this.isListening) this.#events.onChange()
     else void end(client)
   }
@@ -108,8 +113,9 @@ export class Listener {
   async #probe(): Promise<boolean> {
     const call = new Call(CALL_MS)
     const arrived = new Promise<void>((resolve) => (this.#onProbe = resolve))
-    const text = `select pg_notify($1, $2), ${ASYNCHRONOUS_COMMIT}`
-    await this.#connections.query(call, { text, values: [this.channel, PROBE] })
+    const text = `select ${tryNotifySql('$1', '$2')} is not null as is_sent, ${ASYNCHRONOUS_COMMIT}`
+    const [row] = await this.#connections.query(call, { text, values: [this.channel, PROBE] })
+    if (row!.is_sent !== true) return false
     return (await call.waitForShared(arrived)) !== undefined
   }
 

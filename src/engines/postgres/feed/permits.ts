@@ -1,14 +1,16 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { HintedRow } from '../../../ports/key-value/job-hints.ts'
 import type { OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { absent, isNewer, type Version } from '../../../ports/key-value/version.ts'
 import { outsideTrace } from '../../../tracing/own-io.ts'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
-import { bytesOfHex, hexOf } from '../entry-row.ts'
+import { hexOf, storedRow } from '../entry-row.ts'
 import { base64 } from '../requests.ts'
 import { OFFER_MS } from '../schema/offers.ts'
 import type { Rider, Writes } from '../write/writes.ts'
+import { encodeHintedRows } from './hinted-rows.ts'
 
 const CALL_MS = 5_000
 const RETRY_MS = 1_000
@@ -24,7 +26,9 @@ interface Granted {
   /** While it is `accepting`, a withdrawal would revoke the offer. Once it is `withdrawing`, offers are ignored. */
   state: 'open' | 'accepting' | 'withdrawing'
   /** An offer that has overtaken the response to the previous acceptance. */
-  next: StoredRow | undefined
+  next: Version | undefined
+  /** The latest offer that was accepted. The server would confirm it again, so a replay of its notification must stop here. */
+  accepted: Version
 }
 
 interface Subscriber {
@@ -95,17 +99,13 @@ export class Permits {
   }
 
   /** An offer for an unknown permit is ignored. The server revokes it when it is overdue. */
-  onOffer([number, version, key, value]: readonly string[]): void {
+  onOffer(number: number, version: Version): void {
     for (const subscriber of this.#subscribers.values()) {
       const { granted } = subscriber
-      if (granted?.number !== Number(number)) continue
-      const row = {
-        key: bytesOfHex(key!),
-        value: bytesOfHex(value!),
-        version: versionFromNumber(Number(version)),
-      }
-      if (granted.state === 'accepting') granted.next = row
-      else if (granted.state === 'open' && subscriber.taker.isReady) this.#deliver(subscriber, granted, row)
+      if (granted?.number !== number) continue
+      if (granted.state === 'accepting') granted.next = version
+      else if (granted.state === 'open' && subscriber.taker.isReady)
+        this.#deliver(subscriber, granted, version)
       else this.#withdraw(granted)
     }
   }
@@ -115,48 +115,52 @@ export class Permits {
     clearTimeout(this.#retryTimer)
   }
 
-  #deliver(subscriber: Subscriber, granted: Granted, row: StoredRow): void {
+  #deliver(subscriber: Subscriber, granted: Granted, version: Version): void {
+    if (!isNewer(version, granted.accepted)) return
     granted.state = 'accepting'
     let attempts = 0
-    const accept = (ahead: readonly Uint8Array[]): Promise<boolean> =>
-      this.#accept(subscriber, granted, row, attempts++ === 0 ? ahead : undefined)
-    if (!granted.permit.onOffer({ row, accept })) this.#withdraw(granted)
+    const accept = (ahead: readonly HintedRow[]): Promise<StoredRow | undefined> =>
+      this.#accept(subscriber, granted, version, attempts++ === 0 ? ahead : undefined)
+    if (!granted.permit.onOffer({ accept })) this.#withdraw(granted)
   }
 
   /** `ahead` is undefined if an earlier attempt may have been applied. This one then can neither refuse nor close the permit. */
   async #accept(
     subscriber: Subscriber,
     granted: Granted,
-    { key, version }: StoredRow,
-    ahead: readonly Uint8Array[] | undefined,
-  ): Promise<boolean> {
+    version: Version,
+    ahead: readonly HintedRow[] | undefined,
+  ): Promise<StoredRow | undefined> {
     const connections = this.#connections
     const isLast = ahead !== undefined && !subscriber.taker.isReady
-    const valuesFor = (keys: readonly Uint8Array[]): unknown[] => [
-      `\\x${hexOf(key)}`,
+    const owner = [this.#channel, granted.number, `\\x${hexOf(granted.permit.label)}`]
+    const valuesFor = (rows: readonly HintedRow[]): unknown[] => [
+      ...owner,
       version,
       isLast,
-      `{${keys.map((each) => `"\\\\x${hexOf(each)}"`)}}`,
+      ...encodeHintedRows(rows),
     ]
     const startMs = performance.now()
     const [result] = await connections.queryVerified(new Call(CALL_MS), {
       text: (hasSeenCommits) =>
-        `call ${connections.schema}.run_accept_offer($1, $2, $3 = ${hasSeenCommits}, $4::text::bytea[], null)`,
+        `call ${connections.schema}.run_accept_offer($1, $2, $3, $4, $5 = ${hasSeenCommits}, $6::text::bigint[], $7::text::bytea[], null, null)`,
       values: valuesFor(ahead ?? []),
       resentValues: valuesFor([]),
       hasEffect: true,
     })
-    const isAccepted = result!.is_accepted === true
+    const isAccepted = result!.hexkey !== null
     this.#fastestAcceptMs = Math.min(this.#fastestAcceptMs, performance.now() - startMs)
-    if (isAccepted) connections.seenCommits.saw(version)
-    else if (this.#fastestAcceptMs >= OFFER_MS) this.#grantsFromMs = performance.now() + TOO_FAR_MS
+    if (isAccepted) {
+      granted.accepted = version
+      connections.seenCommits.saw(version)
+    } else if (this.#fastestAcceptMs >= OFFER_MS) this.#grantsFromMs = performance.now() + TOO_FAR_MS
     const { next } = granted
     granted.next = undefined
     granted.state = 'open'
     if (isAccepted && isLast && next === undefined) this.#forget(subscriber, granted)
     else if (!isAccepted || subscriber.hasEnded || !subscriber.taker.isReady) this.#withdraw(granted)
     else if (next !== undefined) this.#deliver(subscriber, granted, next)
-    return isAccepted
+    return isAccepted ? storedRow({ ...result, version }) : undefined
   }
 
   /** The withdrawal also revokes an offer that has not been accepted. */
@@ -213,7 +217,7 @@ export class Permits {
     const permit = subscriber.taker.grant()
     const [replaces, number] = [subscriber.lastNumber, ++this.#lastNumber]
     subscriber.lastNumber = number
-    subscriber.granted = { number, permit, state: 'open', next: undefined }
+    subscriber.granted = { number, permit, state: 'open', next: undefined, accepted: absent }
     const { limitsVersion } = permit
     const fence = [base64(permit.fencingRow.key), permit.fencingRow.version]
     return {

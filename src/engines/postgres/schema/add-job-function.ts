@@ -3,8 +3,8 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { STORE_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { ofFormat } from './format.ts'
 import { isSerializableSql } from './lock-function.ts'
+import { STAGED_NOTIFICATION, tryNotifySql } from './notifications.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
-import { STAGED_NOTIFICATION } from './watchers.ts'
 
 // Engines must not import the queue's code, so its size limits and row format are repeated in this file.
 // test/engines/postgres/jobs/add-job.system.test.ts checks that they match those of `queue.add`.
@@ -269,7 +269,7 @@ begin
 
   -- No client follows this transaction. The notification is delivered at its COMMIT, and asks for a drain.
   if wake_workers is not false then
-    perform pg_notify(channel, '${STAGED_NOTIFICATION}') from (
+    perform ${tryNotifySql('channel', `'${STAGED_NOTIFICATION}'`)} from (
       select channel from ${schema}.watcher
       where prefix = queue_prefix and due > now_at and watched_key >= from_key and (to_key is null or watched_key < to_key)
       group by channel order by max(due) desc limit ${NOTIFIED_CLIENTS}

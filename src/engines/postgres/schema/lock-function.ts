@@ -1,3 +1,5 @@
+import { MAY_NOTIFY_SQL } from './notifications.ts'
+
 /** The key of the advisory lock that orders all commits of a schema. `name` is the schema's name as a string literal. */
 export const lockKeySql = (name: string): string => `hashtextextended('dure ' || ${name}, 0)`
 
@@ -60,11 +62,23 @@ begin
   return coalesce(holder, 'other sessions in turn');
 end
 $function$;
-`
 
-/**
- * Makes a later PREPARE TRANSACTION fail, because PostgreSQL cannot prepare a transaction that has sent a NOTIFY. This
- * prevents a deadlock: a prepared transaction would hold the store's write lock until the two-phase commit is decided,
- * and Dure's coordinator needs the same lock to record that decision.
- */
-export const FORBID_PREPARE_SQL = `perform pg_notify('dure_holds_lock', '');`
+-- Makes a later PREPARE TRANSACTION fail. This prevents a deadlock: a prepared transaction would hold the store's write lock
+-- until the two-phase commit is decided, and Dure's coordinator needs the same lock to record that decision.
+create or replace function ${schema}.forbid_prepare() returns void language plpgsql as $function$
+declare
+  declared_at timestamptz;
+begin
+  -- PostgreSQL cannot prepare a transaction that has sent a notification, or declared a cursor WITH HOLD. That cursor
+  -- stays in the session, so it is the second choice.
+  if ${MAY_NOTIFY_SQL} then
+    perform pg_notify('dure_holds_lock', '');
+    return;
+  end if;
+  select creation_time into declared_at from pg_cursors where name = 'dure_holds_lock';
+  if declared_at >= now() then return; end if;
+  if found then execute 'close dure_holds_lock'; end if;
+  execute 'declare dure_holds_lock cursor with hold for select';
+end
+$function$;
+`

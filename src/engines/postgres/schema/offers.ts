@@ -4,19 +4,14 @@ import { bytesSql } from './change-marks.ts'
 import { ASYNCHRONOUS_COMMIT } from './clients.ts'
 import { fragment } from './fragment.ts'
 import { ENTER_READ_COMMITTED_SQL, isStaleSnapshotPossibleSql } from './lock-function.ts'
-import { controlPrefixSql } from './plan-key.ts'
+import { hintedRowSql, MAY_NOTIFY_SQL, OFFER_NOTIFICATION, OFFERED_HINT } from './notifications.ts'
+import { controlPrefixSql, JOB_BYTES_MAX } from './plan-key.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { HIGH_CHURN_OPTIONS } from './staging.ts'
 import { indexSql } from './tables.ts'
 
-/** Begins the NOTIFY payload of an offer. The permit's number and the version, key and unlabelled value of the `run` row follow. */
-export const OFFER_NOTIFICATION = 'offer'
-/** Begins the payload for another subscriber, which checks that the offer is accepted. Its id, the version and the new row's key follow. */
-export const STANDBY_NOTIFICATION = 'standby'
 /** How long a worker has to accept a job. After that, the next commit or expiry poll revokes the offer. */
 export const OFFER_MS = 100
-/** A NOTIFY payload must be shorter than 8,000 bytes, and has the key and the value in hexadecimal. */
-const ROW_BYTES_MAX = 3_900
 /** While jobs are offered, the watermark of expiry is at most this old, because lookups of offers start there too. */
 const WATERMARK_INTERVAL = "interval '1 second'"
 const NEWLINE = bytesSql('\n')
@@ -99,7 +94,7 @@ $function$;
 const offerJobSql = (schema: string): string => fragment`
 -- new_key is the row of a job, or the notice of a job key. This picks a subscriber of the queue at random. If that has a permit, it claims
 -- the job for it as the commit at_commit, and returns true.
--- The caller holds the lock, provides the planner settings, and knows that the queue has no other offer.
+-- The caller holds the lock, provides the planner settings, and knows that the queue has no other offer, and that it may notify.
 create or replace function ${schema}.offer_job(queue bytea, new_key bytea, at_commit bigint)
 returns boolean language plpgsql as $function$
 declare
@@ -122,7 +117,7 @@ begin
       window shuffled as (order by random()) limit 1
     ) as chosen, lateral ${latestPermitSql(schema, 'chosen')} as granted,
     lateral (select lease from ${schema}.entry where key = fence_key and version = fence_version and granted.label is not null offset 0) as session,
-    lateral (select value from ${schema}.entry where key = new_key and length(value) <= ${ROW_BYTES_MAX} and session.lease is not null offset 0) as added
+    lateral (select value from ${schema}.entry where key = new_key and length(value) <= ${JOB_BYTES_MAX} and session.lease is not null offset 0) as added
     where not exists (select from ${schema}.entry where key = ${controlPrefixSql('queue')} || ${bytesSql('halt\0')});
   if not found then return false; end if;
 
@@ -136,7 +131,7 @@ begin
   -- Only a job that was added without a delay is due by every clock. A worker must check one with these fields before it starts it.
   head := substring(job for position(${NEWLINE} in job));
   due_digits := encode(substring(run_key from length(queue) + 8 for 12), 'escape');
-  if length(run_key) + length(job) > ${ROW_BYTES_MAX} or length(due_digits) <> 12 or btrim(due_digits, '0123456789abcdef') <> '' then return false; end if;
+  if length(due_digits) <> 12 or btrim(due_digits, '0123456789abcdef') <> '' then return false; end if;
   if position((',"addedAt":' || ('x0000' || due_digits)::bit(64)::bigint || ',"begun":0')::bytea in head) = 0
     or position('"expiresAt":' in head) + position('"debounce":' in head) + position('"by":{' in head) > 0
   then
@@ -155,9 +150,10 @@ begin
   select count(pg_notify(channel, id::text)) into ignored from ${schema}.watcher
     where prefix = any(array['', ${bytesSql('+queue\0')}, queue]) and due > now_at and id > 0
       and exists (select from unnest(keys[2:]) as key where from_key <= key and (key < to_key) is not false);
-  ignored := pg_notify(taker.channel, concat_ws(' ', '${OFFER_NOTIFICATION}', taker.number, at_commit, encode(run_key, 'hex'), encode(job, 'hex')));
+  ignored := pg_notify(taker.channel, concat_ws(' ', '${OFFER_NOTIFICATION}', taker.number, at_commit));
   if taker.standby is not null then
-    ignored := pg_notify(taker.standby, concat_ws(' ', '${STANDBY_NOTIFICATION}', taker.standby_id, at_commit, encode(new_key, 'hex')));
+    ignored := pg_notify(taker.standby, concat_ws(' ', taker.standby_id, '${OFFERED_HINT}',
+      ${hintedRowSql({ prefix: 'queue', key: 'new_key', version: 'at_commit' })}));
   end if;
   return true;
 end
@@ -190,35 +186,47 @@ changed as (
     on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null
 )`
 
+const ACCEPT_PARAMETERS =
+  'listener text, own_permit bigint, own_label bytea, offered bigint, is_last boolean, ahead_versions bigint[], ahead_starts bytea[]'
+
 const acceptOfferSql = (schema: string): string => `
--- Returns whether the claim is the caller's. It refuses while one of the rows in ahead exists. It needs neither the lock nor a flush,
--- because the claim is durable: a crash that loses the offer leaves an ordinary claim. It may be repeated, without ahead.
-create or replace function ${schema}.accept_offer(claimed_key bytea, offered bigint, is_last boolean, ahead bytea[])
-returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
+-- Returns the run row that the commit offered has claimed under the caller's permit, without its label, or else nulls. It refuses
+-- while one of the hinted rows ahead exists. It needs neither the lock nor a flush, because the claim is durable: a crash that
+-- loses the offer leaves an ordinary claim. It may be repeated, without rows ahead.
+create or replace function ${schema}.accept_offer(${ACCEPT_PARAMETERS},
+  out claimed_key bytea, out job bytea)
+language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   ignored constant text := ${ASYNCHRONOUS_COMMIT};
   accepted ${schema}.offer;
 begin
-  if ahead <> '{}' then
-    if exists (select from ${schema}.entry where key = any(ahead)) then return false; end if;
+  if ahead_versions <> '{}' then
+    if exists (select from ${schema}.find_hinted(ahead_versions, ahead_starts)) then return; end if;
   end if;
-  -- This waits for a concurrent revocation, which the last statement then sees.
-  delete from ${schema}.offer where version = offered returning * into accepted;
+  -- This waits for a concurrent revocation, which the last statement then sees. The version may be forged, so both check the owner.
+  delete from ${schema}.offer where version = offered and channel = listener and permit = own_permit returning * into accepted;
   if found and is_last then
     -- Whoever has locked the permit is closing it, and may wait for the offer next.
     update ${schema}.permit set label = null where ctid = (
       select ctid from ${schema}.permit where channel = accepted.channel and subscription = accepted.subscription and number = accepted.permit
       for update skip locked);
   end if;
-  return exists (select from ${schema}.entry where key = claimed_key and version = offered);
+  select key, substring(value from position(${NEWLINE} in value) + 1) into claimed_key, job from ${schema}.entry
+    where key = (select key from ${schema}.change where commit = offered order by ordinal desc limit 1) and version = offered
+      and position(substring(own_label for position('@' in own_label)) in value) = 1;
 end
 $function$;
 
-create or replace procedure ${schema}.run_accept_offer(claimed_key bytea, offered bigint, is_last boolean, ahead bytea[], inout is_accepted boolean)
+create or replace procedure ${schema}.run_accept_offer(${ACCEPT_PARAMETERS},
+  inout hexkey text, inout hexvalue text)
 language plpgsql as $procedure$
+declare
+  accepted record;
 begin
   ${ENTER_READ_COMMITTED_SQL}
-  is_accepted := ${schema}.accept_offer(claimed_key, offered, is_last, ahead);
+  accepted := ${schema}.accept_offer(listener, own_permit, own_label, offered, is_last, ahead_versions, ahead_starts);
+  hexkey := encode(accepted.claimed_key, 'hex');
+  hexvalue := encode(accepted.job, 'hex');
 end
 $procedure$;`
 
@@ -283,7 +291,7 @@ export const offerNewRowSql = (
   { queue, key, isOffered }: Readonly<Record<'queue' | 'key' | 'isOffered', string>>,
 ): string => fragment`
 if substring(${key} from length(${queue}) + 1 for 4) in (${bytesSql('job\0')}, ${bytesSql('new\0')})
-  and ${queue} <> all(offered_queues) and not ${isStaleSnapshotPossibleSql}
+  and ${queue} <> all(offered_queues) and not ${isStaleSnapshotPossibleSql} and ${MAY_NOTIFY_SQL}
 then
   ${isOffered} := ${schema}.offer_job(${queue}, ${key}, at_commit + 1);
 end if;

@@ -2,8 +2,8 @@ import { bytesSql } from './change-marks.ts'
 import { fragment } from './fragment.ts'
 import { DATA_ERRORS } from './staging.ts'
 
-/** A larger job is left to the worker, so that a claim does not read large values under the lock. */
-const JOB_BYTES_MAX = 16_384
+/** A larger job is left to the worker, so that neither a claim nor an offer reads large values under the lock. */
+export const JOB_BYTES_MAX = 16_384
 /** The worker checks the order of a longer backlog, and records the result in the key's state. */
 const SCAN_ROWS_MAX = 32
 /** See `plan-turns.ts`. */

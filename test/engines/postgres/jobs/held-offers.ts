@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { onTestFinished, vi } from 'vitest'
-import { OFFER_NOTIFICATION } from '../../../../src/engines/postgres/schema/offers.ts'
+import { OFFER_NOTIFICATION } from '../../../../src/engines/postgres/schema/notifications.ts'
 
 type Fate = 'deliver' | 'hold' | 'lose'
 

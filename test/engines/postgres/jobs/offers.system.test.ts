@@ -80,7 +80,7 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     const { work, activate, queue, offers } = await newScene()
     await work()
     const adds = [
-      async () => [await queue.add('x'.repeat(3_900))],
+      async () => [await queue.add('x'.repeat(16_400))],
       async () => [await queue.add('a', { delayMs: 5 })],
       async () => [await queue.add('a', { expiresInMs: 60_000 })],
       async () => [await queue.add('a', { debounce: { key: 'k', delayMs: 1 } })],
@@ -92,7 +92,7 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
       expect(offers.count).toBe(0)
     }
     await activate()
-    await (await queue.add('x'.repeat(3_600))).result()
+    await (await queue.add('x'.repeat(16_000))).result()
     expect(offers.count).toBe(1)
   })
 
@@ -212,13 +212,16 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
 
   test('an acceptance is refused while a row that comes first exists, and may be repeated', async () => {
     const { url } = await withOffer('lose')
-    const [{ call }] = (await ask(
-      url,
-      "select format('dure.accept_offer(%L, %s, false', run_key, version) as call from dure.offer",
-    )) as [{ call: string }]
-    const accept = async (ahead: string) => (await ask(url, `select ${call}, ${ahead}) as result`))[0]!.result
-    expect(await accept('array(select key from dure.entry)')).toBe(false)
-    expect([await accept("array['gone'::bytea]"), await accept("'{}'")]).toEqual([true, true])
+    const accept = async (ahead: string) => {
+      const call = `dure.accept_offer(channel, number, label, version, false, ${ahead})`
+      const sql = `select claimed_key = key as is_claimed from dure.permit, dure.entry, ${call} where label is not null and position('run' in key) > 0`
+      return (await ask(url, sql))[0]!.is_claimed
+    }
+    expect(await accept('array[version], array[key]')).toBeNull()
+    expect([await accept("array[version], array['gone'::bytea]"), await accept("'{}', '{}'")]).toEqual([
+      true,
+      true,
+    ])
   })
 
   test('the job runs once if the response to its acceptance is lost', async () => {

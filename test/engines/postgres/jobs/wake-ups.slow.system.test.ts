@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { type Dure, open } from '../../../../src/entries/index.ts'
 import { postgres } from '../../../../src/entries/postgres.ts'
 import { text, utf8 } from '../../../../src/foundation/bytes.ts'
-import { type Hint, jobHintsOf } from '../../../../src/ports/key-value/job-hints.ts'
+import { type Hint, type HintedRow, jobHintsOf } from '../../../../src/ports/key-value/job-hints.ts'
 import { prefixRange } from '../../../../src/ports/key-value/prefix-range.ts'
 import { testPostgres } from '../../../../src/proof/clusters/postgres/test-postgres.ts'
 import { ask } from '../../../support/servers/ask.ts'
@@ -47,10 +47,13 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     const { store } = await openOn(url)
     let received: string[] = []
     const claimers = new Set<number>()
+    const hinted = new Map<string, HintedRow>()
+    const nameOf = ({ key }: HintedRow) => text(key).slice(4, -1)
     const subscribe = (name: number) => {
-      const onHint = ({ kind, keys }: Hint) => {
+      const onHint = ({ kind, rows }: Hint) => {
         if (kind === 'claim') claimers.add(name)
-        received.push(`${kind} ${keys.map((key) => text(key).slice(4, 6))}`)
+        for (const row of rows) hinted.set(nameOf(row), row)
+        received.push(`${kind} ${rows.map(nameOf)}`)
       }
       const range = prefixRange(utf8('q\0a\0'))
       return vi.waitUntil(() => jobHintsOf(store).subscribeToHints!(range, { onHint, onEnd: () => {} }), POLL)
@@ -58,7 +61,7 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
     const all = [await subscribe(0), await subscribe(1), await subscribe(2), await subscribe(3)]
     const put = (...names: string[]) =>
       store.commit({
-        operations: names.map((name) => ({ kind: 'put', key: utf8(`q\0a\0${name}`), value: utf8('') })),
+        operations: names.map((name) => ({ kind: 'put', key: utf8(`q\0a\0${name}\0id`), value: utf8('') })),
       })
     const expectHints = async (...hints: string[]) => {
       await expect.poll(() => received.toSorted(), POLL).toEqual(hints)
@@ -75,15 +78,13 @@ describe.runIf(requirePostgres())('waking workers on PostgreSQL', { timeout: 180
       await expectHints('claim x', 'reserve x', 'reserve x', 'standby x')
     }
     expect(claimers.size).toBeGreaterThan(1)
-    await store.delete(utf8('q\0a\0x'))
+    await store.delete(utf8('q\0a\0x\0id'))
     await put('y', 'z')
     await expectHints('claim y,z', 'claim y,z', 'reserve y,z', 'standby y,z')
-    all[3]!.end([utf8('q\0a\0x'), utf8('q\0a\0y')])
+    all[3]!.end([hinted.get('x')!, hinted.get('y')!])
     await expectHints('claim y', 'reserve y', 'standby y')
-    await put(...Array.from({ length: 17 }, (_, i) => `${10 + i}`))
-    await expectHints('scan 10', 'scan 10', 'scan 10')
-    await put(...Array.from({ length: 4 }, (_, i) => `${i}`.repeat(1_020)))
-    await expectHints('scan 00', 'scan 00', 'scan 00')
+    await put(...'abcdefghijklmnopq')
+    await expectHints('scan a', 'scan a', 'scan a')
   })
 
   test.for([4, 16])('a job costs at most eight statements with %i waiting clients', async (count) => {

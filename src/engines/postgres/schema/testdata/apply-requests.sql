@@ -620,14 +620,14 @@ begin
           and width_bucket(from_key, after_changed) < coalesce(width_bucket(to_key, after_changed), cardinality(after_changed))
       ) loop
         if one.id > 0 then
-          sent := pg_notify(one.channel, one.id::text);
+          sent := case when pg_notification_queue_usage() < 0.5 then pg_notify(one.channel, one.id::text) end;
         elsif one.from_key <> all(hinted) then
           hinted := hinted || one.from_key;
           new_keys := put_keys[width_bucket(one.from_key, after_put) + 1 : width_bucket(one.to_key, after_put)];
           is_offered := false;
           if cardinality(new_keys) = 1 then
             if substring(new_keys[1] from length(one.prefix) + 1 for 4) in (decode('6a6f6200', 'hex'), decode('6e657700', 'hex'))
-              and one.prefix <> all(offered_queues) and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable'))
+              and one.prefix <> all(offered_queues) and not (current_setting('transaction_isolation') in ('repeatable read', 'serializable')) and pg_notification_queue_usage() < 0.5
             then
               is_offered := dure.offer_job(one.prefix, new_keys[1], at_commit + 1);
             end if;
