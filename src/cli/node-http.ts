@@ -1,17 +1,32 @@
 import type { NodeStatus } from '../cluster/wire/node-status.ts'
 import { DureError } from '../foundation/errors.ts'
+import { createNodeFetch, type NodeFetch } from '../runtime/node/network/fetch-from-node.ts'
+import { clientCertificatesIn, tlsProblem } from '../runtime/node/network/tls.ts'
 import type { ServiceGraphJson, TraceJson, TracesJson } from '../server/traces/traces-json.ts'
+import type { CommandContext } from './command-context.ts'
+import type { GlobalOptions } from './options.ts'
 
-/** The CLI's client for the HTTP API of one node. Errors: `unavailable` if the node does not respond in time. */
+/** Signs in if `--certificates` is given. Without certificates, a local cluster needs no token and is sent none. */
+export const nodeFetchOf = ({ shell }: CommandContext, { certificates }: GlobalOptions): NodeFetch =>
+  certificates === undefined
+    ? createNodeFetch()
+    : createNodeFetch(clientCertificatesIn(certificates), shell.env.DURE_USER_TOKEN)
+
+/**
+ * The CLI's client for the HTTP API of one node. Errors: `unavailable` if the node does not respond in time,
+ * `forbidden` if it refuses the caller.
+ */
 export class NodeHttp {
   readonly node: number
   readonly #address: string
   readonly #timeoutMs: number
+  readonly #fetch: NodeFetch
 
-  constructor(node: number, address: string, timeoutMs: number) {
+  constructor(node: number, address: string, timeoutMs: number, fetch = createNodeFetch()) {
     this.node = node
     this.#address = address
     this.#timeoutMs = timeoutMs
+    this.#fetch = fetch
   }
 
   async status(): Promise<NodeStatus> {
@@ -50,13 +65,13 @@ export class NodeHttp {
    * instead of throwing.
    */
   async #call(method: string, path: string, body?: unknown, absent?: number): Promise<unknown> {
-    const url = `http://${this.#address}${path}`
+    const signal = AbortSignal.timeout(this.#timeoutMs)
     let response: Response
     let result: unknown
     try {
-      response = await fetch(url, {
+      response = await this.#fetch(this.#address, path, {
         method,
-        signal: AbortSignal.timeout(this.#timeoutMs),
+        signal,
         ...(body !== undefined && {
           body: JSON.stringify(body),
           headers: { 'content-type': 'application/json' },
@@ -64,18 +79,20 @@ export class NodeHttp {
       })
       result = await response.json()
     } catch (cause) {
-      const isLate = (cause as Error).name === 'TimeoutError'
-      const found = isLate ? `did not answer within ${this.#timeoutMs} ms` : 'does not answer'
-      throw new DureError('unavailable', `node ${this.node} ${found} at ${this.#address}`, {
-        cause,
-        retryable: true,
-      })
+      const found = signal.aborted ? `did not answer within ${this.#timeoutMs} ms` : 'does not answer'
+      throw (
+        tlsProblem(this.#address, cause as Error) ??
+        new DureError('unavailable', `node ${this.node} ${found} at ${this.#address}`, {
+          cause,
+          retryable: true,
+        })
+      )
     }
     if (response.ok) return result
     if (response.status === absent) return undefined
     const { message } = result as { message?: unknown }
     throw new DureError(
-      'unavailable',
+      response.status === 401 || response.status === 403 ? 'forbidden' : 'unavailable',
       `node ${this.node} refused ${method} ${path}: ${message ?? response.status}`,
     )
   }

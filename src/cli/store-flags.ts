@@ -66,7 +66,8 @@ const local: Rule = {
   advice: useLocal,
 }
 const wholeLocal: Rule = { ...local, does: 'works on all nodes of a local cluster' }
-const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
+const faults: Rule = { ...wholeLocal, uses: [...LOCAL, 'certificates'] }
+const traces: Rule = { ...local, uses: [...LOCAL, 'node', 'certificates'] }
 /** The store-selecting flags allowed for commands that take one node of a local cluster as their argument. */
 const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
 const linkPair: Rule = {
@@ -139,8 +140,9 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     keyspace split, keyspace move, keyspace place, keyspace rebalance, keyspace where, keyspace distribution, keyspace repair, keyspace recover`,
   ),
   ...all(allStores, 'stores status, stores move, stores rebalance, stores prune, stores reopen'),
-  ...all(wholeLocal, 'down, restart, partition, heal, pacelc'),
-  ...all(localNodes, 'trace list, trace show, service graph'),
+  ...all(wholeLocal, 'down, restart, pacelc'),
+  ...all(faults, 'partition, heal'),
+  ...all(traces, 'trace list, trace show, service graph'),
   ...all(oneNode, 'kill, start, pause, resume'),
   ...all(linkPair, 'link create, link pause, link resume, link remove'),
   ...all(ownCluster, 'simulate, compare, guarantees, maelstrom test, maelstrom node'),

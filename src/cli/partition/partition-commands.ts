@@ -1,9 +1,10 @@
 import type { Command } from 'commander'
 import type { NodeStatus } from '../../cluster/wire/node-status.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { NodeFetch } from '../../runtime/node/network/fetch-from-node.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
-import { NodeHttp } from '../node-http.ts'
+import { NodeHttp, nodeFetchOf } from '../node-http.ts'
 import { type GlobalOptions, type LocalCluster, localCluster } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { blockedBySplit, parseSplit } from '../parse/split.ts'
@@ -29,8 +30,13 @@ export function addPartitionCommands(program: Command, context: CommandContext):
 const SETTLE_TIMEOUT_MS = 3_000
 const POLL_INTERVAL_MS = 50
 
+interface FaultyCluster extends LocalCluster {
+  /** Signs in to nodes that have certificates. */
+  readonly fetch?: NodeFetch
+}
+
 async function partition(context: CommandContext, split: string, options: GlobalOptions): Promise<void> {
-  const cluster = localCluster(options, 'partition')
+  const cluster = { ...localCluster(options, 'partition'), fetch: nodeFetchOf(context, options) }
   const nodes = cluster.nodes.map(({ node }) => node)
   const groups = parseSplit(split, nodes)
   const beganMs = performance.now()
@@ -66,7 +72,7 @@ async function partition(context: CommandContext, split: string, options: Global
 }
 
 async function heal(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const cluster = localCluster(options, 'heal')
+  const cluster = { ...localCluster(options, 'heal'), fetch: nodeFetchOf(context, options) }
   const beganMs = performance.now()
   const { statuses, isSettled } = await healNetwork(context, cluster, options)
   const leader = isSettled ? statuses[0] : undefined
@@ -88,7 +94,7 @@ async function heal(context: CommandContext, options: GlobalOptions): Promise<vo
 /** Partitions the network. Returns once only the majority has a leader, or after a timeout. */
 export async function cutNetwork(
   context: CommandContext,
-  cluster: LocalCluster,
+  cluster: FaultyCluster,
   groups: readonly (readonly number[])[],
   options: GlobalOptions,
 ) {
@@ -108,7 +114,7 @@ export async function cutNetwork(
 }
 
 /** Heals all network partitions. Returns once all nodes agree on a leader, or after a timeout. */
-export async function healNetwork(context: CommandContext, cluster: LocalCluster, options: GlobalOptions) {
+export async function healNetwork(context: CommandContext, cluster: FaultyCluster, options: GlobalOptions) {
   const unheard = 'heal again once it is running, because it may still block traffic'
   await onEveryNode(context, cluster, options, unheard, (http) => http.clearFaults())
   const agree = (statuses: readonly NodeStatus[]) => {
@@ -124,13 +130,13 @@ export async function healNetwork(context: CommandContext, cluster: LocalCluster
  */
 async function onEveryNode(
   context: CommandContext,
-  { nodes }: LocalCluster,
+  { nodes, fetch }: FaultyCluster,
   { timeoutMs }: GlobalOptions,
   unheard: string,
   run: (http: NodeHttp) => Promise<void>,
 ): Promise<void> {
   const results = await Promise.allSettled(
-    nodes.map(({ node, http }) => run(new NodeHttp(node, http, Math.min(timeoutMs, 2_000)))),
+    nodes.map(({ node, http }) => run(new NodeHttp(node, http, Math.min(timeoutMs, 2_000), fetch))),
   )
   const reasons = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as Error] : []))
   if (reasons.length === nodes.length) {
@@ -144,13 +150,13 @@ async function onEveryNode(
 /** Polls the responding nodes until `isSettled` holds, or until the timeout. */
 async function settle(
   { shell }: CommandContext,
-  { nodes }: LocalCluster,
+  { nodes, fetch }: FaultyCluster,
   isSettled: (statuses: readonly NodeStatus[]) => boolean,
 ): Promise<{ statuses: NodeStatus[]; isSettled: boolean }> {
   const deadlineMs = performance.now() + SETTLE_TIMEOUT_MS
   for (;;) {
     const responses = await Promise.all(
-      nodes.map(({ node, http }) => new NodeHttp(node, http, 500).status().catch(() => undefined)),
+      nodes.map(({ node, http }) => new NodeHttp(node, http, 500, fetch).status().catch(() => undefined)),
     )
     const statuses = responses.filter((status) => status !== undefined)
     if (isSettled(statuses)) return { statuses, isSettled: true }

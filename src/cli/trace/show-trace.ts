@@ -13,7 +13,7 @@ export async function showTrace(context: CommandContext, id: string, options: Gl
   if (!/^[\da-f]{1,32}$/i.test(id)) {
     throw new DureError('invalid', `${JSON.stringify(id)} is not a trace id: use one from dure trace list`)
   }
-  const responses = await queryNodes(options, 'trace show', (node) => node.trace(id))
+  const responses = await queryNodes(context, options, 'trace show', (node) => node.trace(id))
   // If services send their spans to different nodes, each node has only part of the trace. Show the largest part.
   const [trace] = responses
     .flatMap((response) => response ?? [])

@@ -150,8 +150,13 @@ export const roleDescriptions: Readonly<
   cluster: [
     {
       role: 'viewer',
-      allows: 'sees metrics, traces and the dashboard, with locks, queues and dead letters',
-      notes: 'That includes the data of dead letters, and the versions of keys. Values require `reader`',
+      allows: 'sees metrics and the dashboard, with the names and counts of all blocks',
+      notes:
+        'Keys, jobs, events, saga runs, dead letters and their errors need the reader role of their block',
+    },
+    {
+      role: 'reader:+trace/*',
+      allows: 'lets a viewer read traces, whose ids and errors may quote any data',
     },
     { role: 'tracer', allows: 'sends traces' },
     { role: 'operator:members', allows: 'changes members and maintenance mode' },

@@ -67,6 +67,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
     case '+outbox':
     case '+two-phase':
     case '+database':
+    case '+trace':
       return block(space, '*')
     default:
       return undefined

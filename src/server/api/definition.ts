@@ -4,6 +4,7 @@ import type { ClusterOperation } from '../../ports/access/role.ts'
 import type { NodeEnv } from '../transport/environment.ts'
 import type { JsonOf } from '../transport/json-of.ts'
 import type { ProblemStatus } from '../transport/problem.ts'
+import type { Rows } from './require-reader.ts'
 
 /**
  * What a route does, for an application's `authorize` callback, the read-only mode and the audit log.
@@ -57,6 +58,8 @@ export interface RouteDefinition<
    * the handler makes, or `none`.
    */
   readonly permission: ClusterOperation | 'store' | 'none'
+  /** Rows that the user must be allowed to read, in addition to `permission`. */
+  readonly reads?: Rows
   readonly params?: Params
   readonly query?: Query
   /** Set for released routes that take the first value of a repeated query parameter. Others respond with 400. */

@@ -17,6 +17,7 @@ import type { DashboardState } from '../observer/dashboard-state.ts'
 import type { TimelineRange } from '../timeline/timeline.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
+import type { ReaderCheck, Rows } from './require-reader.ts'
 
 /**
  * The minimum speed at which a client must download a backup. The download holds a snapshot open, which prevents the
@@ -57,6 +58,8 @@ export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'lea
    * allowed.
    */
   refusal(operation: ClusterOperation): DureError | undefined
+  /** The error if the user's roles do not allow reading these rows. */
+  refusalToRead(rows: Rows): DureError | undefined
   /** Whether the user has the viewer role. Unlike `refusal`, it is neither rate-limited nor audited. */
   isViewer(): boolean
   /** Returns an error if this connection exceeds the user's connection limit. Checked on every request. */
@@ -72,7 +75,7 @@ export type AuthenticateUser = (caller: Caller) => string | UserDependencies
 export type ServePage = (c: Context, state?: DashboardState) => Response | Promise<Response>
 
 /** The dependencies of the routes. */
-export interface RouteDependencies {
+export interface RouteDependencies extends ReaderCheck {
   readonly node: ServedNode
   readonly store: KeyValueStore
   readonly leases: ServedLeases

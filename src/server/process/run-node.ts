@@ -169,6 +169,7 @@ export async function runNode(
           members: embeddedMembers(runtime, opened, caller),
           isKnown: () => opened.authorizer.whyUnknown(caller) === undefined,
           refusal: (operation) => errorIn(opened.authorizer.refusalToOperate(caller, operation)),
+          refusalToRead: (rows) => errorIn(opened.authorizer.refusalToRead(caller, rows)),
           isViewer: () => opened.authorizer.mayOperate(caller, 'view'),
           refusalToConnect: (socket) => errorIn(connect(opened.authorizer, caller, socket)),
           noted: (what) => audit.record(caller.name, what, true),

@@ -11,10 +11,7 @@ export type SecondStatistics = JsonOf<typeof secondStatistics>
 export type BlockStatistics = JsonOf<typeof blockStatistics>
 export type BlockTotal = Exclude<keyof BlockStatistics, 'at_ms' | 'lower_bounds'>
 
-/**
- * The dashboard lists whose history the timeline keeps. Users and the audit log must not be among them, because reading
- * those requires a different role than reading the timeline.
- */
+/** The dashboard lists whose history the timeline keeps. */
 export const keptKinds = [
   'locks',
   'elections',

@@ -151,6 +151,11 @@ export class Authorizer {
     return this.#refusalOf(caller, () => [{ kind: 'operate', operation }], 'other')
   }
 
+  /** Authorizes reading a copy of some rows that is kept outside the store. Returns undefined if it is allowed. */
+  refusalToRead(caller: Caller, { from, to }: Pick<Permission, 'from' | 'to'>): ErrorResponse | undefined {
+    return this.#refusalOf(caller, () => [{ kind: 'list', from, to }], 'other')
+  }
+
   /** Whether a role of the caller grants the operation. This check is neither rate-limited nor audited. */
   mayOperate(caller: Caller, operation: ClusterOperation): boolean {
     const user = this.#users.find(caller)

@@ -7,6 +7,7 @@ import { listServices, type ServiceSummary } from '../../../blocks/service/inspe
 import { inspectTopic, topicNames } from '../../../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { stringifyAnyDepth } from '../../../foundation/json/json-depth.ts'
+import { rowsOf } from '../../../ports/access/permission.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { readDatabases } from '../../../sql/replicas/inspect.ts'
 import { list, READING } from './list.ts'
@@ -21,7 +22,6 @@ const DATA_CHARACTERS_MAX = 2_000
 
 const lockList = (kind: LockKind) =>
   list({
-    access: 'view',
     async *find(store) {
       const toJson = ({ by, since }: Contender) => ({ by, since })
       const locks = await listLocks(store, kind, { ...READING, limit: LOCK_ROWS_MAX })
@@ -35,7 +35,6 @@ export const blockLists = {
   locks: lockList('lock'),
   elections: lockList('election'),
   queues: list({
-    access: 'view',
     seeks: true,
     async *find(store, { after }) {
       // Report a timestamp rather than an age, so that the response stays the same while nothing happens.
@@ -50,7 +49,6 @@ export const blockLists = {
     },
   }),
   topics: list({
-    access: 'view',
     seeks: true,
     async *find(store, { after }) {
       for (const name of await topicNames(store, READING, { after })) yield { name }
@@ -68,8 +66,9 @@ export const blockLists = {
       return { ...topic, groups }
     },
   }),
+  /** The last run of a schedule has its result or error. */
   schedules: list({
-    access: 'view',
+    sourcesOf: () => [rowsOf('+schedule', '*', 'read')],
     seeks: true,
     async *find(store, { after }) {
       for await (const name of scheduleNames(store, READING, after)) yield { name }
@@ -82,7 +81,7 @@ export const blockLists = {
   }),
   /** The runs of all sagas, with names such as `trip/o-17`. */
   sagas: list({
-    access: 'view',
+    sourcesOf: () => [rowsOf('+saga', '*', 'read')],
     async *find(store) {
       const context = { store, runtime: nodeTime }
       for await (const name of sagaNamesInternalLast(store, READING)) {
@@ -93,7 +92,7 @@ export const blockLists = {
   }),
   /** The steps of one run, in the order in which they started. */
   steps: list({
-    access: 'read',
+    sourcesOf: ({ name = '*' }) => [rowsOf('+saga', name.split('/')[0]!, 'read')],
     async *find(store, { name = '' }) {
       const at = name.indexOf('/')
       if (at < 1) return
@@ -103,21 +102,24 @@ export const blockLists = {
   }),
   /** The dead letters of one queue or consumer group. */
   letters: list({
-    access: 'read',
     async *find(store, { name: owner = '' }) {
       // A name with a slash identifies a saga, not a queue or consumer group, so there are no dead letters to list.
       if (owner === '' || owner.includes('/')) return
       for await (const letter of findDeadLetters(store, owner, READING)) {
-        const { id: name, attempts, error, failedAtMs, data } = letter
+        const { id: name, topic, attempts, error, failedAtMs, data } = letter
         // An event is labelled with its key, and a job with its id.
-        const key = letter.topic === undefined ? name : (letter.key ?? name)
+        const key = topic === undefined ? name : (letter.key ?? name)
         const text = typeof data === 'string' ? data : stringifyAnyDepth(data)
-        yield { name, key, attempts, error, failedAtMs, data: text.slice(0, DATA_CHARACTERS_MAX) }
+        yield { name, topic, key, attempts, error, failedAtMs, data: text.slice(0, DATA_CHARACTERS_MAX) }
       }
     },
+    // Only the letters show whether the name is that of a queue, or of consumer groups, and in which topics.
+    sourcesOf: ({ name: owner = '' }, letters) =>
+      [...new Set(letters.map(({ topic }) => topic))].map((topic) =>
+        topic === undefined ? rowsOf('+queue', owner, 'read') : rowsOf('+group', topic, 'read'),
+      ),
   }),
   services: list({
-    access: 'view',
     async *find(store) {
       const toJson = ({ url, by, since }: ServiceSummary['instances'][number]) => ({ url, by, since })
       for await (const { name, instances, down, breakers } of listServices(store, READING)) {
@@ -131,7 +133,6 @@ export const blockLists = {
     },
   }),
   databases: list({
-    access: 'view',
     async *find(store) {
       yield* await readDatabases(store, READING)
     },

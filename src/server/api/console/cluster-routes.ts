@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import * as z from 'zod'
-import { checkKeyspace } from '../../../blocks/keyspace/key-codec.ts'
+import { checkKeyspace, encodeKey } from '../../../blocks/keyspace/key-codec.ts'
 import type { MembersClient } from '../../../cluster/client/members-client.ts'
 import type { ClusterObserver } from '../../observer/cluster-observer.ts'
 import type { DashboardState } from '../../observer/dashboard-state.ts'
@@ -21,13 +21,15 @@ import { NotFound, type RouteDefinition, routeWith } from '../definition.ts'
 import type { ServePage } from '../dependencies.ts'
 import { writeQuery } from '../keys/key-schemas.ts'
 import { nodeNumber, nodeStatus } from '../node/status-schemas.ts'
-import { graphQuery, ofTraces, traceParams, tracesQuery } from '../node/trace-routes.ts'
+import { graphQuery, ofSpans, ofTraces, traceParams, tracesQuery } from '../node/trace-routes.ts'
+import { type ReaderCheck, requireReader } from '../require-reader.ts'
 import { count, moment, queryNumber } from '../schemas.ts'
 import { listOwner, listPage } from './contents-route.ts'
+import { readIfAllowed } from './lists.ts'
 
 export type KeyspaceRequester = MembersClient['keyspace']
 
-export interface ClusterDependencies extends StreamEnds {
+export interface ClusterDependencies extends StreamEnds, ReaderCheck {
   readonly observer: ClusterObserver
   /** Queries the replica placement of a keyspace. */
   readonly keyspace: KeyspaceRequester
@@ -119,6 +121,7 @@ export const clusterRoutes: readonly RouteDefinition<ClusterDependencies>[] = [
   }),
   clusterRoute({
     ...viewing,
+    access: 'read',
     operationId: 'getCopies',
     path: '/v1/dashboard/copies',
     summary: 'Returns the version of a key on each replica.',
@@ -133,13 +136,16 @@ export const clusterRoutes: readonly RouteDefinition<ClusterDependencies>[] = [
         }),
       ),
     }),
-    async handle({ query }, { observer }) {
+    async handle({ query }, dependencies) {
       checkKeyspace(query.keyspace)
-      return { copies: await observer.copies(query.keyspace, query.key) }
+      const key = encodeKey(query.keyspace, query.key)
+      requireReader(dependencies, [{ from: key, to: Uint8Array.of(...key, 0) }])
+      return { copies: await dependencies.observer.copies(query.keyspace, query.key) }
     },
   }),
   clusterRoute({
     ...viewing,
+    access: 'read',
     operationId: 'getPastList',
     path: '/v1/dashboard/list',
     summary: 'Returns a list of blocks as the leader last read it before a given time.',
@@ -152,9 +158,10 @@ export const clusterRoutes: readonly RouteDefinition<ClusterDependencies>[] = [
       at: moment('The time, in Unix milliseconds. By default, now.'),
     }),
     response: z.object({ list: listPage.extend({ at_ms: momentMs }).nullable() }),
-    handle: async ({ query: { kind, at, name } }, { observer }) => ({
-      list: (await observer.listAt(kind, at, name)) ?? null,
-    }),
+    async handle({ query }, dependencies) {
+      const read = () => dependencies.observer.listAt(query.kind, query.at, query.name)
+      return { list: (await readIfAllowed(dependencies, query, read)) ?? null }
+    },
   }),
   clusterRoute({
     ...viewing,
@@ -181,7 +188,7 @@ export const clusterRoutes: readonly RouteDefinition<ClusterDependencies>[] = [
     },
   }),
   clusterRoute({
-    ...ofTraces,
+    ...ofSpans,
     operationId: 'getTracesOfCluster',
     path: '/v1/dashboard/traces',
     summary: 'Lists the retained traces that were sent to any node.',
@@ -192,7 +199,7 @@ export const clusterRoutes: readonly RouteDefinition<ClusterDependencies>[] = [
       mergedTraces(await observer.requestAll<TracesJson>(`/v1/traces${new URL(c.req.url).search}`), query),
   }),
   clusterRoute({
-    ...ofTraces,
+    ...ofSpans,
     operationId: 'getTraceOfCluster',
     path: '/v1/dashboard/traces/{id}',
     summary: 'Returns a trace with all its spans and its finding.',

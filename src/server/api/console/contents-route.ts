@@ -2,12 +2,14 @@ import { hash } from 'node:crypto'
 import * as z from 'zod'
 import { WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { ListPage } from '../../timeline/timeline-json.ts'
 import { ResponseCache } from '../../transport/response-cache.ts'
 import { routeWith } from '../definition.ts'
+import type { ReaderCheck } from '../require-reader.ts'
 import { moment } from '../schemas.ts'
-import { type ContentsKind, lists } from './lists.ts'
+import { type ContentsKind, lists, readIfAllowed } from './lists.ts'
 
-export interface ContentsDependencies {
+export interface ContentsDependencies extends ReaderCheck {
   readonly store: KeyValueStore
   /** An unrestricted store, if `store` is restricted to a user. */
   readonly overview?: KeyValueStore | undefined
@@ -55,7 +57,7 @@ export const listPage = z.object({
 
 /** The access of a request that is not yet validated. An unknown kind is refused later. */
 export const contentsAccess = (kind = ''): 'view' | 'read' =>
-  Object.hasOwn(lists, kind) ? lists[kind as ContentsKind].access : 'view'
+  Object.hasOwn(lists, kind) && lists[kind as ContentsKind].sourcesOf !== undefined ? 'read' : 'view'
 
 /** Serves `lists`. Concurrent viewers share one read, and an ETag avoids resending an unchanged response. */
 export const contentsRoute = routeWith<ContentsDependencies>()({
@@ -76,16 +78,17 @@ export const contentsRoute = routeWith<ContentsDependencies>()({
     to: moment('For `audit`: only records up to this time, in Unix milliseconds.'),
   }),
   response: listPage,
-  async handle({ c, query }, { store, overview = store, registry = overview, listCache, requireMigrated }) {
+  async handle({ c, query }, dependencies) {
+    const { store, overview = store, registry = overview, listCache, requireMigrated } = dependencies
     if (!operatorKinds.includes(query.kind)) await requireMigrated?.()
     // A client that has just changed something bypasses the cache.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
     const askedAtMs = performance.now()
     const read = async () => {
-      const list = lists[query.kind]
-      const source = query.kind === 'services' ? registry : list.isRestricted ? store : overview
-      const body = JSON.stringify(await list.readPage(source, query))
+      const source = query.kind === 'services' ? registry : overview
+      const readPage = (): Promise<ListPage> => lists[query.kind].readPage(source, query)
+      const body = JSON.stringify(await readIfAllowed(dependencies, query, readPage))
       return { body, tag: `"${hash('sha1', body)}"`, readAtMs: askedAtMs }
     }
     const { body, tag, readAtMs } = await listCache.get(JSON.stringify(query), read, { isFresh })

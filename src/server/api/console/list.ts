@@ -1,5 +1,6 @@
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { ListPage } from '../../timeline/timeline-json.ts'
+import type { Rows } from '../require-reader.ts'
 import { takePage } from '../take-page.ts'
 
 /** Lists use eventually consistent reads, so that a node can show its data even while the cluster has no leader. */
@@ -22,14 +23,15 @@ interface Named {
 }
 
 export interface List<Item> {
-  /** `read` if the items hold more than names and counts. An application's `authorize` callback receives it. */
-  readonly access: 'view' | 'read'
-  /** Set if a node reads the list with the user's own permissions, so that the viewer role is not enough. */
-  readonly isRestricted?: true
+  /**
+   * Set if the items hold more than names and counts. Returns the rows that they come from, which a node's user must be
+   * allowed to read. It is called before the list is read, and again with the items if the query alone gives no rows.
+   */
+  sourcesOf?(query: ListQuery, items: readonly Item[]): readonly Rows[]
   readPage(store: KeyValueStore, query?: ListQuery): Promise<ListPage<Item>>
 }
 
-interface ListDefinition<Found, Item> extends Omit<List<Item>, 'readPage'> {
+interface ListDefinition<Found, Item> extends Pick<List<Item>, 'sourcesOf'> {
   /** Set if `find` starts after `query.after`. Otherwise the earlier items are found and skipped. */
   readonly seeks?: true
   find(store: KeyValueStore, query: ListQuery): AsyncIterable<Found>

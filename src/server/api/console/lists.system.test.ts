@@ -8,7 +8,6 @@ import { encodeUser, userKey } from '../../../ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../../ports/cluster/keyspace-settings.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
-import { keptKinds } from '../../timeline/timeline-json.ts'
 import { recordVerdict } from '../../timeline/verdict-rows.ts'
 import { contentsAccess } from './contents-route.ts'
 import { type ContentsKind, lists } from './lists.ts'
@@ -166,14 +165,14 @@ test('items have the fields that the nodes of earlier releases exchange in their
   expect(await fieldsOf('steps')).toBe('name state beganAtMs endedAtMs failures')
 })
 
-test('application data needs read access, and no restricted list is in the timeline, which viewers can read', () => {
+test('the lists with application data need read access', () => {
   const kinds = Object.keys(lists) as ContentsKind[]
   expect(kinds.filter((kind) => contentsAccess(kind) === 'read')).toEqual([
+    'schedules',
+    'sagas',
     'steps',
     'letters',
     'users',
     'audit',
   ])
-  expect(kinds.filter((kind) => lists[kind].isRestricted)).toEqual(['users', 'audit'])
-  expect(keptKinds.filter((kind) => lists[kind].isRestricted)).toEqual([])
 })

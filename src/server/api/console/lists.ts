@@ -1,6 +1,7 @@
 import type { ListPage } from '../../timeline/timeline-json.ts'
+import { type ReaderCheck, requireReader } from '../require-reader.ts'
 import { blockLists } from './block-lists.ts'
-import type { List } from './list.ts'
+import type { List, ListQuery } from './list.ts'
 import { storeLists } from './store-lists.ts'
 
 /** The lists that `/v1/contents` serves, by kind. */
@@ -16,3 +17,17 @@ export type Contents = {
 }
 
 export type ContentsPage<Kind extends ContentsKind> = ListPage<Contents[Kind]>
+
+/** Reads a current or past page of a list. Throws `forbidden` if it holds data that the user may not read. */
+export async function readIfAllowed<Page extends ListPage | undefined>(
+  user: ReaderCheck,
+  query: ListQuery & { readonly kind: ContentsKind },
+  read: () => Promise<Page>,
+): Promise<Page> {
+  const { sourcesOf }: List<{ readonly name: string }> = lists[query.kind]
+  const known = sourcesOf?.(query, []) ?? []
+  requireReader(user, known)
+  const page = await read()
+  if (known.length === 0) requireReader(user, sourcesOf?.(query, page?.items ?? []) ?? [])
+  return page
+}

@@ -6,6 +6,7 @@ import { keyspacesWithKeys } from '../../../blocks/keyspace/inspect.ts'
 import { listLinks } from '../../../blocks/link/inspect.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { AUDIT, decodeAuditRecords } from '../../../ports/access/audit.ts'
+import { rowsOf } from '../../../ports/access/permission.ts'
 import { decodeUser, redactUser, USERS } from '../../../ports/access/user.ts'
 import { blobKeyspace, blobStoreOf } from '../../../ports/key-value/blob-keys.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -31,7 +32,6 @@ function listedKeyspace(name: string, settings?: AnyKeyspaceSettings): ListedKey
 
 export const storeLists = {
   keyspaces: list({
-    access: 'view',
     async *find(store) {
       // The keyspaces with settings are listed without reading their keys, because they may be unavailable.
       const created = await createdKeyspaces(store, READING)
@@ -41,13 +41,11 @@ export const storeLists = {
   }),
   /** The keyspaces that were created with replication or sharding settings. */
   placements: list({
-    access: 'view',
     async *find(store) {
       for (const [name, settings] of await createdKeyspaces(store, READING)) yield { name, settings }
     },
   }),
   blobs: list({
-    access: 'view',
     async *find(store) {
       const created = await createdKeyspaces(store, READING)
       for (const name of await listBlobStores(store, READING)) {
@@ -57,7 +55,6 @@ export const storeLists = {
     },
   }),
   caches: list({
-    access: 'view',
     seeks: true,
     async *find(store, { after }) {
       for await (const name of cacheNames(store, READING, after)) yield { name }
@@ -68,7 +65,6 @@ export const storeLists = {
   }),
   /** The links to other clusters. `state` describes the changes that this cluster sends. */
   links: list({
-    access: 'view',
     async *find(store) {
       for (const { keyspace, own, other, conflicts, paused, state } of await listLinks(store, READING)) {
         const isPaused = paused !== undefined
@@ -76,10 +72,9 @@ export const storeLists = {
       }
     },
   }),
-  verdicts: list({ access: 'view', find: (store) => readVerdicts(store, READING) }),
+  verdicts: list({ find: (store) => readVerdicts(store, READING) }),
   users: list({
-    access: 'read',
-    isRestricted: true,
+    sourcesOf: () => [rowsOf('+user', '*', 'read')],
     async *find(store) {
       for await (const { key, value } of store.range(prefixRange(utf8(USERS)), READING)) {
         const user = decodeUser(value)
@@ -89,8 +84,7 @@ export const storeLists = {
   }),
   /** The audit records, newest first. */
   audit: list({
-    access: 'read',
-    isRestricted: true,
+    sourcesOf: () => [rowsOf('+audit', '*', 'read')],
     async *find(store, { to = Number.POSITIVE_INFINITY }) {
       const rows = store.range(prefixRange(utf8(AUDIT)), { ...READING, reverse: true })
       for await (const { key, value } of rows) {

@@ -18,7 +18,10 @@ const timeline = z.object({
   }),
   lists: z
     .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
-    .meta({ description: 'The lists of blocks, packed. For the dashboard only: the format may change.' }),
+    .meta({
+      description:
+        'The lists of blocks, packed. For other nodes only: the format may change, and a user gets none.',
+    }),
   status: nodeStatus,
 }) satisfies z.ZodType<TimelineJson>
 
@@ -40,7 +43,13 @@ export const timelineRoute = nodeRoute({
   response: timeline,
   handle({ c, query: { from, to } }, dependencies) {
     const { node } = dependencies
-    const read = (fromMs?: number) => ({ ...node.timeline({ fromMs, toMs: to }), status: node.status() })
+    // The packed lists hold dead letters and errors. `/v1/dashboard/list` serves them to the users who may read those.
+    const withheld = dependencies.refusalToRead === undefined ? {} : { lists: [] }
+    const read = (fromMs?: number) => ({
+      ...node.timeline({ fromMs, toMs: to }),
+      ...withheld,
+      status: node.status(),
+    })
     async function* follow(fromMs: number | undefined, news: () => Promise<void>) {
       while (true) {
         const more = news()

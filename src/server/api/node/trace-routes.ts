@@ -1,4 +1,5 @@
 import * as z from 'zod'
+import { rowsOf } from '../../../ports/access/permission.ts'
 import {
   diagnose,
   errorSpan,
@@ -50,10 +51,16 @@ export const ofTraces = {
   isLocal: true,
 } as const
 
+/**
+ * Spans hold ids and error messages, which may quote the data of any block. So they need a reader role of their own,
+ * although they are not in the store.
+ */
+export const ofSpans = { ...ofTraces, access: 'read', reads: rowsOf('+trace', '*', 'read') } as const
+
 /** Queries the traces in this node's memory. */
 export const traceRoutes: readonly NodeRoute[] = [
   nodeRoute({
-    ...ofTraces,
+    ...ofSpans,
     operationId: 'getTraces',
     path: '/v1/traces',
     summary: 'Lists the retained traces that were sent to this node.',
@@ -70,7 +77,7 @@ export const traceRoutes: readonly NodeRoute[] = [
     },
   }),
   nodeRoute({
-    ...ofTraces,
+    ...ofSpans,
     operationId: 'getTrace',
     path: '/v1/traces/{id}',
     summary: 'Returns a trace with its finding and all its spans, ordered by start time.',
