@@ -1,4 +1,4 @@
-import type { Route } from '../../src/server/api/blocks/route.ts'
+import type { RouteDescription } from '../../src/server/api/definition.ts'
 import { noFields } from '../../src/server/api/schemas.ts'
 import type { Schema } from '../../src/server/http/openapi/openapi.ts'
 import { schemaOf } from '../../src/server/http/openapi/operations.ts'
@@ -12,6 +12,9 @@ export interface ExampleRequest {
 
 /** The bodies for which the required fields of the schema are not enough. `name` is that of the queue or other block. */
 const bodies: Readonly<Record<string, (name: string) => object>> = {
+  addMember: () => ({ node_id: 1, peer_address: '127.0.0.1:7001' }),
+  addTraces: () => ({ resourceSpans: [] }),
+  appendToKey: () => ({}),
   askSagaRun: () => ({ name: 'add', wait_ms: 1 }),
   changeJobs: () => ({ action: 'cancel', ids: ['1'] }),
   commit: (queue) => ({ jobs: [{ queue, data: 1 }] }),
@@ -19,8 +22,10 @@ const bodies: Readonly<Record<string, (name: string) => object>> = {
   pruneBlobs: () => ({ keep_last: 0 }),
   purgeQueue: () => ({ older_than_ms: 3_600_000 }),
   putBlob: () => ({ any: 'bytes' }),
+  putKey: () => ({}),
   putSchedule: () => ({ data: 1, every_ms: 3_600_000 }),
   receiveEvents: () => ({ wait_ms: 1_000 }),
+  takeLease: () => ({ ttl_ms: 60_000 }),
 }
 
 /** The queries of the routes that require one. */
@@ -32,13 +37,16 @@ const queries: Readonly<Record<string, Record<string, string>>> = {
 const pathValues: Readonly<Record<string, string>> = { id: '1', position: '0.1' }
 
 /** A valid request for a route, in which every block is called `name` and every id is 1. */
-export function exampleRequest(route: Route, name: string): ExampleRequest {
+export function exampleRequest(
+  route: RouteDescription,
+  name: string,
+  query = queries[route.operationId],
+): ExampleRequest {
   const { operationId, method } = route
   const params: Record<string, string> = {}
   const path = route.path.replace(/\{(\w+)\}/g, (_, key: string) => (params[key] = pathValues[key] ?? name))
   const schema = route.body === noFields ? undefined : route.body
   const body = bodies[operationId]?.(name) ?? (schema && smallestOf(schemaOf(schema, 'input')))
-  const query = queries[operationId]
   const error =
     route.params?.safeParse(params).error ??
     schema?.safeParse(body).error ??

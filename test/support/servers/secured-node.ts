@@ -4,6 +4,7 @@ import { expect, onTestFinished } from 'vitest'
 import { recordingLogger } from '../../../src/blocks/core/testing/recording-logger.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { newToken } from '../../../src/cli/user/manage-users.ts'
+import { consolePage } from '../../../src/dashboard/api/page-html.ts'
 import { open } from '../../../src/entries/index.ts'
 import { encodeUser, type UserLimits, userKey } from '../../../src/ports/access/user.ts'
 import type { EventLog } from '../../../src/ports/event-log/event-log.ts'
@@ -21,7 +22,7 @@ interface UserOptions {
 }
 
 /** Starts one node with TLS on loopback, in this process. */
-export async function startSecuredNode() {
+export async function startSecuredNode(...more: readonly string[]) {
   const directory = temporaryDirectory('access')
   const certificates = join(directory, 'certificates')
   const created = await runInProcess(['certificates', 'create', '--nodes', '1', '--out', certificates])
@@ -31,10 +32,11 @@ export async function startSecuredNode() {
   const paths = ['--directory', join(directory, 'node'), '--certificates', certificates]
   const warnings: { readonly event: string; readonly who?: string; readonly what?: string }[] = []
   const log = createLog({ level: 'warn', write: (entry) => warnings.push(JSON.parse(entry)) })
+  const die = (reason: Error): never => {
+    throw reason
+  }
   const start = (...flags: string[]) =>
-    runNode(parseNodeArguments([...line.split(' '), ...flags, ...paths]), log, (reason) => {
-      throw reason
-    })
+    runNode(parseNodeArguments([...line.split(' '), ...flags, ...more, ...paths]), log, die, consolePage())
   let node = await start('--initialize', '--found')
   const [ca, cert, key] = ['authority.crt', 'client.crt', 'client.key'].map((name) =>
     readFileSync(join(certificates, name), 'utf8'),
@@ -43,11 +45,16 @@ export async function startSecuredNode() {
   const admin = await open({ connect, tls: { ca, cert, key } })
   let users = 0
 
-  /** Adds a user with these roles, and connects as that user until the test ends. */
-  async function user(roles: readonly string[], { limits, events, ...rest }: UserOptions = {}) {
+  async function addUser(roles: readonly string[], limits?: UserLimits) {
     const name = `user-${++users}`
     const { token, fingerprint } = newToken(name)
     await admin.store.put(userKey(name), encodeUser({ fingerprint, roles, createdMs: 0, ...limits }))
+    return { name, token }
+  }
+
+  /** Adds a user with these roles, and connects as that user until the test ends. */
+  async function user(roles: readonly string[], { limits, events, ...rest }: UserOptions = {}) {
+    const { name, token } = await addUser(roles, limits)
     const logger = recordingLogger()
     const elsewhere = events && Object.assign(events, { [Symbol.asyncDispose]: async () => {} })
     const options = {
@@ -80,7 +87,8 @@ export async function startSecuredNode() {
     await node.stop()
   }
 
-  return { admin, user, warnings, web: `http://127.0.0.1:${http}`, restart, stop }
+  const web = `http://127.0.0.1:${http}`
+  return { admin, addUser, user, warnings, web, certificates, restart, stop }
 }
 
 export type SecuredNode = Awaited<ReturnType<typeof startSecuredNode>>
