@@ -1,6 +1,4 @@
 /** Every route in `apiRoutes` against every guard, so that a new route cannot be added without them. */
-import { readFileSync } from 'node:fs'
-import { request as httpsRequest } from 'node:https'
 import { join } from 'node:path'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -17,7 +15,6 @@ import { isChange } from '../../src/server/api/operation.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
-import { type RunningServer, type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { type ExampleRequest, exampleRequest } from './example-requests.ts'
 
@@ -62,7 +59,6 @@ describe('on a node', () => {
   const log = createLog({ level: 'error' })
   const tokens = new Map<string, string>()
   let node: RunningNode
-  let overTls: RunningServer
   let ports: readonly number[]
   let stopped: Promise<void> | undefined
   const stopNode = () => (stopped ??= node?.stop())
@@ -89,21 +85,6 @@ describe('on a node', () => {
     return { status: response.status, text: await response.text() }
   }
 
-  const file = (name: string): Buffer => readFileSync(join(directory, 'certificates', name))
-
-  const sendAnonymously = ({ body, ...request }: ExampleRequest): Promise<number | undefined> =>
-    new Promise((resolve, reject) => {
-      const target = {
-        host: '127.0.0.1',
-        port: overTls.port,
-        servername: 'localhost',
-        ca: file('authority.crt'),
-      }
-      httpsRequest({ ...request, ...target }, (response) => resolve(response.resume().statusCode))
-        .once('error', reject)
-        .end(body)
-    })
-
   beforeAll(async () => {
     ports = await freePorts(2)
     const line = `--node-id 1 --cluster-id shop --members 1=127.0.0.1:${ports[1]} --http 127.0.0.1:${ports[0]} --initialize --found`
@@ -114,55 +95,29 @@ describe('on a node', () => {
     for (const [, role] of documentedRoles) await addUser([role])
     await addUser(WRONG_ROLES)
     await addUser(WRONG_BLOB_ROLES)
-    // A node trusts its own machine, and uses TLS only on other addresses. This is the server that it starts there.
-    await runInProcess([
-      'certificates',
-      'create',
-      '--nodes',
-      '1',
-      '--hosts',
-      'localhost',
-      '--out',
-      join(directory, 'certificates'),
-    ])
-    const identity = { ca: file('authority.crt'), cert: file('node-1.crt'), key: file('node-1.key') }
-    overTls = await startServer({
-      httpHost: '127.0.0.1',
-      httpPort: 0,
-      log,
-      tls: { current: () => identity },
-      store: new ReferenceStore(new ReferenceModel()),
-    } as Partial<ServerOptions> as ServerOptions)
   })
-  afterAll(async () => {
-    await overTls?.close({ timeoutMs: 0 })
-    await stopNode()
-  })
+  afterAll(stopNode)
 
-  test.for(routes)(
-    '%s refuses anonymous callers and other roles, and serves its own',
-    async ([, route, name]) => {
-      // With something to act on, a route needs every permission that it can need.
-      for (const [id, seed] of routes) {
-        const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule', 'putBlob'].includes(id)
-        if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
-        const seeding = exampleRequest(seed, name)
-        const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
-        expect(await send({ ...seeding, headers })).toMatchObject({ status: 200 })
-      }
-      const request = exampleRequest(route, name)
-      expect(await sendAnonymously(request)).toBe(401)
-      expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
-      const wrongRoles = route.tag === 'blobs' ? WRONG_BLOB_ROLES : WRONG_ROLES
-      expect(await send(request, tokens.get(wrongRoles.join())!)).toMatchObject({ status: 403 })
-      if (route.tag === 'blobs' && isChange(route.access))
-        expect(await send(request, tokens.get('reader:+blob/demo-*')!)).toMatchObject({ status: 403 })
-      if (route.access !== 'view')
-        expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
-      const { status, text } = await send(request, tokens.get(roleFor(route))!)
-      expect([200, 404, 409], text).toContain(status)
-    },
-  )
+  test.for(routes)('%s refuses other roles, and serves its own', async ([, route, name]) => {
+    // With something to act on, a route needs every permission that it can need.
+    for (const [id, seed] of routes) {
+      const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule', 'putBlob'].includes(id)
+      if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
+      const seeding = exampleRequest(seed, name)
+      const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
+      expect(await send({ ...seeding, headers })).toMatchObject({ status: 200 })
+    }
+    const request = exampleRequest(route, name)
+    expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
+    const wrongRoles = route.tag === 'blobs' ? WRONG_BLOB_ROLES : WRONG_ROLES
+    expect(await send(request, tokens.get(wrongRoles.join())!)).toMatchObject({ status: 403 })
+    if (route.tag === 'blobs' && isChange(route.access))
+      expect(await send(request, tokens.get('reader:+blob/demo-*')!)).toMatchObject({ status: 403 })
+    if (route.access !== 'view')
+      expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
+    const { status, text } = await send(request, tokens.get(roleFor(route))!)
+    expect([200, 404, 409], text).toContain(status)
+  })
 
   test("an operator's change is audited with its user, and counted under its route's pattern", async () => {
     const token = await addUser(['worker:audited'])

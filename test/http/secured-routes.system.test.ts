@@ -285,6 +285,15 @@ test.for([
   expect((await send({ path: path! }, tokens.get('viewer'))).body).toContain(role)
 })
 
+test.for(['demo/failing-events', 'billing/dead-letters'])(
+  'the event in %s is the one that the requests name',
+  async (path) => {
+    expect((await asAdministrator({ path: `/v1/topics/demo/groups/${path}` })).body).toContain(
+      '"position":"0.0"',
+    )
+  },
+)
+
 // This test makes changes, so it is the last one. `authorization.system.test.ts` makes those of the blocks.
 test('each role is served the changes to keys and to the cluster that it allows', async () => {
   for (const request of requestsOf(nodeRoutes).filter(({ method }) => method !== 'GET')) {

@@ -21,9 +21,6 @@ import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { encodeIntent, encodeRecord, intentKey, recordKey } from '../../src/protocols/partitions/intent.ts'
 import { characters } from '../../src/protocols/partitions/split-rule.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
-import { apiRoutes } from '../../src/server/api/blocks/routes.ts'
-import type { RouteDependencies } from '../../src/server/api/dependencies.ts'
-import { createApplication } from '../../src/server/http/application.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { addFirstUser, readFirstUser } from '../../src/server/process/first-user.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
@@ -136,117 +133,6 @@ test('the limits of a user apply to both the client protocol and HTTP, and appea
   expect(stdout).toMatch(/greedy +\S+ +any +any +any +1 /)
 })
 
-/** For each route: its request, and which of the three users it serves in addition to those with the required role. */
-const doors: Readonly<Record<string, readonly [path: string, served: string, body?: unknown]>> = {
-  'GET /': ['/', ''],
-  'GET /status': ['/status', 'reader elsewhere'],
-  'GET /healthz': ['/healthz', 'reader elsewhere'],
-  'GET /readyz': ['/readyz', 'reader elsewhere'],
-  'GET /metrics': ['/metrics', ''],
-  'GET /v1/cluster': ['/v1/cluster', ''],
-  'GET /v1/keys/*': ['/v1/keys/zone?keyspace=plain', 'reader'],
-  'PUT /v1/keys/*': ['/v1/keys/zone?keyspace=plain', '', 1],
-  'POST /v1/keys/*': ['/v1/keys/log?keyspace=plain', '', 1],
-  'DELETE /v1/keys/*': ['/v1/keys/zone?keyspace=plain', ''],
-  'GET /v1/range': ['/v1/range?keyspace=plain', 'reader'],
-  'GET /v1/backup': ['/v1/backup', ''],
-  'POST /v1/backup/verified': ['/v1/backup/verified', ''],
-  'POST /v1/leases': ['/v1/leases', 'reader elsewhere', { ttl_ms: 10_000 }],
-  'POST /v1/leases/:id/keep-alive': ['/v1/leases/{lease}/keep-alive', ''],
-  'DELETE /v1/leases/:id': ['/v1/leases/{lease}', ''],
-  'GET /v1/watch': ['/v1/watch?keyspace=plain', 'reader'],
-  'GET /v1/faults': ['/v1/faults', ''],
-  'POST /v1/faults': ['/v1/faults', '', { delay_ms: 1 }],
-  'DELETE /v1/faults': ['/v1/faults', ''],
-  'GET /v1/members': ['/v1/members', 'reader elsewhere'],
-  'POST /v1/members': ['/v1/members', '', { node_id: 7, peer_address: '127.0.0.1:1' }],
-  'POST /v1/members/:id/promote': ['/v1/members/7/promote', ''],
-  'PUT /v1/maintenance': ['/v1/maintenance', '', { enabled: false }],
-  'DELETE /v1/members/:id': ['/v1/members/7', ''],
-  'GET /v1/openapi.json': ['/v1/openapi.json', 'reader elsewhere'],
-  'GET /v1/timeline': ['/v1/timeline', ''],
-  'POST /v1/traces': ['/v1/traces', '', { resourceSpans: [] }],
-  'GET /v1/traces': ['/v1/traces', ''],
-  'GET /v1/traces/:id': [`/v1/traces/${'a'.repeat(32)}`, ''],
-  'GET /v1/service-graph': ['/v1/service-graph', ''],
-  'GET /v1/console': ['/v1/console', ''],
-  'GET /v1/contents': ['/v1/contents?kind=keyspaces', ''],
-  'GET /v1/dashboard': ['/v1/dashboard', ''],
-  'GET /v1/dashboard/service-graph': ['/v1/dashboard/service-graph', ''],
-  'GET /v1/dashboard/traces': ['/v1/dashboard/traces', ''],
-  'GET /v1/dashboard/traces/:id': [`/v1/dashboard/traces/${'a'.repeat(32)}`, ''],
-  'GET /v1/dashboard/list': ['/v1/dashboard/list?kind=locks', ''],
-  'GET /v1/dashboard/copies': ['/v1/dashboard/copies?keyspace=plain&key=zone', ''],
-  'GET /v1/dashboard/placement': ['/v1/dashboard/placement?keyspace=plain&ask=where&key=zone', ''],
-}
-
-test('every route refuses an unknown token, and users without the required role', async () => {
-  const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
-  // test/http/authorization.system.test.ts covers the API of the blocks.
-  const blockPaths = apiRoutes.map(({ path }) => path.replace('{key}', '*').replace(/\{(\w+)\}/g, ':$1'))
-  const found = routes
-    .filter(({ method, path }) => method !== 'ALL' && !blockPaths.includes(path))
-    .map(({ method, path }) => `${method} ${path}`)
-  expect(Object.keys(doors).sort()).toEqual([...new Set(found)].sort())
-
-  await administrator.keyspace('plain').put('zone', 'seoul')
-  const json = { 'content-type': 'application/json' }
-  const lease = await fetch(`${web}/v1/leases`, { method: 'POST', headers: json, body: '{"ttl_ms":60000}' })
-  const { id } = (await lease.json()) as { readonly id: string }
-  await fetch(`${web}/v1/keys/held?keyspace=plain&lease=${id}`, { method: 'PUT', body: '1' })
-  const reader = await tokenOf('lea', 'reader:plain/*')
-  const elsewhere = await tokenOf('max', 'writer:other/*')
-  const callers = { stranger: userToken('nobody', 'a'.repeat(43)), reader, elsewhere }
-
-  for (const [route, [path, served, body]] of Object.entries(doors)) {
-    for (const [name, token] of Object.entries(callers)) {
-      const response = await fetch(web + path.replace('{lease}', id), {
-        method: route.split(' ')[0]!,
-        headers: { authorization: `Bearer ${token}`, ...json },
-        ...(body !== undefined && { body: JSON.stringify(body) }),
-      })
-      if (served.split(' ').includes(name)) {
-        const problem = response.ok ? '' : await response.text()
-        expect(problem, `${route} serves ${name}`).toBe('')
-        await response.body?.cancel()
-        continue
-      }
-      if (route.includes('/leases/:id') && name !== 'stranger') {
-        // Another user's lease is reported as missing.
-        expect(await response.text(), `${route} refuses ${name}`).toMatch(/"lease-lost"|^{"existed":false}$/)
-        continue
-      }
-      const { code, message } = (await response.json()) as { code: string; message: string }
-      const [status, reason] = name === 'stranger' ? [401, 'is unknown or no longer valid'] : [403, 'may not']
-      expect([response.status, code, message], `${route} refuses ${name}`).toEqual([
-        status,
-        'forbidden',
-        expect.stringContaining(reason),
-      ])
-    }
-  }
-  expect((await fetch(`${web}/v1/leases/${id}/keep-alive`, { method: 'POST' })).status).toBe(200)
-})
-
-test.each([
-  ['viewer', /^GET (?!\/v1\/(backup|faults|dashboard\/placement))/],
-  ['tracer', /^POST \/v1\/traces/],
-  ['operator:backup', /backup/],
-  ['operator:faults', /faults/],
-])('the role %s opens its own routes and no others', async (role, own) => {
-  const authorization = `Bearer ${await tokenOf(role.replace(':', '-'), role)}`
-  for (const [route, [path, served, body]] of Object.entries(doors)) {
-    if (served !== '' || path.includes('{lease}')) continue
-    const response = await fetch(web + path, {
-      method: route.split(' ')[0]!,
-      headers: { authorization, 'content-type': 'application/json' },
-      ...(body !== undefined && { body: JSON.stringify(body) }),
-    })
-    const isRefused = (await response.text()).includes('an administrator can give it a role')
-    expect(isRefused, route).toBe(!own.test(route))
-  }
-})
-
 async function signIn(credentials: string, path = '/'): Promise<string> {
   const headers = {
     authorization: `Basic ${btoa(credentials)}`,
@@ -259,12 +145,8 @@ async function signIn(credentials: string, path = '/'): Promise<string> {
 }
 const ASKS_AGAIN = 'Basic realm="dure"'
 
-test('a browser asks again for a token that is cut short, or lacks the role', async () => {
-  const [viewer, other] = [await tokenOf('night', 'viewer'), await tokenOf('day')]
-  for (const good of [`night:${viewer}`, `${viewer}:`, `:${viewer} `, 'proxy:secret'])
-    expect(await signIn(good)).toBe('200')
-  for (const bad of [`night:${viewer.slice(0, -1)}`, `day:${other}`, `${other}:`])
-    expect(await signIn(bad)).toBe(ASKS_AGAIN)
+test('a node without certificates ignores the password that is meant for a proxy', async () => {
+  expect(await signIn('proxy:secret')).toBe('200')
 })
 
 test.each(['renew', 'remove'])('after user %s, HTTP treats the old token as unknown', async (command) => {

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { ProcessCluster } from '../../proof/clusters/processes/process-cluster.ts'
+import type { DashboardState } from '../../server/observer/dashboard-state.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 test('status --connect shows real nodes, those that are down, and whether the cluster is available', async () => {
@@ -26,6 +27,10 @@ test('status --connect shows real nodes, those that are down, and whether the cl
       ),
       stderr: expect.stringContaining('3 of 3 nodes answer'),
     })
+  // The nodes present their certificates to each other, also on loopback.
+  const seenByFirst = async () =>
+    ((await (await cluster.fetch(1, '/v1/dashboard')).json()) as DashboardState).nodes
+  await expect.poll(async () => (await seenByFirst()).filter(({ status }) => status !== null)).toHaveLength(3)
   const token = (await run(['user', 'add', 'shop', '--role', 'reader:a/*'])).stdout.trim()
   rmSync(join(certificates, 'client.crt'))
   rmSync(join(certificates, 'client.key'))
