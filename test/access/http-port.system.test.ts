@@ -11,7 +11,8 @@ import { layoutOf } from '../../src/cluster/local/layout.ts'
 import { userKey } from '../../src/ports/access/user.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { createNodeFetch, type NodeFetch } from '../../src/runtime/node/network/fetch-from-node.ts'
-import { clientCertificatesIn } from '../../src/runtime/node/network/tls.ts'
+import { certificatesIn, clientCertificatesIn } from '../../src/runtime/node/network/tls.ts'
+import { requestNode, requestTo } from '../../src/server/transport/node-request.ts'
 import { type SecuredNode, startSecuredNode } from '../support/servers/secured-node.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
@@ -67,6 +68,21 @@ test.for([
   const socket = connect(Number(web.port), web.hostname)
   socket.write(`GET ${path} HTTP/1.0\r\n\r\n`)
   expect(await text(socket)).toMatch(/^HTTP\/1.1 40[01]|dure_node_info/)
+})
+
+test('a node reuses its connection to a member, but not for another member with the same address', async () => {
+  const asked = {
+    http: web.host,
+    path: KEY,
+    timeoutMs: 30_000,
+    tls: certificatesIn(node.certificates, 'node-1'),
+  }
+  expect(await requestNode({ ...asked, node: 1 })).toMatchObject({ status: 200 })
+  const second = requestTo({ ...asked, node: 1 }).end()
+  const [response] = await once(second, 'response')
+  await text(response)
+  expect(second.reusedSocket).toBe(true)
+  await expect(requestNode({ ...asked, node: 2 })).rejects.toThrow('this is not node 2')
 })
 
 test('the OTLP port serves nothing to read', async () => {

@@ -1,5 +1,5 @@
 import { type ClientRequest, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
-import { request as httpsRequest } from 'node:https'
+import { Agent, request as httpsRequest } from 'node:https'
 import { nodeOf, type TlsSource, tlsOptions } from '../../runtime/node/network/tls.ts'
 
 export interface NodeRequest {
@@ -24,6 +24,20 @@ export interface NodeResponse {
 
 /** Thrown when a node accepted the connection but sent no response, which is typical of a paused process. */
 export class Stalled extends Error {}
+
+/** Shorter than a node's `keepAliveTimeout`, so that no request is sent on a connection that the node is closing. */
+const IDLE_MS = 5_000
+
+/** A pool of connections for each member. Node.js reuses no connection of a request with its own identity check. */
+const agents = new Map<number, Agent>()
+
+const agentFor = (node: number): Agent =>
+  new Agent({
+    keepAlive: true,
+    timeout: IDLE_MS,
+    checkServerIdentity: (_host, certificate) =>
+      nodeOf(certificate) === node ? undefined : new Error(`this is not node ${node}`),
+  })
 
 /** Sends one request to the HTTP port of a member. */
 export function requestNode(asked: NodeRequest): Promise<NodeResponse> {
@@ -54,8 +68,7 @@ export function requestTo({ node, http, path, method, headers, timeoutMs, tls }:
       : httpsRequest({
           ...options,
           ...tlsOptions(tls.current()),
-          checkServerIdentity: (_host, certificate) =>
-            nodeOf(certificate) === node ? undefined : new Error(`this is not node ${node}`),
+          agent: agents.getOrInsertComputed(node, agentFor),
         })
   return request.once('timeout', () => {
     const Failure = request.socket?.connecting === false ? Stalled : Error

@@ -385,8 +385,8 @@ function adviceFor(user: string, permission: RequiredPermission): string {
   const role = roleFor(permission)
   if (role === undefined) return 'dure role list shows the role of each block'
   // Queues, locks and other building blocks often read before they write, so a user who is given only read access would
-  // be refused again at the write. Also suggest the role that covers both.
-  const toRun = role.includes('reader:+')
+  // be refused again at the write. Also suggest the role that covers both. Traces are only read.
+  const toRun = /reader:\+(?!trace\/)/.test(role)
     ? `; running the block requires ${role.replace('reader:+queue/', 'worker:').replace('reader:', 'writer:')}`
     : ''
   return `dure user change ${user} --role ${role}, and repeat its other roles, which that command replaces${toRun}`
