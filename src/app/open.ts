@@ -1,7 +1,7 @@
 import { type Around, checkAround } from '../blocks/core/around.ts'
 import { Log } from '../blocks/core/log.ts'
 import { userOfToken } from '../foundation/caller.ts'
-import { checkNames, type Names } from '../foundation/check-names.ts'
+import { checkNames, checkNamesStrictly, type Names } from '../foundation/check-names.ts'
 import type { Logger } from '../foundation/logger.ts'
 import { described } from '../foundation/text/described.ts'
 import type { EventEngine } from '../ports/event-log/event-engine.ts'
@@ -71,8 +71,11 @@ export interface OpenConnection {
    * request, so an unreachable cluster fails the first call.
    */
   readonly connect: readonly string[]
-  /** With `connect`: PEM certificates for a cluster that uses TLS. Pass `{ ca, cert, key }`, or `{ ca }` and a `token`. */
-  readonly tls?: TlsIdentity
+  /**
+   * With `connect`: PEM certificates for a cluster that uses TLS. Pass `{ ca, cert, key }`, or `{ ca }` and a `token`.
+   * `false` allows sending the token beyond this machine without TLS.
+   */
+  readonly tls?: TlsIdentity | false
   /** With `connect`: a user's token, as printed by `dure user add`. */
   readonly token?: string
 }
@@ -136,8 +139,13 @@ async function openStore({
   if (engine !== undefined) return engine.open({ log: new Log(logger) })
   if (connect !== undefined) {
     const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
-    const source = tls !== undefined && { tls: { current: () => tls } }
-    return connectRemote({ addresses: connect, token, logger: new Log(logger ?? nodeTime.logger), ...source })
+    const source = tls && { current: () => tls }
+    return connectRemote({
+      addresses: connect,
+      token,
+      tls: source,
+      logger: new Log(logger ?? nodeTime.logger),
+    })
   }
   const { openMigratedDirectory } = await import('./open-migrated-directory.ts')
   const store = await openMigratedDirectory(directory as string, logger && new Log(logger))
@@ -168,7 +176,9 @@ const LIVENESS_MS_MAX = 3_600_000
 
 /** Requires exactly one of `directory`, `connect` and `engine`, and checks the type of each option. */
 function checkOpenOptions(options: AnyOptions): AnyOptions {
-  checkNames('the options of open', options, optionNames)
+  checkNames('the options of open', options, optionNames, {
+    ssl: 'pass tls with connect, or configure TLS in the engine',
+  })
   const { directory, connect, engine, tls, token, tracing, events, registry } = options
   const storeCount = [directory, connect, engine].filter((each) => each !== undefined).length
   if (storeCount !== 1) {
@@ -219,16 +229,20 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
       'pass the token that dure user add printed, together with connect',
     )
   }
-  const isComplete =
-    tls?.cert === undefined && tls?.key === undefined ? token !== undefined : tls.cert && tls.key
-  if (tls !== undefined && (connect === undefined || !tls.ca || !isComplete)) {
-    refuseArgument(
-      'tls is incomplete, or is used without connect',
-      'pass { ca, cert, key } in PEM format, or { ca } and a token, together with connect',
-    )
-  }
+  if (tls !== undefined) checkTls(tls, options)
   checkWorkerOptions(options)
   return options
+}
+
+function checkTls(tls: TlsIdentity | false, { connect, token }: AnyOptions): void {
+  if (tls) checkNamesStrictly('tls', tls, { ca: true, cert: true, key: true })
+  const hasIdentity = ({ cert, key }: TlsIdentity): boolean =>
+    cert === undefined && key === undefined ? token !== undefined : Boolean(cert && key)
+  if (connect !== undefined && (tls === false || (tls?.ca && hasIdentity(tls)))) return
+  refuseArgument(
+    'tls is incomplete, or is used without connect',
+    'pass { ca, cert, key } in PEM format, or { ca } and a token, together with connect',
+  )
 }
 
 export function checkWorkerOptions({ logger, livenessTimeoutMs: ms, around }: OpenWorkers): void {

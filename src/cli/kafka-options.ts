@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { KafkaOptions } from '../engines/kafka/options.ts'
+import { withoutCertificates } from '../foundation/clear-text.ts'
 import { DureError } from '../foundation/errors.ts'
 
 const MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const
@@ -28,7 +29,7 @@ export function kafkaOptions(brokers: readonly string[], env: NodeJS.ProcessEnv)
     if (flag !== undefined && !['1', 'true'].includes(flag)) refuse('TLS', 'must be 1, or unset')
     if ((cert === undefined) !== (key === undefined))
       refuse('CERT_FILE', 'and DURE_KAFKA_KEY_FILE must be set together')
-    return (flag ?? ca ?? cert) === undefined ? undefined : { ca, cert, key }
+    return (flag ?? ca ?? cert) === undefined ? withoutCertificates(env) : { ca, cert, key }
   }
 
   const sasl = (): KafkaOptions['sasl'] => {
@@ -48,5 +49,5 @@ export function kafkaOptions(brokers: readonly string[], env: NodeJS.ProcessEnv)
   }
 
   const [secure, login] = [tls(), sasl()]
-  return { brokers, ...(secure && { tls: secure }), ...(login && { sasl: login }) }
+  return { brokers, ...(secure !== undefined && { tls: secure }), ...(login && { sasl: login }) }
 }

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { withoutCertificates } from '../foundation/clear-text.ts'
 import { DureError } from '../foundation/errors.ts'
 import { runMain } from '../runtime/node/run-main.ts'
 import { commandIndex } from './command-index.ts'
@@ -45,7 +46,11 @@ runMain(async () => {
       // Imported lazily, which halves the startup time of `dure status`.
       connect: async (options) => {
         const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
-        return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })
+        return connectRemote({
+          token: process.env.DURE_USER_TOKEN,
+          tls: withoutCertificates(process.env),
+          ...options,
+        })
       },
     },
     version,

@@ -76,7 +76,7 @@ async function openEtcd(
   options: GlobalOptions,
 ): Promise<KeyValueStore> {
   refuseNode(options, 'etcd')
-  const login = etcdLogin(env)
+  const login = etcdLogin(env, endpoints)
   const { etcd } = await import('../engines/etcd/etcd.ts')
   return etcd({ endpoints, ...login }).open()
 }

@@ -1,5 +1,6 @@
 import type { MembersClient } from '../cluster/client/members-client.ts'
 import { userOfToken } from '../foundation/caller.ts'
+import { withoutCertificates } from '../foundation/clear-text.ts'
 import { DureError } from '../foundation/errors.ts'
 import { requireRunning } from './cluster/require-running.ts'
 import type { CommandContext } from './command-context.ts'
@@ -30,6 +31,7 @@ export async function withMembers<Result>(
   }
   await requireRunning(options, command)
   const members = await connectMembers({
+    tls: withoutCertificates(shell.env),
     ...target,
     ...(address !== undefined && { addresses: [address], pinned: true }),
     token,

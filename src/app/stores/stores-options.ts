@@ -1,6 +1,6 @@
-import { checkPasswordIsEscaped } from '../../drivers/check-url.ts'
 import { isPostgresUrl } from '../../drivers/postgres/postgres-url.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkPostgresUrl, TLS_ADVICE } from '../../drivers/postgres/url-parameters.ts'
+import { checkNamesStrictly, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Dure } from '../dure.ts'
@@ -52,8 +52,9 @@ const names: Names<StoresOptions<unknown>> = {
 }
 
 export function checkStoresOptions<Blocks>(options: StoresOptions<Blocks>): void {
-  checkNames('the options of openStores', options, names, {
+  checkNamesStrictly('the options of openStores', options, names, {
     events: 'each store keeps its own topics, so omit it',
+    ssl: TLS_ADVICE,
     engine: 'name the databases in servers',
   })
   const { servers, count, setup, schema, searchPath = [], poolSize = 1 } = options
@@ -86,7 +87,7 @@ export function checkServers(servers: Readonly<Record<string, string>>, schema: 
       const found = typeof url === 'string' ? 'not a PostgreSQL URL' : described(url)
       refuseArgument(`servers.${name} is ${found}`, 'pass a URL such as "postgres://app@127.0.0.1/shop"')
     }
-    checkPasswordIsEscaped(`servers.${name}`, url)
+    checkPostgresUrl(`servers.${name}`, url)
   }
   if (schema !== undefined && !/^[a-z_][a-z0-9_]{0,39}$/.test(schema))
     refuseArgument(`schema is ${described(schema)}`, 'use up to 40 of a-z, 0-9 and "_", a letter first')

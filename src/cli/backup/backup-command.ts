@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { type BackupSummary, PASSPHRASE, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import { withoutCertificates } from '../../foundation/clear-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import { createNodeFetch } from '../../runtime/node/network/fetch-from-node.ts'
@@ -75,7 +76,9 @@ async function backup(
   const fromCluster = async () => {
     const nodes = backupNodes(options, own.http)
     const ask = createNodeFetch(
-      options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
+      options.certificates === undefined
+        ? withoutCertificates(shell.env)
+        : clientCertificatesIn(options.certificates),
       shell.env.DURE_USER_TOKEN,
     )
     const taken = await takeBackup({

@@ -27,7 +27,7 @@ const columns = [
 
 /** `dure status --etcd`: shows whether each endpoint responds, and how much of its storage quota it has used. */
 export async function etcdStatus(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const login = etcdLogin(context.shell.env)
+  const login = etcdLogin(context.shell.env, options.etcd!)
   const members = await Promise.all(options.etcd!.map((each) => observe(each, login, options.timeoutMs)))
   const states = members.map(({ state }) => state)
   context.exitCode =
@@ -39,14 +39,12 @@ export async function etcdStatus(context: CommandContext, options: GlobalOptions
 }
 
 async function observe(
-  address: string,
+  endpoint: string,
   login: ReturnType<typeof etcdLogin>,
   timeoutMs: number,
 ): Promise<Member> {
-  // The engine ignores credentials in an address, and they must not be printed.
-  const endpoint = address.replace(/[^/]*@/, '')
   try {
-    const { space, warning = null } = await readMemberSpace({ endpoints: [address], ...login }, timeoutMs)
+    const { space, warning = null } = await readMemberSpace({ endpoints: [endpoint], ...login }, timeoutMs)
     const { isFull, sizeBytes = null, quotaBytes = null } = space
     return {
       endpoint,

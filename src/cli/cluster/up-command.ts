@@ -165,7 +165,8 @@ async function run(
     try {
       const kafka = options.kafka && kafkaOptions(options.kafka, context.shell.env)
       // The nodes serve every local process anyway, but the dashboard must not lend out a login to Kafka.
-      const access = kafka?.sasl || kafka?.tls?.key ? createAccess(context.shell.env) : undefined
+      const hasLogin = kafka?.sasl || (kafka?.tls !== false && kafka?.tls?.key)
+      const access = hasLogin ? createAccess(context.shell.env) : undefined
       dashboard = await serveDashboard({
         supervisor,
         nodes: () => addressesOf(file),

@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ClientStore } from '../../cluster/client/client-store.ts'
+import { withoutCertificates } from '../../foundation/clear-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ConformanceContext } from '../../ports/key-value/conformance/conformance-case.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -148,7 +149,7 @@ async function accessOf(
   }
   return {
     endpoints,
-    ...(Object.keys(tls).length > 0 && { tls }),
+    tls: Object.keys(tls).length > 0 ? tls : withoutCertificates(shell.env),
     ...(username !== undefined && password !== undefined && { username, password }),
   }
 }

@@ -5,6 +5,7 @@ import { checkMigration } from '../../app/migrate-store.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import { etcdLogin } from '../../engines/etcd/etcd-login.ts'
 import type { PostgresMigrationTarget } from '../../engines/postgres/migrate.ts'
+import { withoutCertificates } from '../../foundation/clear-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { namedList } from '../../foundation/text/counted.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
@@ -85,7 +86,12 @@ async function migrateEtcd(
   const { openEtcdTarget } = await import('../../engines/etcd/migration-target.ts')
   const { keyPrefix = '', certificates } = options
   const tls = certificates === undefined ? {} : { tls: clientCertificatesIn(certificates).current() }
-  await using target = openEtcdTarget({ endpoints, keyPrefix, ...etcdLogin(context.shell.env), ...tls })
+  await using target = openEtcdTarget({
+    endpoints,
+    keyPrefix,
+    ...etcdLogin(context.shell.env, endpoints),
+    ...tls,
+  })
   await migrateAndReport(context, options, target, 'the store in etcd')
 }
 
@@ -93,7 +99,12 @@ async function migrateCluster(context: CommandContext, options: MigrateOptions):
   const addresses = storeAddresses(options, 'migrate')
   await requireRunning(options, 'migrate')
   const { openClusterTarget } = await import('../../cluster/client/remote/migration-target.ts')
-  await using target = await openClusterTarget({ ...addresses, token: context.shell.env.DURE_USER_TOKEN })
+  const { env } = context.shell
+  await using target = await openClusterTarget({
+    tls: withoutCertificates(env),
+    ...addresses,
+    token: env.DURE_USER_TOKEN,
+  })
   await migrateAndReport(context, options, target, 'the cluster')
 }
 

@@ -3,7 +3,7 @@ import { clientSettingsOf, isWellFormed, serverNameOf, splitHosts, withoutSecret
 
 const hostsOf = (url: string) =>
   splitHosts(url)
-    .map((each) => clientSettingsOf(each, undefined))
+    .map((each) => clientSettingsOf(each))
     .map(({ host, port }) => `${host} ${port}`)
 
 test('hosts are listed in the authority or in parameters', () => {
@@ -16,7 +16,7 @@ test('hosts are listed in the authority or in parameters', () => {
 
 test('every host keeps the credentials and the other parameters', () => {
   const [, second] = splitHosts('postgres://app:p%40s@s@one,two/shop?options=-c%20a%3Db&uselibpqcompat=true')
-  expect(clientSettingsOf(second!, 'disable')).toMatchObject({
+  expect(clientSettingsOf(second!)).toMatchObject({
     user: 'app',
     password: 'p@s@s',
     host: 'two',

@@ -1,4 +1,5 @@
-import { type ConnectionOptions, parse } from 'pg-connection-string'
+import type { ClientConfig } from 'pg'
+import { parse } from 'pg-connection-string'
 
 /**
  * Splits a PostgreSQL URL into scheme with credentials, hosts, path and query. The credentials end at the last `@`
@@ -40,40 +41,34 @@ export function withoutSecrets(url: string): string {
   return `${start.replace(/(\/\/[^:]*):.*@$/s, '$1@')}${authority}${path}`
 }
 
-/** libpq refuses a URL with any parameter that it does not know, such as those of `pg` and Prisma. */
-const LIBPQ_PARAMETER =
-  /^(host|hostaddr|port|dbname|user|passfile|options|channel_binding|ssl\w+|gss\w+|keepalives\w*)=/
-
-/** Prepares a single-host URL for a program such as `psql`. The password is separate, because other users can read a command line. */
-export function forLibpq(url: string): { readonly url: string; readonly password: string | undefined } {
-  const [, start = '', , , query = ''] = PARTS.exec(url) ?? []
-  const inUserInfo = /\/\/[^:]*:(.*)@$/s.exec(start)?.[1]
-  const kept = query.split('&').filter((pair) => LIBPQ_PARAMETER.test(pair))
-  return {
-    url: `${withoutSecrets(url)}${kept.length === 0 ? '' : `?${kept.join('&')}`}`.replace(
-      'sslmode=no-verify',
-      'sslmode=require',
-    ),
-    password: parameterOf(url, 'password') ?? (inUserInfo && decodeURIComponent(inUserInfo)),
-  }
+export function passwordOf(url: string): string | undefined {
+  const inUserInfo = /\/\/[^:]*:(.*)@$/s.exec(PARTS.exec(url)?.[1] ?? '')?.[1]
+  return parameterOf(url, 'password') ?? (inUserInfo && decodeURIComponent(inUserInfo))
 }
 
+export const queryOf = (url: string): string => PARTS.exec(url)?.[4] ?? ''
+
 export const parameterOf = (url: string, name: string): string | undefined =>
-  new URLSearchParams(PARTS.exec(url)?.[4]).getAll(name).at(-1) || undefined
+  new URLSearchParams(queryOf(url)).getAll(name).at(-1) || undefined
 
 /** Whether every host of the URL can be parsed. It reads no certificate files. */
 export const isWellFormed = (url: string): boolean =>
   isPostgresUrl(url) && splitHosts(url).every((each) => URL.canParse(each.replace('@/', '@localhost/')))
 
-/**
- * Parses a single-host URL into pg client settings, interpreting `sslmode` as libpq does. It reads any certificate
- * files that the URL names.
- */
-export function clientSettingsOf(url: string, sslmode: string | undefined): ConnectionOptions {
-  const sslrootcert = parameterOf(url, 'sslrootcert') === 'system' && { sslrootcert: undefined }
-  return parse(withParameters(url, { sslmode, uselibpqcompat: undefined, ...sslrootcert }), {
-    useLibpqCompat: true,
-  })
+const WITHOUT_TLS = Object.fromEntries(
+  ['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey'].map((name) => [name, undefined]),
+)
+
+/** Parses a single-host URL into the settings of a pg client, except those for TLS. */
+export function clientSettingsOf(url: string): ClientConfig {
+  const { ssl, keepalives, keepalives_idle, ...settings } = parse(withParameters(url, WITHOUT_TLS))
+  return {
+    ...(settings as ClientConfig),
+    ...(keepalives_idle
+      ? { keepAlive: true, keepAliveInitialDelayMillis: 1_000 * Number(keepalives_idle) }
+      : {}),
+    ...(keepalives ? { keepAlive: Number(keepalives) === 1 } : {}),
+  }
 }
 
 /** Replaces or removes parameters, and leaves the escaping of all others as it is. */

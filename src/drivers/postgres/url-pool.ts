@@ -1,8 +1,17 @@
 import type pg from 'pg'
 import type { Client, ClientConfig, Pool, PoolClient, PoolConfig } from 'pg'
-import { clientSettingsOf, parameterOf, serverNameOf, splitHosts } from './postgres-url.ts'
+import { codeOf, messageOf } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
+import {
+  continueIfNoTls,
+  explainCertificateError,
+  isTlsUnusable,
+  requireChannelBinding,
+} from './handshake.ts'
+import { clientSettingsOf, serverNameOf, splitHosts } from './postgres-url.ts'
 import { isTransientServerError } from './server-errors.ts'
-import { type TlsStep, tlsStepsOf } from './tls-steps.ts'
+import { type TlsMode, tlsModeOf, tlsOptionsOf } from './tls-mode.ts'
+import { settingOf } from './url-parameters.ts'
 
 /** The type of the `pg` module. */
 export type Driver = typeof pg
@@ -14,8 +23,9 @@ export interface UrlPool {
 }
 
 /** A combination of a host and a TLS setting with which to connect. */
-interface Route extends TlsStep {
+interface Route {
   readonly url: string
+  readonly tlsMode: TlsMode
   /** The index of this entry in the list of hosts to try. With `prefer-standby`, that list has each host twice. */
   readonly host: number
   /** The `target_session_attrs` that the server must match. */
@@ -32,24 +42,43 @@ const SESSION_CHECKS: Readonly<Record<string, string>> = {
 }
 
 /**
- * Creates a pg pool that supports libpq's URL features: several hosts, `target_session_attrs`, `connect_timeout` and
- * `sslmode` fallbacks. It does not connect yet. `connectMs` limits each connection attempt, but not the wait for a free
- * connection.
+ * Creates a pg pool that supports libpq's URL features: several hosts, `target_session_attrs`, `connect_timeout`,
+ * `sslmode` and `channel_binding`. It does not connect yet. `connectMs` limits each connection attempt, but not the
+ * wait for a free connection. The URL must have passed `checkPostgresUrl`.
  */
 export function urlPool(driver: Driver, url: string, settings: PoolConfig, connectMs: number): UrlPool {
-  const routes = new Routes(url, settings.ssl !== undefined)
-  const connectionTimeoutMillis = 1_000 * Number(parameterOf(url, 'connect_timeout')) || connectMs
+  // As in pg, `pg.defaults.ssl` applies if nothing else decides.
+  const sslSetting = settings.ssl ?? ((tlsModeOf(url) === 'prefer' && driver.defaults.ssl) || undefined)
+  const routes = new Routes(url, tlsModeOf(url, sslSetting))
+  const channelBinding = settingOf(url, 'channel_binding')
+  const common = {
+    connectionTimeoutMillis: 1_000 * Number(settingOf(url, 'connect_timeout')) || connectMs,
+    ...(channelBinding !== undefined && { enableChannelBinding: channelBinding !== 'disable' }),
+  }
   const reportsStatus = 'getTransactionStatus' in driver.Client.prototype
 
   class UrlClient extends driver.Client {
     readonly #route: Route
+    /** Why a certificate file could not be read. The pool cannot handle an error of the constructor. */
+    readonly #fileError: unknown
     #status: string | null = null
 
     constructor(own: ClientConfig, overrides?: ClientConfig) {
       const route = routes.current
-      const parsed = clientSettingsOf(route.url, route.sslmode) as ClientConfig
-      super({ ...own, password: own.password, ...parsed, connectionTimeoutMillis, ...overrides })
+      let ssl: ClientConfig['ssl']
+      let fileError: unknown
+      try {
+        ssl = tlsOptionsOf(route.url, route.tlsMode, sslSetting)
+      } catch (cause) {
+        fileError = new DureError(
+          'invalid',
+          `cannot read a certificate file for PostgreSQL: ${messageOf(cause)}`,
+          { cause },
+        )
+      }
+      super({ ...own, password: own.password, ...clientSettingsOf(route.url), ...common, ssl, ...overrides })
       this.#route = route
+      this.#fileError = fileError
       if (!reportsStatus) this.connection?.on('readyForQuery', ({ status }) => (this.#status = status))
     }
 
@@ -68,21 +97,26 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
     }
 
     async #connect(): Promise<void> {
-      const { wanted = 'any', url } = this.#route
+      const { wanted = 'any', url, tlsMode } = this.#route
       // Add an error listener, because an error before the pool adds its own would crash the process. The next
       // statement fails instead.
       this.on('error', () => undefined)
       try {
-        await super.connect()
+        if (this.#fileError !== undefined) throw this.#fileError
+        const checkBinding = channelBinding === 'require' ? requireChannelBinding(this) : undefined
+        const connected = super.connect()
+        if (tlsMode === 'prefer') continueIfNoTls(this)
+        await connected
+        checkBinding?.()
         const check = SESSION_CHECKS[wanted]
         if (check !== undefined && (await this.query(`select where ${check}`)).rows.length === 0) {
           const message = `${serverNameOf(url)} does not match target_session_attrs=${wanted}`
           throw Object.assign(new Error(message), { code: '08004' })
         }
-        routes.succeeded(this.#route)
       } catch (error) {
         this.connection?.stream.destroy()
         routes.failed(this.#route, error)
+        explainCertificateError(error)
         throw error
       }
     }
@@ -132,20 +166,18 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
  */
 class Routes {
   readonly #all: readonly Route[]
-  /** The URLs of hosts whose certificate has passed verification. They never fall back to a weaker TLS setting. */
-  readonly #verified = new Set<string>()
-  readonly #warned = new Set<Route>()
   readonly #retryable = new WeakSet<object>()
   current: Route
 
-  constructor(url: string, hasSslSetting: boolean) {
+  constructor(url: string, tlsMode: TlsMode) {
     const urls = splitHosts(url)
     // With a single host, `target_session_attrs` is ignored.
-    const attrs = urls.length > 1 ? parameterOf(url, 'target_session_attrs') : undefined
+    const attrs = urls.length > 1 ? settingOf(url, 'target_session_attrs') : undefined
     const passes = attrs === 'prefer-standby' ? ['standby', 'any'] : [attrs]
+    const tlsModes: readonly TlsMode[] = tlsMode === 'prefer' ? ['prefer', 'disable'] : [tlsMode]
     this.#all = passes
       .flatMap((wanted) => urls.map((url) => ({ url, wanted })))
-      .flatMap((entry, host) => tlsStepsOf(url, hasSslSetting).map((step) => ({ ...entry, ...step, host })))
+      .flatMap((entry, host) => tlsModes.map((tlsMode) => ({ ...entry, tlsMode, host })))
     this.current = this.#all[0]!
   }
 
@@ -157,27 +189,20 @@ class Routes {
     return this.#retryable.has(error as object)
   }
 
-  succeeded(route: Route): void {
-    if (route.sslmode === 'verify-full') this.#verified.add(route.url)
-    if (route.warning === undefined || this.#warned.has(route)) return
-    this.#warned.add(route)
-    process.emitWarning(`the connection to PostgreSQL at ${serverNameOf(route.url)} ${route.warning}`, {
-      code: 'DURE_POSTGRES_TLS',
-    })
-  }
-
   failed(route: Route, error: unknown): void {
     const later = this.#all.slice(this.#all.indexOf(route) + 1)
-    const weaker = this.#verified.has(route.url)
-      ? undefined
-      : later.find(({ host, follows }) => host === route.host && follows?.(error))
+    // A server that allowed only clear text may have come to demand TLS.
+    const needsOtherMode = route.tlsMode === 'disable' ? codeOf(error) === '28000' : isTlsUnusable(error)
+    const otherMode = needsOtherMode
+      ? this.#all.find((each) => each.host === route.host && each !== route)
+      : undefined
     const nextHost = later.find(({ host }) => host !== route.host) ?? this.#all[0]!
     // Try the next host only if this one is unreachable. As in libpq, a server that rejects the user ends the attempts.
     const isUnreachable = isTransientServerError(error) || (error as { code?: unknown }).code === 'ENOTFOUND'
-    if (weaker !== undefined || (isUnreachable && nextHost.host !== route.host))
+    if (otherMode !== undefined || (isUnreachable && nextHost.host !== route.host))
       this.#retryable.add(error as object)
     const firstStep = this.#all.find(({ host }) => host === route.host)!
     // Several connections may fail together, so only the first failure switches to the next host or TLS setting.
-    if (this.current === route) this.current = weaker ?? (isUnreachable ? nextHost : firstStep)
+    if (this.current === route) this.current = otherMode ?? (isUnreachable ? nextHost : firstStep)
   }
 }

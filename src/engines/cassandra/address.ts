@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { withoutCertificates } from '../../foundation/clear-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { redactArgument } from '../../foundation/text/redact.ts'
@@ -73,7 +74,7 @@ export function parseCassandraAddress(address: string, env: NodeJS.ProcessEnv): 
     ...options,
     endpoints: hosts.split(','),
     ...(keyspace && { keyspace }),
-    ...((tls || secured.length > 0) && { tls: Object.fromEntries(secured) }),
+    tls: tls || secured.length > 0 ? Object.fromEntries(secured) : (tls ?? withoutCertificates(env)),
     ...loginOf(env),
   }
 }

@@ -1,11 +1,14 @@
 import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls'
-import type { Client } from 'cassandra-driver'
+import type { auth, Client } from 'cassandra-driver'
 import { readDefaultTtl } from './default-ttl.ts'
-import { portOf, type Settings } from './options.ts'
+import { clearPasswordError, portOf, type Settings } from './options.ts'
 import { prepareSchema } from './schema.ts'
 
-export type Driver = Pick<typeof import('cassandra-driver'), 'Client' | 'errors' | 'policies' | 'types'>
+export type Driver = Pick<
+  typeof import('cassandra-driver'),
+  'auth' | 'Client' | 'errors' | 'policies' | 'types'
+>
 
 export interface Connection {
   readonly client: Client
@@ -18,7 +21,7 @@ const RECONNECT_MS = 1_000
 
 /** Connects a new client, and prepares the schema. If that fails, nothing is left that keeps the process alive. */
 export async function connect(driver: Driver, settings: Settings): Promise<Connection> {
-  const { endpoints, dataCenter, username, password, tls } = settings
+  const { endpoints, dataCenter, password, tls } = settings
   const client = new driver.Client({
     contactPoints: [...endpoints],
     protocolOptions: { port: portOf(endpoints[0]!) },
@@ -29,17 +32,35 @@ export async function connect(driver: Driver, settings: Settings): Promise<Conne
       retry: new driver.policies.retry.FallthroughRetryPolicy(),
       reconnection: new driver.policies.reconnection.ConstantReconnectionPolicy(RECONNECT_MS),
     },
-    ...(username !== undefined && password !== undefined && { credentials: { username, password } }),
-    ...(tls !== undefined && { sslOptions: tlsOptions(tls, endpoints) }),
+    ...(password !== undefined && { authProvider: authProvider(driver, settings) }),
+    ...(tls && { sslOptions: tlsOptions(tls, endpoints) }),
   })
   try {
     await client.connect()
+    // Without this, the driver would quietly do without the nodes to which it may not log in.
+    for (const { address } of client.hosts.values()) {
+      const error = clearPasswordError(settings, address)
+      if (error !== undefined) throw error
+    }
     const replicas = await prepareSchema(client, settings)
     return { client, replicas, defaultTtlSeconds: await readDefaultTtl(client, settings) }
   } catch (error) {
     await client.shutdown()
     throw error
   }
+}
+
+/** Checks each node before it sends the password, because a seed on loopback may name nodes elsewhere. */
+function authProvider(driver: Driver, settings: Settings): auth.AuthProvider {
+  const provider = new driver.auth.PlainTextAuthProvider(settings.username!, settings.password!)
+  const create = provider.newAuthenticator.bind(provider)
+  provider.newAuthenticator = (endpoint, name) => {
+    const authenticator = create(endpoint, name)
+    const error = clearPasswordError(settings, endpoint)
+    if (error !== undefined) authenticator.initialResponse = (callback) => callback(error)
+    return authenticator
+  }
+  return provider
 }
 
 /**

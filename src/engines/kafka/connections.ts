@@ -2,7 +2,7 @@ import type * as Driver from '@platformatic/kafka'
 import { DureError } from '../../foundation/errors.ts'
 import { ownIo } from '../../tracing/own-io.ts'
 import { type FetchResponse, parseFetchResponse } from './fetch-response.ts'
-import type { KafkaOptions } from './options.ts'
+import { type KafkaOptions, refuseClearPassword } from './options.ts'
 
 export type KafkaPackage = typeof Driver
 export type Broker = Driver.Broker
@@ -56,14 +56,17 @@ export class Connections {
   readonly #links = new WeakMap<Driver.Connection, Promise<Link>>()
   /** When each broker's quota allows the next request, by address. */
   readonly #throttledUntilMs = new Map<string, number>()
+  readonly #options: KafkaOptions
   readonly #sleep: (delayMs: number) => Promise<void>
 
   constructor(
     driver: KafkaPackage,
-    { tls, sasl }: KafkaOptions,
+    options: KafkaOptions,
     requestTimeout: number,
     sleep: (delayMs: number) => Promise<void>,
   ) {
+    const { tls, sasl } = options
+    this.#options = options
     this.#sleep = sleep
     this.#driver = driver
     this.#pool = new driver.ConnectionPool('dure', {
@@ -77,6 +80,8 @@ export class Connections {
 
   /** A rejection proves that the caller's request was not sent. */
   async to(broker: Broker): Promise<Link> {
+    // A seed on loopback may name brokers elsewhere.
+    refuseClearPassword(this.#options, [addressOf(broker)])
     // A broker does not read from a connection that it throttles (KIP-219), so an earlier request could time out.
     const throttledMs = (this.#throttledUntilMs.get(addressOf(broker)) ?? 0) - performance.now()
     if (throttledMs > 0) await this.#sleep(throttledMs)

@@ -11,7 +11,10 @@ test.for([
   ],
   [{ ssl: true, tls: {} }, 'unknown property "ssl"'],
   [{ replicsa: 3 }, 'did you mean "replicas"?'],
-  [{ clientId: 'shop' }, 'kafka() has no option "clientId": remove it; the options are brokers, partitions'],
+  [
+    { clientId: 'shop' },
+    '"clientId" in the options of kafka: remove it; the accepted properties are brokers',
+  ],
 ] as const)('%j is refused', ([options, message]) => {
   expect(check(options)).toThrow(
     expect.objectContaining({ code: 'invalid', message: expect.stringContaining(message) }),

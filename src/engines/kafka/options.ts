@@ -1,5 +1,6 @@
 import type { ConnectionOptions } from 'node:tls'
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNamesStrictly, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { refuseClearText, type Secret } from '../../foundation/clear-text.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
@@ -15,8 +16,11 @@ export interface KafkaOptions {
    * nearest `'number'`. By default it is a number, and Dure logs a warning.
    */
   readonly largeIntegers?: 'string' | 'number'
-  /** Options for Node's `tls.connect`. `{}` enables TLS. Other clients call this option `ssl`, which is refused. */
-  readonly tls?: ConnectionOptions
+  /**
+   * Options for Node's `tls.connect`. `{}` enables TLS. `false` allows sending a PLAIN password beyond this machine
+   * without TLS.
+   */
+  readonly tls?: ConnectionOptions | false | undefined
   /** `{ mechanism, username, password }`, with the mechanism PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. */
   readonly sasl?: {
     readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
@@ -38,9 +42,18 @@ const misplaced: Misplaced = {
   ssl: 'to encrypt the connections, use "tls": {}, or the options of tls.connect; for plaintext, remove it',
 }
 
+const PASSWORD: Secret = {
+  name: 'the password of Kafka',
+  advice: 'pass tls: {} (DURE_KAFKA_TLS=1), or use SCRAM',
+}
+
+/** SCRAM does not send the password. */
+export function refuseClearPassword({ tls, sasl }: KafkaOptions, addresses: readonly string[]): void {
+  if (sasl && !/^SCRAM/.test(sasl.mechanism) && !tls && tls !== false) refuseClearText(PASSWORD, addresses)
+}
+
 export function checkKafkaOptions(options: KafkaOptions): void {
-  checkNames('the options of kafka', options, names, misplaced)
-  refuseUnknownOptions(options)
+  checkNamesStrictly('the options of kafka', options, names, misplaced)
   const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
   if (
     !Array.isArray(brokers) ||
@@ -52,21 +65,11 @@ export function checkKafkaOptions(options: KafkaOptions): void {
       "give their addresses, for example ['127.0.0.1:9092']; credentials belong in sasl",
     )
   }
+  refuseClearPassword(options, brokers)
   if (largeIntegers !== 'string' && largeIntegers !== 'number')
     refuseArgument(`largeIntegers is ${described(largeIntegers)}`, "use 'string' or 'number'")
   for (const [name, value] of Object.entries({ partitions, replicas })) {
     if (Number.isSafeInteger(value) && value > 0) continue
     refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
-  }
-}
-
-/** Other Kafka clients have many more options, and ignoring one could weaken the connection's security or durability. */
-function refuseUnknownOptions(options: KafkaOptions): void {
-  for (const [name, value] of Object.entries(options)) {
-    if (Object.hasOwn(names, name) || value === undefined) continue
-    refuseArgument(
-      `kafka() has no option ${JSON.stringify(name)}`,
-      `remove it; the options are ${Object.keys(names).join(', ')}`,
-    )
   }
 }

@@ -1,6 +1,6 @@
-import { checkPasswordIsEscaped } from '../../drivers/check-url.ts'
 import { isPostgresUrl } from '../../drivers/postgres/postgres-url.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkPostgresUrl, TLS_ADVICE } from '../../drivers/postgres/url-parameters.ts'
+import { checkNamesStrictly, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
@@ -44,8 +44,15 @@ const URL_ADVICE = 'pass a URL such as "postgres://app@127.0.0.1/shop", or a pg.
 
 const names: Names<EngineOptions> = { url: true, pool: true, replicas: true, schema: true }
 
+const misplaced: Misplaced = {
+  connectionString: { meant: 'url' },
+  ssl: TLS_ADVICE,
+  tls: TLS_ADVICE,
+  max: 'pass a pg.Pool of that size as pool',
+}
+
 export function checkOptions(options: EngineOptions): void {
-  checkNames('the options of postgres', options, names, { connectionString: { meant: 'url' } })
+  checkNamesStrictly('the options of postgres', options, names, misplaced)
   if (options.pool === undefined) checkUrls(options)
   else checkPool(options)
   if (options.schema !== undefined) checkSchemaName(options.schema)
@@ -64,8 +71,8 @@ function checkUrls({ url, replicas = [] }: PostgresOptions): void {
   if (!Array.isArray(replicas) || !replicas.every(isPostgresUrl)) {
     refuseArgument('replicas is not an array of PostgreSQL URLs', 'pass one URL for each replica')
   }
-  checkPasswordIsEscaped('url', url)
-  for (const [i, replica] of replicas.entries()) checkPasswordIsEscaped(`replicas[${i}]`, replica)
+  checkPostgresUrl('url', url)
+  for (const [i, replica] of replicas.entries()) checkPostgresUrl(`replicas[${i}]`, replica)
 }
 
 function checkPool({ pool, url, replicas }: PostgresPoolOptions): void {

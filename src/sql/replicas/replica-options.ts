@@ -1,4 +1,3 @@
-import { checkPasswordIsEscaped } from '../../drivers/check-url.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Limits, StatusListener } from './servers-dependencies.ts'
@@ -49,6 +48,8 @@ interface Expected {
   /** The product name, for error messages. */
   readonly database: string
   readonly isAddress: (url: string) => boolean
+  /** Refuses a URL that the driver would misread. */
+  readonly checkUrl: (name: string, url: string) => void
   readonly advice: string
   /** The keys of the `pool` option that specify a server address. */
   readonly addressOptions: readonly string[]
@@ -56,7 +57,7 @@ interface Expected {
 
 export function checkReplicaOptions(
   options: ReplicaOptions & { readonly pool?: object },
-  { database, isAddress, advice, addressOptions }: Expected,
+  { database, isAddress, checkUrl, advice, addressOptions }: Expected,
 ): void {
   const { primary, replicas = [], pool = {}, lagMs = LAG_MS, waitMs = WAIT_MS } = options
   if (!Array.isArray(replicas)) {
@@ -65,7 +66,7 @@ export function checkReplicaOptions(
   const urls = [primary, ...replicas]
   for (const [i, url] of urls.entries()) {
     const name = i === 0 ? 'primary' : `replicas[${i - 1}]`
-    if (typeof url === 'string') checkPasswordIsEscaped(name, url)
+    if (typeof url === 'string') checkUrl(name, url)
     // The message omits the URL, which may contain a password.
     if (typeof url === 'string' && isAddress(url)) continue
     refuseArgument(`${name} is ${typeof url === 'string' ? `not a ${database} URL` : described(url)}`, advice)
@@ -80,6 +81,8 @@ export function checkReplicaOptions(
       'pass only options common to all servers, such as the number of connections',
     )
   }
+  const ignored = Object.keys(pool).find((name) => /^(tls|ssl(?!$|negotiation$))/i.test(name))
+  if (ignored !== undefined) refuseArgument(`the driver would ignore pool.${ignored}`, 'use pool.ssl')
   for (const [name, value] of Object.entries({ lagMs, waitMs })) {
     if (!(Number.isFinite(value) && value >= 0))
       refuseArgument(`${name} is ${described(value)}`, 'give milliseconds, 0 or more')

@@ -15,6 +15,7 @@ import type { Row } from '../../cluster/storage/table/table.ts'
 import { etcdLogin } from '../../engines/etcd/etcd-login.ts'
 import { EtcdSource } from '../../engines/etcd/etcd-source.ts'
 import { openPostgresSource } from '../../engines/postgres/copy/postgres-source.ts'
+import { withoutCertificates } from '../../foundation/clear-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { RecordSource } from '../../ports/key-value/store-records.ts'
 import { DiskError } from '../../runtime/disk.ts'
@@ -77,7 +78,9 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
       const endpoints = address.hosts.map((host) => (address.isSecure ? `https://${host}` : host))
       const keyPrefix = fromPrefix ?? ''
       const onNested = options.allowNested ? undefined : (found: string) => refuseNested(keyPrefix, found)
-      return converted(new EtcdSource({ endpoints, keyPrefix, ...etcdLogin(env) }, timeoutMs, onNested))
+      return converted(
+        new EtcdSource({ endpoints, keyPrefix, ...etcdLogin(env, endpoints) }, timeoutMs, onNested),
+      )
     }
     case 'cluster':
       return clusterSource(
@@ -173,7 +176,7 @@ function clusterSource(
 ): Source {
   const { certificates, env, signal } = options
   const ask = createNodeFetch(
-    certificates === undefined ? undefined : clientCertificatesIn(certificates),
+    certificates === undefined ? withoutCertificates(env) : clientCertificatesIn(certificates),
     env.DURE_USER_TOKEN,
   )
   const file = new TemporaryBackup(signal)

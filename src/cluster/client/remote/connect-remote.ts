@@ -1,10 +1,11 @@
+import { clearTextError, refuseClearText } from '../../../foundation/clear-text.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Logger } from '../../../foundation/logger.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
 import { formatError, STORE_FORMAT, UNNUMBERED_FORMAT } from '../../../ports/key-value/store-format.ts'
 import { parseAddress } from '../../../runtime/node/network/address.ts'
 import type { Hello } from '../../../runtime/node/network/framing.ts'
-import type { TlsSource } from '../../../runtime/node/network/tls.ts'
+import { type TlsSource, TOKEN } from '../../../runtime/node/network/tls.ts'
 import { createNodeRuntime, type NodeRuntime } from '../../../runtime/node/node-runtime.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
@@ -32,8 +33,8 @@ export interface RemoteOptions {
   readonly addresses: readonly string[]
   /** The expected cluster id. By default any cluster is accepted. */
   readonly clusterId?: string
-  /** Required if the cluster's nodes use TLS. */
-  readonly tls?: TlsSource | undefined
+  /** Required if the cluster's nodes use TLS. `false` allows sending the token beyond this machine without it. */
+  readonly tls?: TlsSource | false | undefined
   /** A user's token, as printed by `dure user add`. */
   readonly token?: string | undefined
   /** Sends every request to the first address, to inspect a single node. */
@@ -70,14 +71,18 @@ function checkNode(address: string, { versionMax }: Hello): DureError | undefine
 export async function openTransport(
   options: RemoteOptions,
 ): Promise<{ readonly runtime: NodeRuntime; readonly transport: RemoteTransport }> {
+  const staysLocal = options.token !== undefined && options.tls === undefined
+  if (staysLocal) refuseClearText(TOKEN, options.addresses)
   let problem: DureError | undefined
   const runtime = await createNodeRuntime({
     directory: '.',
     network: {
       framing: tcpFraming,
       clusterId: options.clusterId ?? '',
-      tls: options.tls,
+      tls: options.tls || undefined,
       token: options.token,
+      // A seed on loopback may name members elsewhere.
+      checkAddress: staysLocal ? (address) => clearTextError(TOKEN, address) : undefined,
       ...(options.anyFormat !== true && { format: STORE_FORMAT, checkNode }),
       onProblem: (found) => (problem = found),
     },

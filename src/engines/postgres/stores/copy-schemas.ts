@@ -1,10 +1,10 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
-import { forLibpq } from '../../../drivers/postgres/postgres-url.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { StoreSchemas } from '../schema/store-schemas.ts'
 import { unhideSql } from './kept-copy.ts'
+import { libpqConnection } from './libpq-connection.ts'
 import { readOperators, samePrivilegesSql, textSql } from './restore-fixes.ts'
 import { SESSION_SETTINGS, type StoreSession } from './store-session.ts'
 
@@ -140,9 +140,10 @@ interface Program {
 }
 
 function start(name: string, flags: readonly string[], { host }: StoreSession): Program {
-  const { url, password } = forLibpq(host.url)
-  const env = { ...process.env, PGCONNECT_TIMEOUT: '10', ...(password && { PGPASSWORD: password }) }
-  const child = spawn(name, [...flags, '--no-password', `--dbname=${url}`], { env })
+  const connection = libpqConnection(host.url)
+  const env = { ...process.env, ...connection.env }
+  const child = spawn(name, [...flags, '--no-password', `--dbname=${connection.url}`], { env })
+  child.once('close', () => connection[Symbol.dispose]())
   const failure = new Promise<DureError | undefined>((resolve) => {
     // An error of this stream only shortens the message.
     const stderr = text(child.stderr).catch(() => '')

@@ -1,5 +1,6 @@
 import type { ClientStore } from '../../../cluster/client/client-store.ts'
 import { connectRemote } from '../../../cluster/client/remote/connect-remote.ts'
+import { withoutCertificates } from '../../../foundation/clear-text.ts'
 import { clientCertificatesIn } from '../../../runtime/node/network/tls.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 import { refuseFaults, withoutFaults } from './without-faults.ts'
@@ -11,7 +12,8 @@ export async function openRunningCluster(
 ): Promise<TestedEngine> {
   const { workers, faultKinds, certificates, token } = options
   refuseFaults(faultKinds, 'a cluster')
-  const tls = certificates === undefined ? undefined : clientCertificatesIn(certificates)
+  const tls =
+    certificates === undefined ? withoutCertificates(process.env) : clientCertificatesIn(certificates)
   const stores: ClientStore[] = []
   for (let worker = 0; worker < workers; worker++) {
     const pinned = worker % 2 === 1

@@ -1,8 +1,9 @@
 import { request } from 'node:https'
 import { Readable } from 'node:stream'
 import { userOfToken } from '../../../foundation/caller.ts'
+import { refuseClearText } from '../../../foundation/clear-text.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { type TlsSource, tlsOptions } from './tls.ts'
+import { type TlsSource, TOKEN, tlsOptions } from './tls.ts'
 
 export interface NodeFetchInit {
   readonly signal: AbortSignal
@@ -14,8 +15,8 @@ export interface NodeFetchInit {
 /** Sends an HTTP request to a node. It replaces `fetch`, which cannot present a client certificate. */
 export type NodeFetch = (http: string, path: string, init: NodeFetchInit) => Promise<Response>
 
-/** Uses HTTPS if `tls` is given, and authenticates as the user of `token`. */
-export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
+/** Uses HTTPS if `tls` is given, and authenticates as the user of `token`. With `false`, it may send that in clear text. */
+export function createNodeFetch(tls?: TlsSource | false, token?: string): NodeFetch {
   // Reject a malformed token here. Otherwise `fetch` could throw an invalid-header error that contains the secret
   // token.
   if (token !== undefined && userOfToken(token) === undefined)
@@ -25,11 +26,10 @@ export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
     )
   const authorization: Record<string, string> =
     token === undefined ? {} : { authorization: `Bearer ${token}` }
-  return (http, path, given) => {
+  return async (http, path, given) => {
+    if (token !== undefined && tls === undefined) refuseClearText(TOKEN, [http])
     const init = { ...given, headers: { ...given.headers, ...authorization } }
-    return tls === undefined
-      ? fetch(`http://${http}${path}`, init)
-      : fetchWith(tls, `https://${http}${path}`, init)
+    return tls ? fetchWith(tls, `https://${http}${path}`, init) : fetch(`http://${http}${path}`, init)
   }
 }
 

@@ -31,6 +31,8 @@ export interface LinkOptions {
   readonly persistent: boolean
   /** Undefined for an unencrypted connection. */
   readonly tls: TlsSource | undefined
+  /** Returns an error if this address must not be dialed. */
+  readonly checkAddress?: ((address: string) => DureError | undefined) | undefined
   /** Creates our handshake message. Called for each connection attempt, because its content may have changed. */
   hello(): Hello
   /** Returns an error if the responding node is not the expected one. */
@@ -173,6 +175,12 @@ export class Link {
   #dial(): void {
     this.#retry = undefined
     this.#state = 'dialing'
+    const refusal = this.#options.checkAddress?.(this.address)
+    if (refusal !== undefined) {
+      this.#report(refusal)
+      this.#onLost()
+      return
+    }
     let socket: Socket
     try {
       socket = ownIo(() =>

@@ -41,6 +41,8 @@ export interface NodeNetworkOptions {
   readonly tls?: TlsSource | undefined
   /** The access token with which a client authenticates as a user. */
   readonly token?: string | undefined
+  /** Returns an error if this address must not be dialed. */
+  readonly checkAddress?: ((address: string) => DureError | undefined) | undefined
   /** The store format that a client requires (default `ANY_FORMAT`). */
   readonly format?: number | undefined
   /** Returns an error if a client must not use the node that sent this hello. */
@@ -316,6 +318,7 @@ export class NodeNetwork implements Network {
       queueBytesMax: this.#queueBytesMax,
       persistent: !isClient,
       tls: this.#options.tls,
+      checkAddress: this.#options.checkAddress,
       hello: () => ({ ...this.#hello(expectedNodeId), ...(isClient && token !== undefined && { token }) }),
       check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
       // Send on this new connection from now on: the incoming one may be dead if the member has changed its address.

@@ -9,7 +9,13 @@ import {
   type TLSSocket,
   type TlsOptions,
 } from 'node:tls'
+import type { Secret } from '../../../foundation/clear-text.ts'
 import { DureError } from '../../../foundation/errors.ts'
+
+export const TOKEN: Secret = {
+  name: 'the token',
+  advice: 'pass tls: { ca }, or --certificates for a command',
+}
 
 /**
  * The certificate authority, and this process's certificate and key, all in PEM. A client with a token needs no

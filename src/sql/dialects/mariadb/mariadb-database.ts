@@ -5,11 +5,11 @@ import type { Pool as CallbackPool } from 'mysql2'
 // biome-ignore lint/suspicious/noTsIgnore: as above
 /** @ts-ignore: as above */
 import type { Pool } from 'mysql2/promise'
-import { checkPasswordIsEscaped } from '../../../drivers/check-url.ts'
 import { routedAddresses } from '../../../drivers/routed-addresses.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { JoinableDatabase } from '../../../ports/sql/sql-database.ts'
+import { checkMysqlUrl } from './check-mysql-url.ts'
 import { FLAVORS } from './flavor.ts'
 import { openPool } from './open-pool.ts'
 import { setLockWaitTimeout, xaBranches } from './xa-branches.ts'
@@ -44,7 +44,7 @@ export function mysql(urlOrPool: string | CallbackPool | Pool): JoinableDatabase
 
 function joinable(kind: keyof typeof FLAVORS, urlOrPool: string | CallbackPool | Pool): JoinableDatabase {
   const isPool = typeof (urlOrPool as Pool | undefined)?.getConnection === 'function'
-  if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
+  if (typeof urlOrPool === 'string') checkMysqlUrl('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^(mariadb|mysql):\/\//.test(urlOrPool))) {
     refuseArgument(
       `the database is ${typeof urlOrPool === 'string' ? `not a ${FLAVORS[kind].name} URL` : described(urlOrPool)}`,

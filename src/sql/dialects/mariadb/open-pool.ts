@@ -1,5 +1,6 @@
 import type { Pool } from 'mysql2/promise'
 import { driverError } from '../../../foundation/driver-error.ts'
+import { preferTls } from './prefer-tls.ts'
 
 const CONNECT_MS = 5_000
 
@@ -15,6 +16,7 @@ export async function openPool(uri: string): Promise<Pool> {
   // it would capture a stack trace for every statement, in case it fails.
   return createPool({
     uri,
+    ...preferTls(uri),
     connectionLimit: 4,
     connectTimeout: CONNECT_MS,
     supportBigNumbers: true,

@@ -2,10 +2,10 @@
 /** @ts-ignore: without the types of pg it is `any`; only users of PostgreSQL need them */
 
 import type { Pool } from 'pg'
-import { checkPasswordIsEscaped } from '../../../drivers/check-url.ts'
 import { addressOf } from '../../../drivers/postgres/address-of.ts'
 import { checkOut } from '../../../drivers/postgres/check-out.ts'
 import { isTransactionAborted, isTransientServerError } from '../../../drivers/postgres/server-errors.ts'
+import { checkPostgresUrl } from '../../../drivers/postgres/url-parameters.ts'
 import { urlPool } from '../../../drivers/postgres/url-pool.ts'
 import { routedAddresses } from '../../../drivers/routed-addresses.ts'
 import { driverError } from '../../../foundation/driver-error.ts'
@@ -32,7 +32,7 @@ const CONNECT_MS = 5_000
  */
 export function postgres(urlOrPool: string | Pool): SqlDatabase {
   const isPool = typeof (urlOrPool as Pool | undefined)?.connect === 'function'
-  if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
+  if (typeof urlOrPool === 'string') checkPostgresUrl('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^postgres(ql)?:\/\//.test(urlOrPool))) {
     refuseArgument(
       `the database is ${typeof urlOrPool === 'string' ? 'not a PostgreSQL URL' : described(urlOrPool)}`,

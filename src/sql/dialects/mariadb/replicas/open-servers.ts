@@ -2,6 +2,7 @@ import type { ConnectionOptions, Pool, PoolOptions } from 'mysql2'
 import { routedAddresses } from '../../../../drivers/routed-addresses.ts'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
 import type { ServersDependencies } from '../../../replicas/servers-dependencies.ts'
+import { preferTls } from '../prefer-tls.ts'
 import { type CheckedOutConnection, commandOf } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
@@ -27,7 +28,8 @@ export function openServers({
   ...dependencies
 }: OpenServers): MariadbServers {
   const servers = urls.map((uri) => {
-    const pool = driver.createPool({ ...settings, uri, connectTimeout: dependencies.limits.connectMs })
+    const server = { uri, ...preferTls(uri, settings) }
+    const pool = driver.createPool({ ...settings, ...server, connectTimeout: dependencies.limits.connectMs })
     const {
       connectionLimit,
       maxIdle,
@@ -37,7 +39,7 @@ export function openServers({
       resetOnRelease,
       ...common
     } = settings
-    const connect = (own: ConnectionOptions) => driver.createConnection({ ...common, uri, ...own })
+    const connect = (own: ConnectionOptions) => driver.createConnection({ ...common, ...server, ...own })
     const { host, pathname } = new URL(uri)
     return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
   })

@@ -2,7 +2,7 @@
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 
 import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
-import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
@@ -73,7 +73,8 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #pools = new Map<number, Pool>()
 
   constructor(options: ShardedMariadbOptions<'mariadb' | 'mysql'>, dependencies: ShardDependencies) {
-    checkNames('the options of databases', options, names, {
+    checkNamesStrictly('the options of databases', options, names, {
+      ssl: 'move it into pool',
       primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
     const { shards, name = 'default', ...common } = options

@@ -2,8 +2,9 @@
 /** @ts-ignore: without the types of pg it is `any`; only users of databases need them */
 import type { Pool, PoolConfig } from 'pg'
 import { isWellFormed } from '../../../../drivers/postgres/postgres-url.ts'
+import { checkPostgresUrl } from '../../../../drivers/postgres/url-parameters.ts'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
-import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
@@ -55,10 +56,11 @@ export class ReplicatedDatabase implements AsyncDisposable {
     options: ReplicatedDatabaseOptions,
     { sessions, loadDriver, reporter, onOpenTransaction, onPinnedRead }: DatabaseDependencies,
   ) {
-    checkNames('the options of databases', options, names)
+    checkNamesStrictly('the options of databases', options, names, { ssl: 'move it into pool' })
     checkReplicaOptions(options, {
       database: 'PostgreSQL',
       isAddress: isWellFormed,
+      checkUrl: checkPostgresUrl,
       advice: names.primary as string,
       addressOptions: ['connectionString', 'host'],
     })

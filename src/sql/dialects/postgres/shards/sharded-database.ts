@@ -3,7 +3,7 @@
 
 import type { FieldDef, Pool, PoolClient } from 'pg'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
-import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
@@ -78,7 +78,8 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #pools = new Map<number, Pool>()
 
   constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
-    checkNames('the options of databases', options, names, {
+    checkNamesStrictly('the options of databases', options, names, {
+      ssl: 'move it into pool',
       primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
     const { shards, name = 'default', ...common } = options
