@@ -59,6 +59,24 @@ describe.runIf(tested.isInstalled())(
     const pendingCount = async () =>
       (await shop.query('select from pg_prepared_xacts')).rowCount! + (await rowsOf('xa recover')).length
 
+    test('connections use TLS if the server offers it, unless the URL has ssl=false', async () => {
+      await using dure = await open({ engine: engine() })
+      const text = `show session status like 'Ssl_cipher'`
+      const [variable] = await rowsOf(`show variables like 'have_ssl'`)
+      const offersTls = tested.isMysql || variable!.Value === 'YES'
+      for (const [query, isEncrypted] of [
+        ['', offersTls],
+        ['?ssl=false', false],
+      ] as const) {
+        await using both = joined(dure, bankAt(bankUrl() + query))
+        const { rows } = await both.transact(({ bank }) => bank.query(text, []))
+        expect(rows[0]!.Value !== '', query).toBe(isEncrypted)
+        await using routed = dure.databases({ kind: tested.kind, primary: bankUrl() + query })
+        const [[status]] = await routed.primary.promise().query<mysql2.RowDataPacket[]>(text)
+        expect(status!.Value !== '', query).toBe(isEncrypted)
+      }
+    })
+
     test('both databases commit or neither does, whether the function or a database fails', async () => {
       await using dure = await open({ engine: engine() })
       await using both = joined(dure)

@@ -1,4 +1,4 @@
-import { createConnection, type OnReadOpts, type Socket } from 'node:net'
+import { createConnection, type OnReadOpts, Socket } from 'node:net'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
 import { type Backoff, backoffMs } from '../../../foundation/backoff.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -175,12 +175,6 @@ export class Link {
   #dial(): void {
     this.#retry = undefined
     this.#state = 'dialing'
-    const refusal = this.#options.checkAddress?.(this.address)
-    if (refusal !== undefined) {
-      this.#report(refusal)
-      this.#onLost()
-      return
-    }
     let socket: Socket
     try {
       socket = ownIo(() =>
@@ -217,6 +211,9 @@ export class Link {
   }
 
   #connect({ host, port }: Address, receive: (chunk: Buffer) => void): Socket {
+    const refusal = this.#options.checkAddress?.(this.address)
+    // Fail later, as a refused connection does.
+    if (refusal !== undefined) return new Socket().destroy(refusal)
     const { tls } = this.#options
     const target = { host, port, lookup: sharedLookup }
     if (tls === undefined) return createConnection({ ...target, noDelay: true, onread: readingInto(receive) })
