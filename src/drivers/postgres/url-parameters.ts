@@ -37,7 +37,7 @@ const ACCEPTED: Readonly<Record<string, readonly string[] | undefined>> = {
   lock_timeout: NUMBER,
   idle_in_transaction_session_timeout: NUMBER,
   query_timeout: NUMBER,
-  // These ask for what Dure does anyway. `pgbouncer` forbids named statements, and `supa` is a label of Supabase.
+  // These ask for what Dure does anyway. It detects a pooler by itself, and `supa` is only a label of Supabase.
   gssencmode: ['disable', 'prefer'],
   load_balance_hosts: ['disable'],
   schema: ['public'],

@@ -349,7 +349,8 @@ describe.runIf(tested.isInstalled())(
         await using dure = await open({
           engine: postgres({ url: server.url, schema: id }),
         })
-        await using both = joined(dure, bankAt(bankUrl().replace(host, door.endpoint)))
+        // The proxy must be able to read the statements.
+        await using both = joined(dure, bankAt(`${bankUrl().replace(host, door.endpoint)}?ssl=false`))
         await pay(both, `before ${id}`)
         door.swallowAnswersTo((request) => request.includes(step))
         const paid = pay(both, id).catch(String)
