@@ -1,5 +1,5 @@
 import { described } from './text/described.ts'
-import { redactPasswords } from './text/redact.ts'
+import { redactErrorText } from './text/redact.ts'
 
 /**
  * An error in a form that can be stored and logged. The original error's other fields are dropped, because they may
@@ -84,7 +84,7 @@ function shortStack(stack: string, charactersMax: number): string {
  * is recognized.
  */
 const shortened = (text: string, charactersMax: number): string =>
-  redactPasswords(text.slice(0, 2 * MESSAGE_CHARACTERS_MAX))
+  redactErrorText(text.slice(0, 2 * MESSAGE_CHARACTERS_MAX))
     .slice(0, charactersMax)
     .toWellFormed()
 

@@ -1,5 +1,5 @@
 import type { Branded } from './ids.ts'
-import { redactPasswords } from './text/redact.ts'
+import { redactErrorText } from './text/redact.ts'
 import { redactCause } from './text/redact-cause.ts'
 
 /**
@@ -54,8 +54,8 @@ export type ErrorCode =
  * }
  * ```
  *
- * The message states what was requested, what was found and what to do. Passwords in URLs are redacted from the message
- * and the cause.
+ * The message states what was requested, what was found and what to do. Printing the error or its cause shows no payload
+ * and no password.
  */
 export class DureError extends Error {
   override readonly name = 'DureError'
@@ -74,7 +74,7 @@ export class DureError extends Error {
     const { cause } = options
     // Convert the message to a string, because plain JavaScript callers may pass any value.
     super(
-      redactPasswords(String(message ?? '')),
+      redactErrorText(String(message ?? '')),
       cause === undefined ? undefined : { cause: redactCause(cause) },
     )
     this.code = code

@@ -56,5 +56,5 @@ test('a redirect, which may drop the alert, is reported', async () => {
 })
 
 test.each(['hooks.example.com', 'ftp://hooks.example.com', ''])('%j is refused', (url) => {
-  expect(() => webhook(url)).toThrow('pass an http or https URL')
+  expect(() => webhook(url)).toThrow('pass a URL that begins with https://')
 })

@@ -1,6 +1,6 @@
 import { unescape as percentDecoded } from 'node:querystring'
 import { DureError } from '../foundation/errors.ts'
-import { described } from '../foundation/text/described.ts'
+import { describedType } from '../foundation/text/described.ts'
 import type { Trouble } from '../foundation/trouble.ts'
 import { warn } from '../runtime/node/warn.ts'
 import { bodyOf, type CountedTrouble } from './format.ts'
@@ -22,10 +22,10 @@ const RETRY_MS = [1_000, 5_000, 25_000]
 export function webhook(url: string | URL): (trouble: Trouble) => void {
   const target = URL.canParse(String(url)) ? new URL(url) : undefined
   if (target === undefined || !/^https?:$/.test(target.protocol)) {
-    throw new DureError(
-      'invalid',
-      `the webhook is ${described(url instanceof URL ? url.href : url)}: pass an http or https URL`,
-    )
+    // The URL is not shown, because its path is often the secret.
+    const found =
+      target === undefined ? describedType(url) : `a URL with the scheme ${target.protocol.slice(0, -1)}`
+    throw new DureError('invalid', `the webhook is ${found}: pass a URL that begins with https:// or http://`)
   }
   const waiting = new Map<string, CountedTrouble>()
   let isQuiet = false

@@ -1,4 +1,4 @@
-import { described } from '../../foundation/text/described.ts'
+import { described, describedType } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { HEADER_BYTES } from './blob-rows.ts'
 import type { BlobSource } from './blob-types.ts'
@@ -19,7 +19,7 @@ export class Chunker {
       !(Symbol.asyncIterator in source || Symbol.iterator in source)
     )
       refuseArgument(
-        `the source is ${described(source)}`,
+        `the source is ${describedType(source)}`,
         'pass a Uint8Array, a stream, or an iterable of Uint8Array',
       )
     this.chunkBytes = chunkBytes

@@ -82,9 +82,17 @@ function dateOf(text: unknown): Date | undefined {
   return date.toJSON() === text ? date : undefined
 }
 
+/** Matches the end of a message in which Valibot, Zod 3, Yup, ArkType 2 or Effect 3 quotes the rejected value. */
+const QUOTED_VALUE =
+  /(?:(?:,|:| but) [Rr]eceived | \(was |, actual )(?:["'{[]|-?\d).*|, but the final value was: .*/s
+
+/** Says what is wrong and where, without the value, because the text goes into logs and alerts. */
 export const reasonsOf = (issues: readonly SchemaIssue[]): string =>
   issues
-    .map(({ path, message }) => (path?.length ? `${path.map(pathPart).join('.')}: ${message}` : message))
+    .map(({ path, message }) => {
+      const reason = String(message).replace(QUOTED_VALUE, '')
+      return path?.length ? `${path.map(pathPart).join('.')}: ${reason}` : reason
+    })
     .join('; ')
 
 const pathPart = (part: unknown): string =>

@@ -3,6 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { nestedTooDeeply } from '../../foundation/json/json-depth.ts'
 import { toJson } from '../../foundation/json/to-json.ts'
 import { described } from '../../foundation/text/described.ts'
+import { redactCause } from '../../foundation/text/redact-cause.ts'
 import { encodeBySchema } from './encode-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
 
@@ -44,7 +45,14 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
           : error
       }
     },
-    decode: (bytes) => JSON.parse(documentText(bytes)) as Value,
+    decode(bytes) {
+      try {
+        return JSON.parse(documentText(bytes)) as Value
+      } catch (error) {
+        // The error quotes the value, and some readers pass it on to their caller.
+        throw redactCause(error)
+      }
+    },
     ...(schema !== undefined && { schema }),
   }
 }

@@ -1,5 +1,4 @@
 import { checkResourceName } from '../../foundation/resource-name.ts'
-import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { describedUrl } from '../service/service-rows.ts'
 
@@ -26,7 +25,7 @@ export function addressOf(participant: string | ServiceParticipant): Address {
     const { service, path } = participant
     checkResourceName('service', service)
     if (typeof path !== 'string' || !/^\/(?!\/)/.test(path))
-      refuseArgument(`the path of the participant is ${described(path)}`, 'use a path such as "/hold"')
+      refuseArgument(`the path of the participant is ${describedUrl(path)}`, 'use a path such as "/hold"')
     return { url: path, service }
   }
   const parsed =

@@ -11,6 +11,7 @@ import { outsideCall } from '../service/call-context.ts'
 import { networkErrorMessage, wasNotSent } from '../service/network-error.ts'
 import { routeOf } from '../service/route.ts'
 import type { Service } from '../service/service.ts'
+import { withoutQuery } from '../service/service-rows.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
 import { type Retention, retentionHeader } from './retention.ts'
 
@@ -62,7 +63,7 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
   if (status < 300 && (location === undefined ? !isPage : ACKNOWLEDGEMENT.test(text))) return
   const found =
     status < 400 && location !== undefined
-      ? `${url} redirects to ${location}: use the participant's own URL, and let it pass any sign-in check`
+      ? `${url} redirects to ${withoutQuery(location)}: use the participant's own URL, and let it pass any sign-in check`
       : `${url} responded with ${status < 300 ? 'a web page, so check that it is a participant' : status}: ${text}`
   if (status >= 500 || RETRYABLE_STATUSES.has(status)) throw new DureError('unavailable', found)
   if (status !== 409) onUnreached?.()
@@ -72,7 +73,7 @@ export async function requestHold({ fetch }: BlockRuntime, request: HoldRequest)
 }
 
 export const describeParticipant = ({ url, service }: HoldRequest): string =>
-  service ? `${url} of the service ${service.name}` : url
+  withoutQuery(url) + (service ? ` of the service ${service.name}` : '')
 
 function postInSpan(fetch: Fetch, request: HoldRequest): Promise<FinalResponse> {
   const { hostname, pathname } = new URL(request.url)

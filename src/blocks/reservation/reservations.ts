@@ -427,16 +427,19 @@ export class Reservations {
   }
 
   async #resend(request: HoldRequest): Promise<void> {
-    const url = describeParticipant(request)
-    const count = this.#retries.get(url) ?? 0
+    const target = `${request.service?.name ?? ''} ${request.url}`
+    const count = this.#retries.get(target) ?? 0
     if (count >= RETRIES_MAX)
-      throw new DureError('unavailable', `${url} has not responded to ${count} earlier requests`)
-    this.#retries.set(url, count + 1)
+      throw new DureError(
+        'unavailable',
+        `${describeParticipant(request)} has not responded to ${count} earlier requests`,
+      )
+    this.#retries.set(target, count + 1)
     try {
       await requestHold(this.#context.runtime, request)
     } finally {
-      this.#retries.set(url, this.#retries.get(url)! - 1)
-      if (this.#retries.get(url) === 0) this.#retries.delete(url)
+      this.#retries.set(target, this.#retries.get(target)! - 1)
+      if (this.#retries.get(target) === 0) this.#retries.delete(target)
     }
   }
 

@@ -1,3 +1,4 @@
+import { messageOf } from '../../foundation/error-details.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { scopedKey } from '../core/key-scope.ts'
@@ -48,7 +49,7 @@ export async function readRequest(
     refuseArgument(`timeoutMs is ${described(timeoutMs)}`, 'use a number of milliseconds')
   const isRequest = input instanceof Request
   const method = (init.method ?? (isRequest ? input.method : 'GET')).toUpperCase()
-  const sentHeaders = new Headers(init.headers ?? (isRequest ? input.headers : undefined))
+  const sentHeaders = copyHeaders(init.headers ?? (isRequest ? input.headers : undefined))
   const { path, authorization } = targetOf(service, input)
   if (authorization !== undefined && !sentHeaders.has('authorization'))
     sentHeaders.set('authorization', authorization)
@@ -94,6 +95,16 @@ export async function readRequest(
     },
     isSafeToResend: isIdempotent && !isStream(body),
     isRepeatable: !isStream(body),
+  }
+}
+
+/** Throws a `TypeError` as `fetch` does, but without quoting the value, which is often a token. */
+function copyHeaders(given: RequestInit['headers']): Headers {
+  try {
+    return new Headers(given)
+  } catch (error) {
+    if (!messageOf(error).endsWith('is an invalid header value.')) throw error
+    throw new TypeError('the value of a header contains a line break or a NUL character: remove it')
   }
 }
 

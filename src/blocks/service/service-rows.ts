@@ -39,9 +39,12 @@ export function withoutCredentials(address: string): string {
   return url.username === '' && url.password === '' ? address : url.origin + url.pathname
 }
 
+/** Redacts the query and the fragment of a URL or a path, which often hold a token. */
+export const withoutQuery = (url: string): string => url.replace(/([?#]).*/s, '$1***')
+
 /**
- * Formats a URL for an error message, without credentials. Because the URL may be malformed, everything before the last
+ * Formats a URL for an error message, without credentials and query. Because the URL may be malformed, everything before the last
  * `@` is redacted.
  */
 export const describedUrl = (url: unknown): string =>
-  described(typeof url === 'string' ? redactPasswords(url.replace(/^.*@/s, '***@')) : url)
+  described(typeof url === 'string' ? withoutQuery(redactPasswords(url.replace(/^.*@/s, '***@'))) : url)

@@ -27,6 +27,10 @@ export function described(value: unknown): string {
   }
 }
 
+/** Like `described`, for what may be a payload or a secret: a string or a number is shown only by its type. */
+export const describedType = (value: unknown): string =>
+  ['string', 'number', 'bigint'].includes(typeof value) ? `a ${typeof value}` : described(value)
+
 const describedString = (text: string): string =>
   text.length > STRING_CHARACTERS_MAX
     ? `${JSON.stringify(text.slice(0, STRING_CHARACTERS_MAX))}…`

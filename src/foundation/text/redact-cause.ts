@@ -1,4 +1,4 @@
-import { redactPasswords } from './redact.ts'
+import { redactErrorText } from './redact.ts'
 
 const DEPTH_MAX = 4
 /**
@@ -6,14 +6,25 @@ const DEPTH_MAX = 4
  * them. The stack repeats the message, and is redacted along with it.
  */
 const PRINTED_FIELDS = ['message', 'cause', 'errors']
+/** The fields in which drivers and Node quote a row, a statement, a URL or a response, by a field that marks the error. */
+const QUOTING_FIELDS: readonly (readonly [mark: string, pattern: RegExp, fields: readonly string[]])[] = [
+  // pg, whose `detail` may be a whole row.
+  ['severity', /^/, ['detail', 'where', 'internalQuery']],
+  // mysql2, whose `sql` has the values of the parameters.
+  ['sqlState', /^/, ['sql']],
+  ['code', /^ERR_INVALID_URL$/, ['input', 'base']],
+  // `fetch`, for a response that is not HTTP.
+  ['name', /^HTTPParserError$/, ['data']],
+  // The Kafka driver attaches whole responses, which include records.
+  ['code', /^PLT_KFK_/, ['response']],
+]
 
 /**
- * Redacts the passwords in an error's cause. Drivers put connection URLs into messages and fields, such as the `input`
- * of Node's `ERR_INVALID_URL`. A cause without a password is returned unchanged; otherwise the result is a copy of the
- * same class.
+ * Redacts the text in an error's cause, and makes the fields that quote data non-enumerable: a program can read them, but
+ * they are not printed. A cause that needs neither is returned unchanged; otherwise the result is a copy of the same class.
  */
 export function redactCause(cause: unknown, depth = 0): unknown {
-  if (typeof cause === 'string') return redactPasswords(cause)
+  if (typeof cause === 'string') return redactErrorText(cause)
   try {
     if (depth > DEPTH_MAX) return cause
     if (cause instanceof Error) return redactError(cause, depth)
@@ -34,7 +45,13 @@ function redactError(error: Error, depth: number): Error {
     const redacted = redactCause(value, depth + 1)
     return Object.is(redacted, value) ? [] : [[name, redacted] as const]
   })
-  if (changed.length === 0) return error
+  const hidden = QUOTING_FIELDS.flatMap(([mark, pattern, names]) => {
+    const value = fields[mark]
+    return typeof value === 'string' && pattern.test(value) ? names : []
+  })
+  const isPrinted = (name: string): boolean => Object.prototype.propertyIsEnumerable.call(error, name)
+  if (changed.length === 0 && !hidden.some((name) => isPrinted(name) && fields[name] !== undefined))
+    return error
   const copy: Error = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
   // Copy `name`, `message` and `code` as plain values. They may be getters that need private state, which the copy
   // lacks.
@@ -42,7 +59,7 @@ function redactError(error: Error, depth: number): Error {
     .filter((name) => name in error)
     .map((name) => [name, fields[name]] as const)
   for (const [name, value] of [...kept, ...changed, ['stack', redactCause(error.stack)] as const]) {
-    const enumerable = Object.prototype.propertyIsEnumerable.call(error, name)
+    const enumerable = isPrinted(name) && !hidden.includes(name)
     Object.defineProperty(copy, name, { value, enumerable, writable: true, configurable: true })
   }
   return copy

@@ -50,6 +50,14 @@ export function redactPasswords(text: string): string {
     )
 }
 
+/** Matches the excerpt of its input that `JSON.parse` puts into its error. */
+const JSON_EXCERPT =
+  /(?<=Unexpected token '.{1,2}', )(?:\.\.\.)?".{0,64}?"(?:\.\.\.)?(?= is not valid JSON)/gs
+
+/** Redacts the message or the stack of any error: its passwords, and the payload that a failed `JSON.parse` quotes. */
+export const redactErrorText = (text: string): string =>
+  redactPasswords(text.includes('valid JSON') ? text.replace(JSON_EXCERPT, '"***"') : text)
+
 /**
  * Like `redactPasswords`, but for a single argument that an error message quotes. It is stricter: anything of the form
  * `user:password@host` counts as an address.

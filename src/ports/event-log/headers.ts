@@ -1,5 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { described } from '../../foundation/text/described.ts'
+import { describedType } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../key-value/limits.ts'
 import type { NewEvent } from './event-log.ts'
 
@@ -38,7 +38,7 @@ export function forwardableHeaders({ headers }: Pick<NewEvent, 'headers'>): Pick
 export function copyHeaders(given: unknown, onReserved: (name: string) => void): Pick<NewEvent, 'headers'> {
   if (given === undefined) return {}
   if (typeof given !== 'object' || given === null || Symbol.iterator in given)
-    refuseArgument(`headers is ${described(given)}`, "use a plain object, such as { type: 'paid' }")
+    refuseArgument(`headers is ${describedType(given)}`, "use a plain object, such as { type: 'paid' }")
   for (const name of Object.keys(given)) {
     if (!RESERVED_HEADERS.has(name)) continue
     if (!received.has(given))

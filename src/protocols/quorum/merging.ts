@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { described } from '../../foundation/text/described.ts'
+import { described, describedType } from '../../foundation/text/described.ts'
 import { AddWinsSet } from '../crdt/add-wins-set.ts'
 import { Counter } from '../crdt/counter.ts'
 import type { Element, MergeableState } from '../crdt/state.ts'
@@ -105,7 +105,7 @@ export function parseChanges(json: string): readonly ValueChange[] {
   } catch {
     // Invalid JSON is reported by the error below.
   }
-  throw new DureError('invalid', `changes must be a JSON array of changes; got ${described(json)}`)
+  throw new DureError('invalid', `changes must be a JSON array of changes; got ${describedType(json)}`)
 }
 
 const unknownChange = (type: MergingType, method: unknown): DureError =>

@@ -1,4 +1,4 @@
-import { redactPasswords } from '../../foundation/text/redact.ts'
+import { redactErrorText } from '../../foundation/text/redact.ts'
 
 /** A structured logger that writes one line of JSON per event. */
 export interface Log {
@@ -50,7 +50,7 @@ export function createLog(options: LogOptions = {}): Log {
 }
 
 function readable(_name: string, value: unknown): unknown {
-  if (typeof value === 'string') return redactPasswords(value)
+  if (typeof value === 'string') return redactErrorText(value)
   if (typeof value === 'bigint') return value.toString()
   if (!(value instanceof Error)) return value
   const { code, outcome } = value as { code?: unknown; outcome?: unknown }

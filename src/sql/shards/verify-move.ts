@@ -65,9 +65,11 @@ export function checkStagedTables(staged: readonly string[], sharded: readonly {
 export function explainRejection(error: unknown, sqlState: unknown, table: string, shard: string): unknown {
   if (!/^2[23]/.test(String(sqlState))) return error
   const { message, detail } = error as Error & { readonly detail?: string }
+  // For a unique or a foreign key, the detail names the key. For other constraints it quotes the whole row.
+  const key = detail && /^2350[35]$/.test(String(sqlState)) ? ` (${detail})` : ''
   return new DureError(
     'invalid',
-    `${shard} rejects rows of ${table}: ${message}${detail ? ` (${detail})` : ''}. Make keys unique across shards, and give every shard the same constraints and referenced rows; then call rebalance again`,
+    `${shard} rejects rows of ${table}: ${message}${key}. Make keys unique across shards, and give every shard the same constraints and referenced rows; then call rebalance again`,
     { cause: error },
   )
 }

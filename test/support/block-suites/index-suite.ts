@@ -65,7 +65,7 @@ export function indexSuite(clients: () => readonly [Dure, Dure]): void {
       )
       const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
       expect(errors).toMatchObject(Array(5).fill(NOT_UNIQUE))
-      expect(errors[0].message).toMatch(/the key "u\d" already has the value "a@x" in the unique index email/)
+      expect(errors[0].message).toMatch(/the key "u\d" already has the same value in the unique index email/)
     })
 
     test('a retry with an idempotency key is recognized after later writes', async () => {

@@ -146,7 +146,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     const keys = [first, second].map(({ entry }) => JSON.stringify(entry.key)).join(' and ')
     throw new DureError(
       'not-unique',
-      `${where}: the keys ${keys} both have the value ${JSON.stringify(value)} in the unique index ${this.name}, because one was written without it or before it was complete: change or delete one of them`,
+      `${where}: the keys ${keys} both have that value in the unique index ${this.name}, because one was written without it or before it was complete: change or delete one of them`,
     )
   }
 

@@ -436,10 +436,9 @@ export class WritePlanner {
   }
 
   #violation({ index, write }: UniqueClaim, other: Binary): DureError {
-    const value = JSON.stringify(index.by(write.value, textOfBinary(write.key)))
     return new DureError(
       'not-unique',
-      `${this.#space.where}: cannot write the key ${quotedKey(write.key)}: the key ${quotedKey(other)} already has the value ${value} in the unique index ${index.name}; use another value, or change that row first`,
+      `${this.#space.where}: cannot write the key ${quotedKey(write.key)}: the key ${quotedKey(other)} already has the same value in the unique index ${index.name}; use another value, or change that row first`,
     )
   }
 }
