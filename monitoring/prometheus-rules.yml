@@ -195,11 +195,11 @@ groups:
           summary: "The etcd of {{ $labels.job }} is full, and refuses new data"
           description: Free space with etcdctl compact and etcdctl defrag, or raise --quota-backend-bytes. Then run etcdctl alarm disarm.
       - alert: DureNotificationQueueFilling
-        expr: max without (instance) (dure_notification_queue_usage_ratio) >= 0.25
+        expr: max by (store, job, cluster) (dure_notification_queue_usage_ratio) >= 0.25
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The notification queue of the PostgreSQL of {{ $labels.job }} is {{ $value | humanizePercentage }} full"
+          summary: "PostgreSQL's notification queue is {{ $value | humanizePercentage }} full ({{ $labels.job }}{{ with $labels.store }}, store {{ . }}{{ end }})"
           description: From 50%, workers and watches poll instead. A session that has run LISTEN is staying in a transaction, or is not reading its notifications. Find it in pg_stat_activity, and end it with pg_terminate_backend.
       - alert: DureWorkerFailed
         expr: sum by (store, kind, name, cluster) (dure_workers{state="failed"}) > 0

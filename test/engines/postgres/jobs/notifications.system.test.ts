@@ -1,6 +1,7 @@
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ask } from '../../../support/servers/ask.ts'
-import { connect, createDatabase } from '../../../support/servers/postgres-databases.ts'
+import { connect, createDatabase, openOn } from '../../../support/servers/postgres-databases.ts'
 import {
   PostgresServer,
   requirePostgres,
@@ -8,6 +9,7 @@ import {
 } from '../../../support/servers/postgres-server.ts'
 import { PATIENT, POLL, startScene, startWithOffer } from './offer-scene.ts'
 
+const SECRET = 'confidential'
 const hasPostgres = requirePostgres()
 /** Before version 17, the notification queue always has 8 GB. */
 const hasSmallQueue =
@@ -66,6 +68,42 @@ describe.runIf(hasPostgres)('notifications on PostgreSQL', { timeout: 120_000 },
     const places = /^\d+:(new\/|(job|next)\/\d\d\/[\da-f]{16}\/)$/
     const parts = heard.flatMap((payload) => payload.split(' '))
     expect(parts.filter((part) => !words.test(part) && !places.test(part))).toEqual([])
+  })
+
+  test('the text of statements, which a monitoring role sees, has no data, id, key or name', async () => {
+    const url = await createDatabase(server.url)
+    const query = vi.spyOn(pg.Client.prototype, 'query')
+    onTestFinished(() => query.mockRestore())
+    const [dure, tx] = [await openOn(url), await connect(url)]
+    const [queue, keyspace] = [dure.queue<string>(SECRET, { key: String }), dure.keyspace<string>(SECRET)]
+    const saga = dure.saga(SECRET, (steps, input: string) => steps.step(SECRET, () => input))
+    await Promise.all([queue.work(({ data }) => data), saga.work()])
+    await tx.query('begin')
+    const job = await queue.add(SECRET, { tx, idempotencyKey: SECRET })
+    await dure.transact(async (own) => own.put(keyspace, SECRET, SECRET), { tx })
+    await tx.query('commit')
+    await Promise.all([job.result(), (await saga.start(SECRET, { id: SECRET })).result()])
+    await Promise.all([queue.count(), Array.fromAsync(queue.list()), Array.fromAsync(keyspace.list())])
+    await Promise.all([keyspace.get(SECRET), dure.metrics(PATIENT)])
+
+    const texts = query.mock.calls
+      .map(([first]: unknown[]) => (first as { text?: string }).text ?? first)
+      .join()
+    // Base64 has three forms, depending on the offset.
+    const base64 = [0, 1, 2].map((from) => Buffer.from(SECRET.slice(from, from + 9)).toString('base64'))
+    const forms = [SECRET, Buffer.from(SECRET).toString('hex'), ...base64]
+    expect(texts).toContain('send_')
+    expect(forms.filter((form) => texts.includes(form))).toEqual([])
+  })
+
+  test("other roles have no privilege on the schema, its tables or a function with its owner's rights", async () => {
+    const sql = `select rolname from pg_roles where rolname in ('guest', 'metrics') and (
+      has_schema_privilege(pg_roles.oid, 'dure', 'usage, create')
+      or exists (select from pg_class where relnamespace = 'dure'::regnamespace
+        and has_table_privilege(pg_roles.oid, pg_class.oid, 'select, insert, update, delete'))
+      or exists (select from pg_proc where pronamespace = 'dure'::regnamespace
+        and prosecdef and has_function_privilege(pg_roles.oid, pg_proc.oid, 'execute')))`
+    expect(await ask(server.url, sql)).toEqual([])
   })
 
   test('malformed and forged notifications run no job, and stop no worker or watch', async () => {
