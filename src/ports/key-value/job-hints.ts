@@ -1,6 +1,6 @@
+import type { HintedRow } from './hinted-row.ts'
 import type { OfferTaker } from './job-offers.ts'
 import type { KeyRange, KeyValueStore } from './key-value-store.ts'
-import type { Version } from './version.ts'
 
 /**
  * An optional capability of stores that can tell one waiting worker of a new job, where a watch would wake them all. Any
@@ -24,13 +24,6 @@ export interface Hint {
    */
   readonly kind: 'claim' | 'scan' | 'standby' | 'reserve'
   readonly rows: readonly HintedRow[]
-}
-
-export interface HintedRow {
-  /** The row's key, or only its start. That shows its kind, priority and due time, but omits the id of the job or of its key. */
-  readonly key: Uint8Array
-  /** The commit that changed the row, by which the store finds the rest of the key. */
-  readonly version: Version
 }
 
 /** Whether the receiver of this hint must claim its rows, or pass them on. */

@@ -1,4 +1,4 @@
-import type { HintedRow } from './job-hints.ts'
+import type { HintedRow } from './hinted-row.ts'
 import type { CallOptions, Comparison, KeyValueStore, StoredRow } from './key-value-store.ts'
 
 /** An optional capability of stores that make offers. */

@@ -1,6 +1,7 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
-import type { HintedRow, HintListener, HintSubscription } from './job-hints.ts'
+import type { HintedRow } from './hinted-row.ts'
+import type { HintListener, HintSubscription } from './job-hints.ts'
 import type { KeyRange, KeyValueStore } from './key-value-store.ts'
 
 /** The delay of a worker that has lost several jobs in a row to other workers. */

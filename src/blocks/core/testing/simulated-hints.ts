@@ -1,8 +1,8 @@
 import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
 import {
   type Hint,
-  type HintedRow,
   type HintListener,
   isAssignment,
   type JobHints,

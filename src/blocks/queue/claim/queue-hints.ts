@@ -1,7 +1,7 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
 import {
   type Hint,
-  type HintedRow,
   type HintSubscription,
   isAssignment,
   jobHintsOf,

@@ -1,4 +1,4 @@
-import type { HintedRow } from '../../../ports/key-value/job-hints.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
 import type { Call } from '../../core/call.ts'
 import { Batches } from '../batches.ts'
 import type { Connections } from '../connections.ts'

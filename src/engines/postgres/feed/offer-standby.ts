@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import type { HintedRow } from '../../../ports/key-value/job-hints.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
 import { Call } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
 import { OFFER_MS } from '../schema/offers.ts'

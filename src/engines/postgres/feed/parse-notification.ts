@@ -1,5 +1,6 @@
 import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
-import type { Hint, HintedRow } from '../../../ports/key-value/job-hints.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
+import type { Hint } from '../../../ports/key-value/job-hints.ts'
 import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import {
   HINT_ROWS_MAX,

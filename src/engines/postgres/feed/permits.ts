@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import type { HintedRow } from '../../../ports/key-value/job-hints.ts'
+import type { HintedRow } from '../../../ports/key-value/hinted-row.ts'
 import type { OfferTaker, Permit } from '../../../ports/key-value/job-offers.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { absent, isNewer, type Version } from '../../../ports/key-value/version.ts'

@@ -79,10 +79,10 @@ describe.runIf(hasPostgres)('notifications on PostgreSQL', { timeout: 120_000 },
     const saga = dure.saga(SECRET, (steps, input: string) => steps.step(SECRET, () => input))
     await Promise.all([queue.work(({ data }) => data), saga.work()])
     await tx.query('begin')
-    const job = await queue.add(SECRET, { tx, idempotencyKey: SECRET })
+    await queue.add(SECRET, { tx, idempotencyKey: SECRET })
     await dure.transact(async (own) => own.put(keyspace, SECRET, SECRET), { tx })
     await tx.query('commit')
-    await Promise.all([job.result(), (await saga.start(SECRET, { id: SECRET })).result()])
+    await Promise.all([queue.get(SECRET).result(), (await saga.start(SECRET, { id: SECRET })).result()])
     await Promise.all([queue.count(), Array.fromAsync(queue.list()), Array.fromAsync(keyspace.list())])
     await Promise.all([keyspace.get(SECRET), dure.metrics(PATIENT)])
 
