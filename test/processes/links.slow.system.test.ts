@@ -150,7 +150,9 @@ test('dure copy keeps the users of a secured cluster, with their tokens and role
   const removed = (await source.run('user add bob --role reader:cat/*')).stdout.trim()
   await source.run('user remove bob')
   await source.run('put lamp 40')
-  const { stderr } = await dure(`copy --from http://${source.http} --to ${root}/copy --nodes 1`)
+  const { stderr } = await dure(
+    `copy --from https://${source.http} --to ${root}/copy --nodes 1 --certificates ${certificates}`,
+  )
   expect(stderr).toContain('verified')
   await source.stop()
   const copy = await startCopy({ certificates })
@@ -193,7 +195,7 @@ test('secured clusters are linked with tokens that appear in no list, log or bac
   await admit(eu, us, 'link-us', 'linker:cat')
   await eventually(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['40', '900'])
 
-  await dure(`backup ${root}/eu.dure --http ${eu.http}`)
+  await dure(`backup ${root}/eu.dure --http ${eu.http} --certificates ${eu.certificates}`)
   const shown = [
     logged,
     (await eu.run('link list --json')).stdout,

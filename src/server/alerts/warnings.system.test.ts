@@ -8,6 +8,8 @@ import { temporaryDirectory } from '../../../test/support/temporary-directory.ts
 import { runInProcess } from '../../cli/testing/run-in-process.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { freePorts } from '../../proof/clusters/free-ports.ts'
+import { createNodeFetch } from '../../runtime/node/network/fetch-from-node.ts'
+import { clientCertificatesIn } from '../../runtime/node/network/tls.ts'
 import { createLog } from '../log/log.ts'
 import { parseNodeArguments } from '../process/node-arguments.ts'
 import { runNode } from '../process/run-node.ts'
@@ -33,7 +35,8 @@ test('warnings of a real node reach dure status, the metrics, the dashboard and 
     throw reason
   })
   onTestFinished(() => node.stop())
-  const get = async (path: string) => (await fetch(`http://${http}${path}`)).text()
+  const ask = createNodeFetch(clientCertificatesIn(certificates))
+  const get = async (path: string) => (await ask(http, path, { signal: AbortSignal.timeout(30_000) })).text()
   const status = () =>
     runInProcess(['status', '--strict', '--connect', peer, '--certificates', certificates], {
       connect: connectRemote,
@@ -43,7 +46,14 @@ test('warnings of a real node reach dure status, the metrics, the dashboard and 
 
   await expect.poll(status, patience).toMatchObject({ code: 0, stderr: expect.stringContaining(expiring) })
   expect(await get('/status')).not.toContain('backup-old')
-  const backup = await runInProcess(['backup', join(directory, 'first.dure'), '--http', http])
+  const backup = await runInProcess([
+    'backup',
+    join(directory, 'first.dure'),
+    '--http',
+    http,
+    '--certificates',
+    certificates,
+  ])
   expect(backup).toMatchObject({ code: 0, stderr: expect.not.stringContaining('not recorded') })
   await expect.poll(() => get('/status'), patience).toContain('backup-old')
   const metrics = await get('/metrics')
