@@ -5,8 +5,8 @@ import { promisify } from 'node:util'
 const command = fileURLToPath(new URL('bin/dure.js', import.meta.resolve('dure/package.json')))
 
 /** Runs the `dure` command and returns its output. */
-export async function runDure(args: readonly string[]): Promise<string> {
-  const running = promisify(execFile)(process.execPath, [command, ...args])
+export async function runDure(args: readonly string[], env = process.env): Promise<string> {
+  const running = promisify(execFile)(process.execPath, [command, ...args], { env })
   // After Ctrl-C, the command would keep trying to reach servers that have ended.
   const kill = (): void => void running.child.kill('SIGKILL')
   process.once('exit', kill)

@@ -1,6 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { selectStore } from './store.ts'
 
 /** Runs `service.ts` in its own process, on a free port. */
 export class ServiceProcess implements AsyncDisposable {
@@ -22,9 +23,10 @@ export class ServiceProcess implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    const args = [this.#name, ...this.#connect.flatMap((address) => ['--connect', address])]
+    const { flags, env } = selectStore(this.#connect)
+    const args = [this.#name, ...flags]
     if (this.#tracesUrl !== undefined) args.push('--traces', this.#tracesUrl)
-    const child = fork(join(import.meta.dirname, 'service.ts'), args)
+    const child = fork(join(import.meta.dirname, 'service.ts'), args, { env })
     this.#child = child
     const ended = once(child, 'exit').then(([code]) => {
       throw new Error(`the ${this.#name} service ended before it was ready (exit code ${code})`)

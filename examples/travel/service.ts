@@ -15,6 +15,8 @@ const { values, positionals } = parseArgs({
   options: {
     port: { type: 'string', default: '0' },
     connect: { type: 'string', multiple: true, default: ['127.0.0.1:7001'] },
+    /** `env:NAME`, for the environment variable that holds a PostgreSQL URL. It replaces `connect`. */
+    postgres: { type: 'string' },
     /** The trace endpoint, such as `http://127.0.0.1:8080/v1/traces` on a node of `dure up`. */
     traces: { type: 'string' },
   },
@@ -23,7 +25,11 @@ const [name = ''] = positionals
 // The store of the tour ends with the parent process, so there is nothing to hand over.
 process.once('disconnect', () => process.exit())
 if (values.traces !== undefined) sendTraces({ service: name, url: values.traces })
-const dure = await openAt(values.connect)
+const address =
+  values.postgres === undefined
+    ? values.connect.flatMap((list) => list.split(','))
+    : [process.env[values.postgres.replace(/^env:/, '')]!]
+const dure = await openAt(address)
 
 const services = new Map<string, () => Hono | Promise<Hono>>([
   ['hotel', () => bookingService(dure, name, ({ guest }) => `a room for ${guest}`)],
@@ -32,7 +38,7 @@ const services = new Map<string, () => Hono | Promise<Hono>>([
   // The agency has no routes: it only runs the trip sagas.
   ['agency', () => new Hono()],
   // Books by two-phase commit, TCC or a saga. Its store must be on the PostgreSQL server of the providers.
-  ['comparing-agency', () => comparingAgency(dure, values.connect[0]!)],
+  ['comparing-agency', () => comparingAgency(dure, address[0]!)],
 ])
 const start = services.get(name)
 if (start === undefined)

@@ -21,8 +21,13 @@ export const openAt = (address: StoreAddress, { tracing = false } = {}): Promise
     tracing,
   })
 
-/** The command-line flags that select this store. */
-export const flagsOf = (address: StoreAddress): readonly string[] => [
-  isPostgres(address) ? '--postgres' : '--connect',
-  address.join(','),
-]
+/** Selects this store for a child process. A URL is not an argument, because every user of the machine could see its password. */
+export const selectStore = (
+  address: StoreAddress,
+): { readonly flags: readonly string[]; readonly env: NodeJS.ProcessEnv } =>
+  isPostgres(address)
+    ? {
+        flags: ['--postgres', 'env:TRAVEL_DATABASE_URL'],
+        env: { ...process.env, TRAVEL_DATABASE_URL: address[0] },
+      }
+    : { flags: ['--connect', address.join(',')], env: process.env }

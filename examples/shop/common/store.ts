@@ -1,7 +1,7 @@
 import { type Dure, DureError, type Logger, type OpenOptions, open } from 'dure'
 
 export interface StoreOptions {
-  /** The addresses of a cluster, or one PostgreSQL URL. */
+  /** The addresses of a cluster, or one PostgreSQL URL. `env:NAME` stands for the URL in that environment variable. */
   readonly connect: readonly string[]
   /** Kafka brokers for the topics. Without any, the topics are in the store. */
   readonly kafka?: readonly string[] | undefined
@@ -25,8 +25,11 @@ export async function openStore(
 ): Promise<Dure> {
   if (options.registry && brokers.length === 0)
     throw new Error('services with their own databases exchange their events through Kafka: add --kafka')
-  const store = isPostgresUrl(connect[0])
-    ? { engine: (await import('dure/engines/postgres')).postgres({ url: connect[0]! }) }
+  const [first = ''] = connect
+  const url = first.startsWith('env:') ? process.env[first.slice('env:'.length)] : first
+  if (url === undefined) throw new Error(`${first} names an environment variable that is not set`)
+  const store = isPostgresUrl(url)
+    ? { engine: (await import('dure/engines/postgres')).postgres({ url }) }
     : { connect }
   const events = brokers.length > 0 && { events: (await import('dure/engines/kafka')).kafka({ brokers }) }
   const dure = await open({ ...store, ...events, livenessTimeoutMs: LIVENESS_TIMEOUT_MS, ...options })

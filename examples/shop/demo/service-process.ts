@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { stripVTControlCharacters } from 'node:util'
 import type { ServiceName } from '../common/service.ts'
+import { hideUrls } from './hide-urls.ts'
 import { DURE_COMMAND } from './run-dure.ts'
 
 export type ProcessState = 'starting' | 'running' | 'stopped'
@@ -48,8 +49,9 @@ export class ServiceProcess implements AsyncDisposable {
   async start(): Promise<void> {
     if (this.#child !== undefined) return
     const { log = console.error } = this.#options
+    const { args, env } = hideUrls(this.#arguments())
     // Detached, so that Ctrl-C reaches only this process, which then stops the services in order.
-    const child = spawn(process.execPath, this.#arguments(), { detached: process.platform !== 'win32' })
+    const child = spawn(process.execPath, args, { env, detached: process.platform !== 'win32' })
     this.#child = child
     this.state = 'starting'
 

@@ -2,7 +2,7 @@ import { type Dure, sendTraces } from 'dure'
 import { testCluster, testPostgres } from 'dure/testing'
 import { runDure } from '../run-dure.ts'
 import { ServiceProcess } from '../service-process.ts'
-import { flagsOf, openAt } from '../store.ts'
+import { openAt, selectStore } from '../store.ts'
 import { quote, say } from '../terminal.ts'
 import { collectTraces, type TraceCollector } from '../trace-collector.ts'
 import type { Trip } from '../trip.ts'
@@ -47,7 +47,8 @@ export async function startStage(options: Options): Promise<Stage> {
     dure,
     traces,
     async showCommand(...words) {
-      const output = await runDure([...words, ...flagsOf(connect)])
+      const { flags, env } = selectStore(connect)
+      const output = await runDure([...words, ...flags], env)
       quote(output, `npx dure ${words.join(' ')}`)
     },
     async conclude(guest, expected, conclusion) {

@@ -162,6 +162,8 @@ export const operatorTools = {
     'src/blocks/link/replicate-changes.ts',
     'src/blocks/link/fenced-peer.ts',
     'src/blocks/blob/collect.ts',
+    'src/blocks/core/sweeps.ts',
+    'src/blocks/event-store/erase-copies.ts',
     'src/blocks/topic/abandoned-topics.ts',
     'src/blocks/topic/retention-requests.ts',
     'src/sql/two-phase/pending-branches.ts',
