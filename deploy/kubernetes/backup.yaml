@@ -39,7 +39,6 @@ spec:
                 - sh
                 - -ec
                 - |
-                  umask 027
                   newest=`ls -t /backups/*.dure 2>/dev/null | head -n 1`
                   find /backups -maxdepth 1 -type f -name '*.dure*' ! -path "$newest" -mtime "+$KEEP_DAYS" -print -delete
                   node /opt/dure/node_modules/dure/bin/dure.js backup "/backups/`date -u +%Y%m%dT%H%M%SZ`.dure" \

@@ -78,8 +78,7 @@ spec:
           containers:
             - name: recover
               image: dure
-              command:
-                [sh, -c, 'umask 027 && exec node /opt/dure/node_modules/dure/bin/dure.js recover "$@"', sh]
+              command: [node, /opt/dure/node_modules/dure/bin/dure.js, recover]
               args: [--directory, /data/node, --yes-lose-unconfirmed-writes]
               resources:
                 requests: { cpu: 500m, memory: 2Gi }

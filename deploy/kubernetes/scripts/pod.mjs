@@ -1,4 +1,4 @@
-// What all scripts know about the pod: its names, its paths, its umask and its log.
+// What all scripts know about the pod: its names, its paths and its log.
 import { setTimeout as sleep } from 'node:timers/promises'
 
 export const DURE = '/opt/dure/node_modules/dure/bin/dure.js'
@@ -11,10 +11,6 @@ export const HTTP_PORT = 8080
 export const FOUNDER_IDS = [1, 2, 3]
 
 const RETRY_MS = 2_000
-
-// A volume may be a directory that every user of its machine can enter. The group keeps its access, for `fsGroup`.
-// The node and the other commands that a script starts inherit this.
-process.umask(0o027)
 
 const { POD_NAME, PEER_DOMAIN } = process.env
 const parts = /^(.+)-(\d+)$/.exec(POD_NAME ?? '')

@@ -47,7 +47,8 @@ export function openVolume() {
 
 /** @param {Volume} volume */
 export function saveVolume(volume, directory = DIRECTORY) {
-  mkdirSync(directory, { recursive: true })
+  // Every user of the machine may be able to enter the volume. The group keeps its access, for `fsGroup`.
+  mkdirSync(directory, { recursive: true, mode: 0o770 })
   writeFileSync(`${directory}/${FILE}.new`, JSON.stringify(volume), { flush: true })
   renameSync(`${directory}/${FILE}.new`, `${directory}/${FILE}`)
   syncDirectory(directory)

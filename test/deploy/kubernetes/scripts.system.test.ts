@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { ICronJob } from 'kubernetes-models/batch/v1/CronJob'
@@ -30,7 +30,6 @@ test('the backup job makes room on a full volume, and keeps the newest backup ho
     { env },
   )
   expect([status, readdirSync(volume)]).toEqual([0, ['19700103.dure', expect.stringMatching(/Z\.dure$/)]])
-  expect(statSync(join(volume, readdirSync(volume)[1]!)).mode & 0o777).toBe(0o640)
 })
 
 test.each([
