@@ -35,7 +35,13 @@ test.for([
   'copy --to new --from',
   'copy --from old --to',
   'restore a --into',
+  'database status',
 ])('dure %s reads its URL from the environment', async (line) => {
   const { code, stderr } = await runInProcess([...line.split(' '), 'env:SHOP_URL'])
+  expect([code, stderr]).toEqual([64, expect.stringContaining('SHOP_URL is empty or not set')])
+})
+
+test('dure database pending reads the URL of each database from the environment', async () => {
+  const { code, stderr } = await runInProcess(['database', 'pending', 'shop=env:SHOP_URL'])
   expect([code, stderr]).toEqual([64, expect.stringContaining('SHOP_URL is empty or not set')])
 })

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
+import { secretUrl } from '../parse/arguments.ts'
 import { showDatabases } from './show-databases.ts'
 import { showPending } from './show-pending.ts'
 
@@ -14,12 +15,16 @@ export function addDatabaseCommand(program: Command, context: CommandContext): v
   database
     .command('status [url...]')
     .description(
-      'show the role, position, lag and read count of each server; passwords are read from PGPASSWORD and MYSQL_PWD',
+      'show the role, position, lag and read count of each server; a URL may be env:NAME, or use PGPASSWORD or MYSQL_PWD',
     )
-    .action((urls, _own, command) => showDatabases(context, urls, command.optsWithGlobals()))
+    .action((urls, _own, command) =>
+      showDatabases(context, urls.map(secretUrl(context)), command.optsWithGlobals()),
+    )
   database
     .command('pending [name=url...]')
-    .description('list unfinished two-phase transactions; passwords are read from PGPASSWORD and MYSQL_PWD')
+    .description(
+      'list unfinished two-phase transactions; a URL may be env:NAME, or use PGPASSWORD or MYSQL_PWD',
+    )
     .option('--finish', 'commit or roll back in the named databases, according to the recorded decision')
     .option(
       '--forget <id>',

@@ -3,6 +3,7 @@ import { isWellFormed } from '../../drivers/postgres/postgres-url.ts'
 import { mariadb, mysql, postgres } from '../../entries/databases.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
+import { fromEnvironment } from '../../foundation/text/from-environment.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { listPending, type PendingTransaction } from '../../sql/two-phase/inspect.ts'
@@ -47,7 +48,7 @@ export async function showPending(
     throw new DureError('invalid', '--finish needs the databases: shop=postgres://… bank=mariadb://…')
   }
   if (options.restored && !options.finish) throw new DureError('invalid', '--restored needs --finish')
-  const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env.MYSQL_PWD)))
+  const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env)))
   const found = await withStore(context, options, 'database pending', async (store) => {
     try {
       const problems = new Set<string>()
@@ -95,15 +96,16 @@ export async function showPending(
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-function databaseFrom(word: string, password: string | undefined): readonly [string, JoinableDatabase] {
-  const [, name, address] = /^([a-z][a-z0-9-]{0,30})=(.+)$/.exec(word) ?? []
-  if (name === undefined || !(URL.canParse(address!) || isWellFormed(address!))) {
+function databaseFrom(word: string, env: NodeJS.ProcessEnv): readonly [string, JoinableDatabase] {
+  const [, name, given = ''] = /^([a-z][a-z0-9-]{0,30})=(.+)$/.exec(word) ?? []
+  const address = fromEnvironment(given, env)
+  if (name === undefined || !(URL.canParse(address) || isWellFormed(address))) {
     throw new DureError(
       'invalid',
       `a database is given as ${described(word)}: write shop=postgres://app@db1/shop`,
     )
   }
-  if (/^postgres(ql)?:/.test(address!)) return [name, postgres(address!)]
-  const database = address!.startsWith('mysql:') ? mysql : mariadb
-  return [name, database(withPassword(address!, password))]
+  if (/^postgres(ql)?:/.test(address)) return [name, postgres(address)]
+  const database = address.startsWith('mysql:') ? mysql : mariadb
+  return [name, database(withPassword(address, env.MYSQL_PWD))]
 }
