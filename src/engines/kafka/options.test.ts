@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { Connections } from './connections.ts'
 import { checkKafkaOptions, type KafkaOptions } from './options.ts'
 
 const check = (options: object) => () =>
@@ -23,4 +24,17 @@ test.for([
 
 test('an unknown option that is undefined counts as omitted', () => {
   expect(check({ ssl: undefined, clientId: undefined })).not.toThrow()
+})
+
+test('a PLAIN password is not sent to a broker elsewhere that a seed on loopback names', async () => {
+  const get = vi.fn()
+  const driver = {
+    ConnectionPool: class {
+      get = get
+    },
+  } as never
+  const sasl = { mechanism: 'PLAIN', username: 'app', password: 'secret' } as const
+  const connections = new Connections(driver, { brokers: ['127.0.0.1:9092'], sasl }, 1_000, async () => {})
+  await expect(connections.to({ host: 'fake', port: 9092 })).rejects.toThrow('in clear text')
+  expect(get).not.toHaveBeenCalled()
 })
