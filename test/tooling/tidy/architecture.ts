@@ -64,7 +64,10 @@ export const folders: readonly Folder[] = [
   { path: 'src/cluster/local', may: ['src/foundation', 'src/runtime', 'src/cluster/storage'] },
   { path: 'src/engines/core', may: base },
   { path: 'src/drivers', may: base },
-  { path: 'src/engines/postgres', may: [...base, 'src/engines/core', 'src/drivers', ownIo] },
+  {
+    path: 'src/engines/postgres',
+    may: [...base, 'src/engines/core', 'src/drivers', ownIo, 'src/runtime/node/platform/private-files.ts'],
+  },
   // Engines never import one another.
   { path: 'src/engines/*', may: [...base, 'src/engines/core', ownIo] },
   { path: 'src/blocks/core', may: belowBlocks },

@@ -1,10 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { getCACertificates } from 'node:tls'
 import { passwordOf, queryOf, withoutSecrets } from '../../../drivers/postgres/postgres-url.ts'
 import { tlsModeOf } from '../../../drivers/postgres/tls-mode.ts'
 import { settingOf } from '../../../drivers/postgres/url-parameters.ts'
+import { writePrivateFileSync } from '../../../runtime/node/platform/private-files.ts'
 
 /** libpq refuses a URL with any parameter that it does not know, such as those of `pg` and Prisma. */
 const LIBPQ_PARAMETER =
@@ -29,7 +30,7 @@ export function libpqConnection(url: string): LibpqConnection {
   if (root === 'system' || (root === undefined && mode === 'verify-full')) {
     folder = mkdtempSync(join(tmpdir(), 'dure-authorities-'))
     root = join(folder, 'root.crt')
-    writeFileSync(root, getCACertificates().join('\n'), { mode: 0o600 })
+    writePrivateFileSync(root, getCACertificates().join('\n'))
   }
   const password = passwordOf(url)
   return {
