@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
@@ -135,6 +135,7 @@ test('a command that fails shows no password, token or passphrase, and no stored
   }
   writeFileSync(config, `{ "webhook": ${CANARY} }`)
   const url = `postgres://app:${CANARY}@${host}/shop`
+  const results = join(root, 'results')
   const env = { DURE_USER_TOKEN: CANARY, DURE_BACKUP_PASSPHRASE: `a wrong ${CANARY} passphrase` }
   const commands = [
     ['get', 'ada', '--connect', host],
@@ -142,6 +143,7 @@ test('a command that fails shows no password, token or passphrase, and no stored
     ['get', 'ada', '--postgres', url],
     ['get', 'ada', '--postgres', url, '--json'],
     ['get', 'ada', `--postgress=${url}`],
+    ['test', '--workload', 'bank', '--endpoints', `app:${CANARY}@${host}`, '--store', results],
     ['copy', '--from', data, '--to', url],
     ['restore', backup, '--into', join(root, 'restored')],
   ]
@@ -154,6 +156,7 @@ test('a command that fails shows no password, token or passphrase, and no stored
     output.add(`dure ${args[0]}`, stdout + stderr)
   })
   await Promise.all(runs)
+  expect(existsSync(results)).toBe(false)
   await output.fails('dure node', () => parseNodeArguments(['--config', config]))
   expect(output.leaks()).toEqual([])
 })

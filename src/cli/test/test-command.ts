@@ -69,9 +69,7 @@ export function addTestCommand(program: Command, context: CommandContext): void 
         .choices(engineNames)
         .default('embedded'),
     )
-    .option('--endpoints <host:port,...>', 'test this running cluster instead of starting one', (text) =>
-      text.split(',').map((endpoint) => endpoint.trim()),
-    )
+    .option('--endpoints <host:port,...>', 'test this running cluster instead of starting one', endpointList)
     .option(
       '--nodes <count|names>',
       'number of nodes to start, or their names, such as n1,n2,n3',
@@ -346,3 +344,9 @@ function exitCodeOf(runs: readonly FinishedTest[]): number {
 }
 
 const versionOf = (command: Command): string => command.parent!.version() ?? ''
+
+/** Refuses credentials before anything is written, because the results of a run hold its endpoints, and are not private. */
+function endpointList(text: string): string[] {
+  if (text.includes('@')) throw new InvalidArgumentError('Use host:port, without a user name and a password.')
+  return text.split(',').map((endpoint) => endpoint.trim())
+}

@@ -15,6 +15,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/cli/maelstrom/messages-file.ts': 'a Maelstrom run holds generated data',
   'src/cli/postgres/': 'it sets the modes that PostgreSQL requires',
   'src/cli/user/first-user.ts': 'a hash of a random token, which a node reads as another user',
+  'src/engines/postgres/stores/libpq-connection.ts': 'public certificates, in a temporary directory',
   'src/proof/clusters/': 'servers for tests, with generated data',
   'src/proof/runs/store/': 'histories and reports hold generated data, and are made to be shared',
   'src/runtime/node/disk/direct-appends.ts': 'it opens existing files',
