@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { parseDatabases } from './common/databases.ts'
 import type { ServiceName } from './common/service.ts'
 import { isPostgresUrl } from './common/store.ts'
-import { announce } from './demo/announce.ts'
+import { announce, withoutPassword } from './demo/announce.ts'
 import { LocalCluster } from './demo/local-cluster.ts'
 import { isLanguage, localLanguage, Narrator } from './demo/narrator.ts'
 import { requireKafka } from './demo/require-kafka.ts'
@@ -92,9 +92,8 @@ async function run(): Promise<void> {
 
   const cluster =
     !values.postgres && DURE_DIRECTORY && DURE_HTTP ? new LocalCluster(DURE_DIRECTORY, DURE_HTTP) : undefined
-  const connect = values.postgres
-    ? [await postgresAt(positionals.find(isPostgresUrl))]
-    : await clusterAt(DURE_CONNECT)
+  const givenUrl = positionals.find(isPostgresUrl)
+  const connect = values.postgres ? [await postgresAt(givenUrl)] : await clusterAt(DURE_CONNECT)
   const databases = new Map<ServiceName, string>()
   for (const [name, url] of wanted) databases.set(name, await postgresAt(url))
   if (values.kafka && kafka.length === 0) {
@@ -124,7 +123,9 @@ async function run(): Promise<void> {
   if (!isLive) await tour(shop, values.signal as NodeJS.Signals, narrator)
   if (!staysOpen) return console.log(`\n${narrator.text.farewell}`)
   cleanup.use(runLive(shop))
-  announce(shop, cluster?.directory)
+  // The password of a temporary server is printed, because there is no other way to learn it.
+  const postgresUrl = givenUrl === undefined ? connect.find(isPostgresUrl) : withoutPassword(givenUrl)
+  announce(shop, { directory: cluster?.directory, postgresUrl })
   await interrupted
 }
 

@@ -47,7 +47,10 @@ export async function showReplicas(dure: Dure, setup: Setup, narrator: Narrator)
   if (setup.replacePrimary === undefined) narrator.skip('failover')
   else await showFailover(setup.replacePrimary, { shops: routed, promoted: replicas[0]! }, narrator)
 
-  narrator.status(await runDure(['database', 'status', ...setup.servers.urls]))
+  // The URLs have a password, which every user of the machine could read in the arguments.
+  const variables = Object.fromEntries(setup.servers.urls.map((url, i) => [`SERVER_${i}`, url]))
+  const urls = Object.keys(variables).map((name) => `env:${name}`)
+  narrator.status(await runDure(['database', 'status', ...urls], variables))
 }
 
 /** Whether lag causes a stale read depends on timing. While replication is paused, it is certain. */

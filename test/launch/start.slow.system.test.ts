@@ -135,6 +135,10 @@ test('npm start -- --postgres runs the shop and its dashboard without a cluster'
   expect(await shop('GET', '/dashboard/v1/sagas')).toMatchObject({
     items: expect.arrayContaining([expect.objectContaining({ name: 'shop-order' })]),
   })
+  // The printed command needs the server's password, but no process has it in its arguments.
+  const { password } = new URL(/export SHOP_POSTGRES=(\S+)/.exec(started.output())![1]!)
+  expect(password).toMatch(/^[0-9a-f]+$/)
+  expect(spawnSync('ps', ['-Aww', '-o', 'args='], { encoding: 'utf8' }).stdout.includes(password)).toBe(false)
   expect(await started.interrupt()).toEqual({ code: 0, signal: null })
 })
 

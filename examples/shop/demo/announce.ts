@@ -4,10 +4,17 @@ import type { Shop } from './start-shop.ts'
 
 const bold = (text: string): string => styleText('bold', text, { stream: process.stderr })
 
-/** Says where the shop is, and what to do with it. `directory` is that of `dure up`. */
+interface StoreLocation {
+  /** The directory of `dure up`. */
+  readonly directory: string | undefined
+  /** The URL of PostgreSQL, as it may be printed. */
+  readonly postgresUrl: string | undefined
+}
+
+/** Says where the shop is, and what to do with it. */
 export function announce(
   { url, dashboardUrl, ownDashboardUrls, chaosStore }: Shop,
-  directory: string | undefined,
+  { directory, postgresUrl }: StoreLocation,
 ): void {
   const lines = [
     '',
@@ -19,19 +26,21 @@ export function announce(
     '',
   ]
   if (chaosStore !== undefined) {
-    const store = directory === undefined ? chaosStore : `--directory=${shortPath(directory)}`
-    lines.push(...chaosAdvice(url, printable(store)))
+    const remote = postgresUrl === undefined ? chaosStore : '--postgres=env:SHOP_POSTGRES'
+    const store = directory === undefined ? remote : `--directory=${shortPath(directory)}`
+    lines.push(...chaosAdvice(url, quoted(store), postgresUrl))
   }
   console.error(lines.join('\n'))
 }
 
 /** With this seed, the first fault is a pause of the payment service, which opens a circuit breaker. */
-function chaosAdvice(url: string, store: string): string[] {
+function chaosAdvice(url: string, store: string, postgresUrl: string | undefined): string[] {
   const check = shortPath(join(import.meta.dirname, '../check.ts'))
   return [
     'Break it with the buttons on its page. Or keep the page open, and run this in a second terminal.',
     'It pauses and kills services, and reports the recovery time, the circuit breakers and the audit.',
     '',
+    ...(postgresUrl === undefined ? [] : [`  export SHOP_POSTGRES=${quoted(postgresUrl)}`]),
     '  npx dure chaos --target-services order,payment --now --pause --seed 7 \\',
     `    --interval 5s --kill-probability 1 --for 40s ${store} \\`,
     `    --check "node scripts/run.js ${check} ${url}"`,
@@ -44,10 +53,8 @@ function shortPath(path: string): string {
   return short.startsWith('..') ? path : short
 }
 
-/** The flag as a shell takes it, without a password. */
-function printable(flag: string): string {
-  const hidden = flag
-    .replace(/(:\/\/[^:/@]*):.*@/, '$1:PASSWORD@')
-    .replace(/(?<=[?&]password=)[^&]*/, 'PASSWORD')
-  return /^[\w=:/@.,-]+$/.test(hidden) ? hidden : `"${hidden}"`
-}
+export const withoutPassword = (url: string): string =>
+  url.replace(/(:\/\/[^:/@]*):.*@/, '$1:PASSWORD@').replace(/(?<=[?&]password=)[^&]*/, 'PASSWORD')
+
+/** The word as a shell takes it. */
+const quoted = (word: string): string => (/^[\w=:/@.,-]+$/.test(word) ? word : `"${word}"`)
