@@ -23,9 +23,9 @@ const GROUP_SIZE = 100
 
 const sweptStores = new WeakSet<KeyValueStore>()
 
-/** Starts the sweeps of a client, unless they have started. */
+/** Starts the sweeps of a client, unless they have started. On a cluster the leader sweeps, because a user may lack the roles. */
 export function startErasing(context: BlockContext): void {
-  if (sweptStores.has(context.store)) return
+  if (context.store.guarantees.engine === 'remote' || sweptStores.has(context.store)) return
   sweptStores.add(context.store)
   startSweeps(context, {
     where: 'event stores',
