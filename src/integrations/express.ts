@@ -33,7 +33,7 @@ export interface ParsedRequest extends IncomingMessage {
  *
  * ```ts
  * import { idempotent } from 'dure/express'
- * app.use(express.json(), idempotent(dure, { callerOf: (request: express.Request) => request.user.id }))
+ * app.use(express.json(), idempotent(dure, { callerOf: (request: express.Request) => request.user?.id }))
  * ```
  */
 export function idempotent<Request extends ParsedRequest = ParsedRequest>(
@@ -41,7 +41,7 @@ export function idempotent<Request extends ParsedRequest = ParsedRequest>(
   options: IdempotentOptions<Request>,
 ): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const settings = checkedIdempotentOptions(options, '(request) => request.user.id')
+  const settings = checkedIdempotentOptions(options, '(request: express.Request) => request.user?.id')
   const bodyBytesMax = bodyLimitOf(options)
   return (request, response, next) => {
     let buffered: BufferedResponse | undefined

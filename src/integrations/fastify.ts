@@ -72,7 +72,7 @@ export type FastifyPlugin = (application: object, options: object, done: (error?
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
- * await app.register(idempotent(dure, { callerOf: (request: FastifyRequest) => request.user.id }))
+ * await app.register(idempotent(dure, { callerOf: (request: FastifyRequest) => request.user?.id }))
  * ```
  */
 export function idempotent<Request extends FastifyRequest = FastifyRequest>(
@@ -80,7 +80,7 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
   options: IdempotentOptions<Request>,
 ): FastifyPlugin {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const settings = checkedIdempotentOptions(options, '(request) => request.user.id')
+  const settings = checkedIdempotentOptions(options, '(request: FastifyRequest) => request.user?.id')
   const bodyBytesMax = bodyLimitOf(options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const inFlight = new WeakSet<FastifyRequest>()

@@ -90,7 +90,7 @@ describe.runIf(systemHas('posix'))('with a umask that hides nothing', { timeout:
     await createStore(root)
     expect(pathsWith(0o007, root)).toEqual([...foreign, 'log', 'public'].sort())
     expect(fs.statSync(root).mode & 0o777).toBe(0o755)
-    expect(fs.statSync(join(root, 'tables/data.mdb')).mode & 0o777).toBe(0o640)
+    expect(fs.statSync(join(root, 'tables/data.mdb')).mode & 0o777).toBe(0o600)
   })
 
   test('a directory that is refused keeps its modes', async () => {

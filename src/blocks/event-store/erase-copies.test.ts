@@ -70,6 +70,22 @@ test.for(['group', 'projection'])('a %s that is stopped for a month still gets t
   expect([seen, await readAll(dure)]).toEqual([['alice joined', 'alice left'], []])
 })
 
+test('a group that holds the erasure back is named in the log', async () => {
+  const messages: string[] = []
+  await using dure = await testDure({
+    logger: { ...logger, warn: (_, message) => void messages.push(message) },
+  })
+  const users = usersOf(dure)
+  await (await users.subscribe('mail', () => {})).close()
+  await users.decide('alice', () => ['alice joined'])
+  await users.remove('alice')
+  await dure.advance(2 * DAY_MS + HOUR_MS)
+  expect(messages[0]).toContain('dure topic forget users mail')
+  await dure.topic('users').forget('mail')
+  await dure.advance(2 * HOUR_MS)
+  expect(await readAll(dure)).toEqual([])
+})
+
 test('new readers pass erased events at the start and the end of the topic, and report the true lag', async () => {
   await using dure = await testDure({ logger })
   const users = usersOf(dure)

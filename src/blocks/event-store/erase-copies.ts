@@ -1,11 +1,11 @@
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { inFlight } from '../core/monitor.ts'
+import { inFlight, logOf } from '../core/monitor.ts'
 import { SWEEP_INTERVAL_MS, startSweeps } from '../core/sweeps.ts'
 import { type Erasures, eraseEvents, findRowsToErase } from '../topic/stored-log/erase-events.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
-import { handledByAll } from '../topic/trim.ts'
+import { handledByAll, handledByGroups } from '../topic/trim.ts'
 import { eventStoreNames } from './inspect.ts'
 import { erasingKey, type Removal, readRemoval, removalsOf } from './removal-records.ts'
 
@@ -61,6 +61,7 @@ async function sweep(context: BlockContext, name: string, signal?: AbortSignal):
   const dueMs = oldest.removedAtMs + DUE_AFTER_MS
   if (dueMs > nowMs) return dueMs
   const handled = await handledOffset(store, name)
+  if (oldest.end > handled) await warnOfDelay(context, name, oldest)
   if (oldest.end > handled || !(await takeTurn(store, name))) return dueMs
   const removals = (await read(REMOVALS_MAX)).filter(
     ({ end, removedAtMs }) => end <= handled && removedAtMs + KEEP_MS <= nowMs,
@@ -78,6 +79,20 @@ async function sweep(context: BlockContext, name: string, signal?: AbortSignal):
 async function handledOffset(store: KeyValueStore, name: string): Promise<number> {
   const { start, end } = await new StoredEventLog(store).extent(name)
   return (await handledByAll(store, name, end, start))[0] ?? 0
+}
+
+async function warnOfDelay(context: BlockContext, name: string, { end }: Removal): Promise<void> {
+  const groups = await Array.fromAsync(handledByGroups(context.store, name, [end]))
+  const group = groups.find(({ before }) => (before[0] ?? 0) < end)?.group
+  const reader =
+    group === undefined
+      ? 'a projection that dure projection list shows as behind. Run it, or remove it'
+      : `the consumer group ${group}. Run it, or remove it with dure topic forget ${name} ${group}`
+  const where = `event store ${name}`
+  logOf(context).warn(
+    { event: 'erasure-delayed', where },
+    `${where}: the events of a stream that was removed over two days ago are still readable, because their erasure waits for ${reader}`,
+  )
 }
 
 /** Lets one process read the topic per interval. It only saves work: concurrent erasures are safe. */

@@ -30,10 +30,15 @@ export async function hasStreams(
   name: string,
   options?: CallOptions,
 ): Promise<boolean> {
-  // The rows before `from` are not those of a stream; see event-store/removal-records.ts.
-  const streams = { ...prefixRange(utf8(`+stream\0${name}\0`)), from: utf8(`+stream\0${name}\0\x01`) }
+  const prefix = `+stream\0${name}\0`
   try {
-    for await (const _ of store.range(streams, { ...options, limit: 1 })) return true
+    // The rows of removed streams come first; see event-store/removal-records.ts.
+    for await (const { key } of store.range(prefixRange(utf8(prefix)), {
+      ...options,
+      reverse: true,
+      limit: 1,
+    }))
+      return !text(key).startsWith(`${prefix}\0`)
   } catch (error) {
     // A user of a topic may lack read access to event stores. The topic is then treated as an ordinary one.
     if (!hasCode(error, 'forbidden')) throw error

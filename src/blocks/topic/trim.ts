@@ -25,33 +25,33 @@ const names: Names<TrimOptions> = { olderThanMs: true, upTo: true }
 
 export type TrimContext = Pick<TopicContext, 'store' | 'log' | 'runtime'>
 
-/** Returns the position before which every consumer group has handled all events, capped at `end`. */
-async function handledByAllGroups(
+/** Yields each consumer group with the position before which it has handled all events, capped at `end`. */
+export async function* handledByGroups(
   store: KeyValueStore,
   topic: string,
   end: LogPosition,
-): Promise<LogPosition> {
-  let before = end
+): AsyncGenerator<{ readonly group: string; readonly before: LogPosition }> {
   for await (const group of listNames(store, `+group\0${topic}\0`)) {
+    let before = end
     let slotCount = 0
     for await (const { value } of store.range(new GroupRows(topic, group).positions)) {
       slotCount++
       before = earlier(before, positionFromText(text(value)))
     }
     // A group that lacks offsets for some slots (virtual partitions) is still being created, and may need every event.
-    if (slotCount < SLOTS) return end.map(() => 0)
+    yield { group, before: slotCount < SLOTS ? end.map(() => 0) : before }
   }
-  return before
 }
 
-/** Like `handledByAllGroups`, for both groups and projections. */
+/** Returns the position before which every group and projection has handled all events, capped at `end`. */
 export async function handledByAll(
   store: KeyValueStore,
   topic: string,
   end: LogPosition,
   start?: LogPosition,
 ): Promise<LogPosition> {
-  const before = await handledByAllGroups(store, topic, end)
+  let before = end
+  for await (const handled of handledByGroups(store, topic, end)) before = earlier(before, handled.before)
   return appliedByAllProjections(store, topic, { start, end: before })
 }
 

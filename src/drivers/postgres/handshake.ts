@@ -63,5 +63,5 @@ export function explainCertificateError(error: unknown): void {
       ? 'Use the certificate’s host name in the URL, or sslmode=verify-ca with sslrootcert'
       : 'Add sslrootcert=FILE to the URL, with the certificate of the server’s authority'
   const failure = error as Error
-  failure.message += `. ${verified}. To encrypt without verifying the server, write sslmode=no-verify`
+  failure.message += `. ${verified}. To encrypt without verifying the server, write sslmode=no-verify without sslrootcert`
 }

@@ -20,14 +20,14 @@ test.for([
 })
 
 test.for([
-  ['dbname=other', 'for dbname, name the database in the path'],
+  ['dbname=other', 'for dbname, remove it; Dure uses the database in the path'],
   ['sslMode=require', 'for sslMode, write sslmode'],
   ['sslmode=required', 'for sslmode, use disable or allow'],
   ['connect_timeout=5s', 'use a whole number'],
   ['gssencmode=require', 'use disable or prefer'],
   ['sslaccept=strict', 'write sslmode=verify-full'],
-  ['schema=shop', 'the option schema'],
-  ['connection_limit=1&pool_timeout=0', 'use the option pool; for pool_timeout, remove it'],
+  ['schema=shop', 'for schema, remove it'],
+  ['connection_limit=1&pool_timeout=0', 'as the option pool; for pool_timeout, remove it'],
   ['ssl=true&sslmode=prefer', 'contradict each other'],
   ['sslmode=disable&sslrootcert=ca.crt', 'sslrootcert has no effect'],
   ['sslmode=disable&channel_binding=require', 'channel_binding has no effect'],

@@ -46,13 +46,14 @@ const ACCEPTED: Readonly<Record<string, readonly string[] | undefined>> = {
 }
 
 const ADVICE: Readonly<Record<string, string>> = {
-  dbname: 'name the database in the path, as in postgres://host/shop',
+  dbname:
+    'remove it; Dure uses the database in the path, as in postgres://host/shop, and another one has another store',
   hostaddr: 'use that address as the host',
   service: 'write its settings into the URL',
   requiressl: 'write sslmode=require',
   sslaccept: 'write sslmode=verify-full, or sslmode=no-verify',
-  schema: 'remove it; the option schema places Dure’s tables, and options=-csearch_path=NAME finds yours',
-  connection_limit: 'remove it; to limit the connections, use the option pool',
+  schema: 'remove it; Dure’s tables do not depend on it, and options=-csearch_path=NAME finds yours',
+  connection_limit: 'remove it; to limit the connections, pass a pg.Pool with max and ssl as the option pool',
 }
 
 /** The variables of libpq that choose a server or protect a connection, and that pg does not read or reads differently. */

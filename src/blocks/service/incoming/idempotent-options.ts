@@ -1,18 +1,19 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
+type CallerIdPart = string | number | null | undefined
+type CallerId = CallerIdPart | readonly CallerIdPart[]
+
 export interface IdempotentOptions<Request> {
   /**
    * Identifies the caller, for example by user id: a string or a number, or a promise of one. Each caller has its own
-   * keys, and gets only its own responses. Return the same id on every attempt, and include the tenant if two tenants
-   * can have the same user id. If all callers may see each other's responses, return a constant, such as `'public'`.
+   * keys, and gets only its own responses. Return the same id on every attempt. If two tenants can have the same user
+   * id, return `[tenantId, userId]`. If all callers may see each other's responses, return a constant, such as `'public'`.
    *
-   * Authentication must run first. If the result is `undefined`, `null` or `''`, the handler still runs once per key,
-   * but its response is never replayed, and retries get a 409.
+   * Authentication must run first. If the result or a part of it is `undefined`, `null` or `''`, the handler still runs
+   * once per key, but its response is never replayed, and retries get a 409.
    */
-  readonly callerOf: (
-    request: Request,
-  ) => string | number | null | undefined | Promise<string | number | null | undefined>
+  readonly callerOf: (request: Request) => CallerId | Promise<CallerId>
   /**
    * Keeps this service's idempotency keys apart from those of other services that share the store. Give each service
    * its own name, and never change it. Responses that were stored before the name was set are still replayed until they
@@ -55,6 +56,10 @@ export function checkedIdempotentOptions<Request>(
 
 /** Converts a result of `callerOf` to a string. Returns undefined if it does not identify a caller. */
 export function callerIdOf(result: unknown): string | undefined {
+  if (Array.isArray(result)) {
+    const parts = result.map(callerIdOf)
+    return parts.length === 0 || parts.includes(undefined) ? undefined : JSON.stringify(parts)
+  }
   if (result === undefined || result === null || result === '') return undefined
   if (typeof result === 'string' || typeof result === 'bigint' || Number.isFinite(result)) return `${result}`
   return refuseArgument(`callerOf returned ${described(result)}`, 'return a user id: a string or a number')

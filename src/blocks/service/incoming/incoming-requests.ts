@@ -238,6 +238,9 @@ export class IncomingRequests {
     const keyed = {
       key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
       caller: caller === undefined ? '' : this.#fingerprintOf(caller),
+      credentials: this.#fingerprintOf(
+        JSON.stringify([request.header('cookie'), request.header('authorization')]),
+      ),
       service: this.#shorten(request.header(headers.service) ?? '', ROW_KEY_LENGTH_MAX),
       name: name === undefined ? undefined : this.#shorten(name, NAME_LENGTH_MAX),
       rerunAfterCrash: rerunAfterCrash === true,
@@ -368,6 +371,11 @@ function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredRespo
       return problem(
         409,
         'the process that was handling this request crashed, and the request may have taken effect: check its result, and use a new idempotency-key to repeat it',
+      )
+    case 'unattributed':
+      return problem(
+        409,
+        'this idempotency-key was used before the server was upgraded, and that request may have taken effect: check its result, and use a new idempotency-key to repeat it',
       )
     case 'unreplayable':
       return problem(

@@ -74,13 +74,16 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     }
   }
 
-  test.each([undefined, null, ''])('nothing is replayed if callerOf returns %o', async (caller) => {
-    const { dure, handler, warnings } = setUp()
-    await (await serve(dure, [PUBLIC], handler))('earlier')
-    const send = await serve(dure, [{ callerOf: () => caller }], handler)
-    expect([await send('earlier'), await send(), await send()]).toEqual(['run 2', 'run 3', 409])
-    expect(warnings()).toContain('caller-not-identified')
-  })
+  test.for([undefined, null, '', ['acme', undefined], []])(
+    'nothing is replayed if callerOf returns %o',
+    async (caller) => {
+      const { dure, handler, warnings } = setUp()
+      await (await serve(dure, [PUBLIC], handler))('earlier')
+      const send = await serve(dure, [{ callerOf: () => caller }], handler)
+      expect([await send('earlier'), await send(), await send()]).toEqual(['run 2', 'run 3', 409])
+      expect(warnings()).toContain('caller-not-identified')
+    },
+  )
 
   test.each([undefined, {}, { callerOf: 'alice' }])(
     '%o is refused with the line to write',
@@ -101,6 +104,17 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     const send = await serve(dure, [{ callerOf: () => results.shift() }], handler)
     expect([await send(), await send(), await send()]).toEqual(['run 1', 'run 2', 'run 1'])
     expect(await send()).toContain('callerOf returned')
+  })
+
+  test('the parts of an id are kept apart', async () => {
+    const { dure, handler } = setUp()
+    const results = [
+      ['a:b', 'c'],
+      ['a', 'b:c'],
+      ['a:b', 'c'],
+    ]
+    const send = await serve(dure, [{ callerOf: () => results.shift() }], handler)
+    expect([await send(), await send(), await send()]).toEqual(['run 1', 'run 2', 'run 1'])
   })
 
   test('a second instance passes the request through, and is logged', async () => {

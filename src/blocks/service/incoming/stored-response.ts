@@ -25,7 +25,6 @@ export const RESPONSE_BYTES_MAX = limits.valueBytesMax
 
 export const unreplayableBecause = {
   unidentified: 'its caller was not identified',
-  unattributed: 'it was stored without the id of its caller',
   tooLarge: 'it was too large to store',
   interrupted: 'it was interrupted before its end',
   missing: 'the handler failed to produce one',

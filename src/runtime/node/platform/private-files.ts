@@ -8,6 +8,7 @@ import { isWindows } from './system.ts'
 
 const SETGID = 0o2000
 const OTHERS = 0o007
+const GROUP = 0o070
 
 /** The mode with which to create a file. The umask still applies. */
 export const privateFileMode = (path: string): number => (isSharedWithGroup(path) ? 0o660 : 0o600)
@@ -59,7 +60,9 @@ export function closeToOthers(directory: string, own: RegExp): void {
     if (statSync(full).isDirectory() && !closeEntries(`${path}/`)) return
     // An operator made the link, and the directory to which it leads.
     const found = lstatSync(full)
-    if (!found.isSymbolicLink() && (found.mode & OTHERS) !== 0) chmodSync(full, found.mode & 0o7770)
+    const unwanted = isSharedWithGroup(full) ? OTHERS : GROUP | OTHERS
+    if (!found.isSymbolicLink() && (found.mode & unwanted) !== 0)
+      chmodSync(full, found.mode & 0o7777 & ~unwanted)
   }
   ifPermitted(() => closeEntries(''))
 }
