@@ -75,7 +75,10 @@ describe.runIf(hasPostgres)('notifications on PostgreSQL', { timeout: 120_000 },
     const query = vi.spyOn(pg.Client.prototype, 'query')
     onTestFinished(() => query.mockRestore())
     const [dure, tx] = [await openOn(url), await connect(url)]
-    const [queue, keyspace] = [dure.queue<string>(SECRET, { key: String }), dure.keyspace<string>(SECRET)]
+    const [queue, keyspace] = [
+      dure.queue<string, string>(SECRET, { key: String }),
+      dure.keyspace<string>(SECRET),
+    ]
     const saga = dure.saga(SECRET, (steps, input: string) => steps.step(SECRET, () => input))
     await Promise.all([queue.work(({ data }) => data), saga.work()])
     await tx.query('begin')

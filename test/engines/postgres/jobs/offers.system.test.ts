@@ -62,19 +62,23 @@ describe.runIf(requirePostgres())('offers on PostgreSQL', { timeout: 120_000 }, 
     expect(offers.count).toBe(5)
   })
 
-  test('a duplicate of an offered job is not added', async () => {
-    const { work, activate, intercept, queue, offers, expectRuns, count } = await newScene()
-    await work()
-    await activate()
-    for (const options of [{ idempotencyKey: 'once' }, { uniqueKey: 'only' }]) {
+  test.for(['idempotencyKey', 'uniqueKey'])(
+    'a duplicate of an offered job is not added (%s)',
+    async (option) => {
+      const { work, activate, intercept, queue, producer, offers, expectRuns, count } = await newScene()
+      await work()
+      await activate()
       await intercept('hold')
-      const first = await queue.add('a', options)
-      expect([await count('offer'), (await queue.add('b', options)).id]).toEqual([1, first.id])
+      const first = await queue.add('a', { [option]: 'once' })
+      // An add with a unique key revokes the offer. The job must not end, and free its key, before that add has.
+      await blockClaims(producer)
+      expect([await count('offer'), (await queue.add('b', { [option]: 'once' })).id]).toEqual([1, first.id])
       offers.release()
+      await queue.resume()
       await first.result()
-    }
-    await expectRuns('a', 'a')
-  })
+      await expectRuns('a')
+    },
+  )
 
   test('jobs that are large, delayed, expiring, debounced or added together are claimed as usual', async () => {
     const { work, activate, queue, offers } = await newScene()
