@@ -1,9 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { systemHas } from '../../../test/support/system-features.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import { TestCluster } from '../testing/command-line.ts'
 
-test.runIf(process.platform === 'linux')(
+test.runIf(systemHas('linux'))(
   'dure up keeps the URLs of the webhook and the collector out of the arguments of its nodes',
   async () => {
     const cluster = await TestCluster.create()

@@ -16,12 +16,10 @@ const timeline = z.object({
   blocks: z.array(blockStatistics).meta({
     description: 'Totals over all queues, topics and locks, recorded while this node was the leader.',
   }),
-  lists: z
-    .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
-    .meta({
-      description:
-        'The lists of blocks, packed. For other nodes only: the format may change, and a user gets none.',
-    }),
+  lists: z.array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) })).meta({
+    description:
+      'The lists of blocks, packed. For other nodes only: the format may change, and a user gets none.',
+  }),
   status: nodeStatus,
 }) satisfies z.ZodType<TimelineJson>
 
