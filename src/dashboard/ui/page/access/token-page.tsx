@@ -11,7 +11,9 @@ export function TokenPage() {
       <p>{reason}</p>
       <p>{open}</p>
       <pre>
-        {location.origin}/<b>#token=…</b>
+        <code>
+          {location.origin}/<b>#token=…</b>
+        </code>
       </pre>
       <p class="quiet">{afterwards}</p>
     </section>
