@@ -47,6 +47,8 @@ export async function bundle(dist) {
       await embedWriterThread(),
       relocate(),
       defer('sql/database-factory.ts', 'sql/routed-database.ts', 'createRoutedDatabase'),
+      defer('sql/database-factory.ts', 'sql/two-phase/joined-databases.ts', 'createJoinedDatabases'),
+      defer('app/dure.ts', 'app/client-metrics.ts', 'clientMetrics'),
       defer('app/dure.ts', 'cluster/client/partitions/recover-keyspace.ts', 'recoverKeyspace'),
       defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
       defer('blocks/schedule/due-times.ts', 'blocks/schedule/create-cron.ts', 'createCron'),

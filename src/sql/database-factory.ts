@@ -7,7 +7,7 @@ import { SqlSessions } from './replicas/sql-sessions.ts'
 import { createRoutedDatabase, type RoutedDatabase, type RoutedDatabaseOptions } from './routed-database.ts'
 import type { ShardDependencies } from './shards/shard-router.ts'
 import { DecisionCleaner } from './two-phase/decision-cleaner.ts'
-import { JoinedDatabases } from './two-phase/joined-databases.ts'
+import { createJoinedDatabases, type JoinedDatabases } from './two-phase/joined-databases.ts'
 
 /** How long a process waits for the lock that lets only one process at a time move rows between shards. */
 const MOVE_LOCK_WAIT_MS = 60_000
@@ -48,7 +48,7 @@ export class DatabaseFactory {
   create(options: DatabasesOptions): Databases {
     if (areJoinable(options)) {
       this.#decisionCleaner ??= new DecisionCleaner(this.#context)
-      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#decisionCleaner, () =>
+      return createJoinedDatabases(this.#context, this.#claimSession, options, this.#decisionCleaner, () =>
         this.sessions.recordUnroutedWrite(),
       )
     }

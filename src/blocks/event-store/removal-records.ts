@@ -4,6 +4,7 @@ import { NUMBER_DIGITS } from '../../ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
+import { digestOf } from '../topic/stored-log/erase-events.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
 import { STREAMS, type StreamRows } from './stream-rows.ts'
 
@@ -12,6 +13,7 @@ import { STREAMS, type StreamRows } from './stream-rows.ts'
 /** States that the topic's events of `stream` before the offset `end` belong to a removed stream. */
 export interface Removal {
   readonly key: Uint8Array
+  /** The digest of the stream's name, so that the record does not keep the name. */
   readonly stream: string
   readonly end: number
   readonly removedAtMs: number
@@ -32,7 +34,9 @@ export async function recordRemoval(
   call: CallOptions,
 ): Promise<Operation> {
   const { end } = await new StoredEventLog(store).extent(eventStore, call)
-  const key = utf8(`${prefixOf(eventStore)}${String(end[0]).padStart(NUMBER_DIGITS, '0')}\0${stream}`)
+  const key = utf8(
+    `${prefixOf(eventStore)}${String(end[0]).padStart(NUMBER_DIGITS, '0')}\0${digestOf(stream)}`,
+  )
   return { kind: 'put', key, value: utf8(JSON.stringify(runtime.clock.wallMs())) }
 }
 

@@ -440,3 +440,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return encodeDecision({ state, databases: [...this.#databases.keys()], branches, atMs })
   }
 }
+
+/** A function, so that the package can load this module with its first call. */
+export const createJoinedDatabases = (
+  ...args: ConstructorParameters<typeof JoinedDatabases>
+): JoinedDatabases => new JoinedDatabases(...args)

@@ -1,9 +1,6 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
-type CallerIdPart = string | number | null | undefined
-type CallerId = CallerIdPart | readonly CallerIdPart[]
-
 export interface IdempotentOptions<Request> {
   /**
    * Identifies the caller, for example by user id: a string or a number, or a promise of one. Each caller has its own
@@ -13,7 +10,15 @@ export interface IdempotentOptions<Request> {
    * Authentication must run first. If the result or a part of it is `undefined`, `null` or `''`, the handler still runs
    * once per key, but its response is never replayed, and retries get a 409.
    */
-  readonly callerOf: (request: Request) => CallerId | Promise<CallerId>
+  readonly callerOf: (
+    request: Request,
+  ) =>
+    | string
+    | number
+    | null
+    | undefined
+    | readonly (string | number | null | undefined)[]
+    | Promise<string | number | null | undefined | readonly (string | number | null | undefined)[]>
   /**
    * Keeps this service's idempotency keys apart from those of other services that share the store. Give each service
    * its own name, and never change it. Responses that were stored before the name was set are still replayed until they

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
 import { countThatFits } from '../../core/rows/commit-size.ts'
@@ -5,7 +6,10 @@ import { readLogRows } from '../../core/rows/read-pages.ts'
 import { decodeBatch, encodeBatch, erased, type StoredEvent } from './batch.ts'
 import { rangeFrom, sequenceOf } from './log-keys.ts'
 
-/** For each event key, the offset before which its events are to be erased. */
+/** Stands for an event key that must not be stored any longer. */
+export const digestOf = (key: string): string => hash('sha256', key, 'base64url')
+
+/** For the digest of each event key, the offset before which its events are to be erased. */
 export type Erasures = ReadonlyMap<string, number>
 
 /** Small, because a row can have a megabyte. */
@@ -13,10 +17,10 @@ const PAGE_ROWS = 200
 
 function matchesOf(erasures: Erasures, end: number, events: readonly StoredEvent[]): StoredEvent[] {
   const first = end - events.length
-  return events.filter(({ key }, i) => first + i < (erasures.get(key) ?? 0))
+  return events.filter(({ key }, i) => first + i < (erasures.get(digestOf(key)) ?? 0))
 }
 
-/** Reads the log once, and returns for each key the numbers of the rows that hold events to erase. */
+/** Reads the log once, and returns for each digest the numbers of the rows that hold events to erase. */
 export async function findRowsToErase(
   store: KeyValueStore,
   topic: string,
@@ -30,7 +34,7 @@ export async function findRowsToErase(
     for await (const row of readLogRows(store, rangeFrom(topic, next), { signal, limit: PAGE_ROWS })) {
       next = numberOfKey(row.key)
       for (const { key } of matchesOf(erasures, next, decodeBatch(row.key, row.value))) {
-        const rows = found.getOrInsert(key, [])
+        const rows = found.getOrInsert(digestOf(key), [])
         if (rows.at(-1) !== next) rows.push(next)
       }
     }
