@@ -129,7 +129,8 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
       const deployed = join(directory, 'deployed')
       for (const name of ['dist', 'vendor', 'package.json', 'package-lock.json'])
         await cp(join(app, name), join(deployed, name), { recursive: true })
-      await npm(['ci', '--omit=dev', ...INSTALL.slice(1)], deployed)
+      // npm caches two forms of a package's metadata. The one for `ci` may be too old to have the locked version.
+      await npm(['ci', '--omit=dev', '--no-fund', '--no-audit'], deployed)
       await using server = new PostgresServer()
       await server.start()
       await servesOrders(start!, { DATABASE_URL: server.url }, deployed)
