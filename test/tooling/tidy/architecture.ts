@@ -227,6 +227,7 @@ export const pureUses: Readonly<Record<string, string>> = {
   'src/blocks/queue/keys/long-keys.ts': 'node:crypto',
   'src/blocks/saga/storage/derived-ids.ts': 'node:crypto',
   'src/blocks/service/derived-keys.ts': 'node:crypto',
+  'src/blocks/topic/stored-log/erase-events.ts': 'node:crypto',
   'src/protocols/placement/virtual-nodes.ts': 'node:crypto',
   // It only asks whether the caller's stream has been read.
   'src/blocks/blob/whole-source.ts': 'node:stream',
