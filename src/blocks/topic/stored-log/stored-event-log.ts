@@ -196,7 +196,7 @@ export class StoredEventLog implements EventLog {
     const end = to === undefined ? Number.POSITIVE_INFINITY : (to[0] ?? 0)
     let next = from[0] ?? 0
     let lastId: string | undefined
-    /** Whether the last event that was passed is erased, and `onGap` has not been told. */
+    /** Whether the last event that was passed is erased, and `onGap` has not been called. */
     let isInGap = false
     if (isSavedCursor && next > 0) {
       const previous = await this.#eventAt(topic, next - 1, signal)
