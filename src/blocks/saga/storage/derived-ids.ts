@@ -6,13 +6,17 @@ import { ID_BYTES_MAX, type Parent, type Progress, roundOf } from './saga-rows.t
 
 /** The maximum length of a step's idempotency key. It is the limit that Dure sets for all idempotency keys. */
 const KEY_CHARACTERS_MAX = 128
+const HASH_CHARACTERS = 32
 
 /** Returns the key unchanged if it fits. A longer key is truncated, and ends with a hash of the whole key. */
 export function fitKey(key: string, charactersMax: number = KEY_CHARACTERS_MAX): string {
   if (key.length <= charactersMax) return key
-  const hash = createHash('sha256').update(key).digest('hex').slice(0, 32)
-  return `${key.slice(0, charactersMax - hash.length - 1).toWellFormed()}~${hash}`
+  const hash = createHash('sha256').update(key).digest('hex').slice(0, HASH_CHARACTERS)
+  return truncated(key, charactersMax) + hash
 }
+
+const truncated = (key: string, charactersMax: number): string =>
+  `${key.slice(0, charactersMax - HASH_CHARACTERS - 1).toWellFormed()}~`
 
 /**
  * Appends the generation and the round to a name, so that the idempotency keys and child ids of steps differ from those
@@ -64,6 +68,10 @@ export function childId({ id, step, generation, round }: Parent): string {
   const whole = `${withGeneration(id, generation, round)}/${step}`
   return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
+
+/** Every child of a run has an id with one of these prefixes. A truncated id lacks the end of a long parent id. */
+export const childIdPrefixes = (id: string): Set<string> =>
+  new Set([`${id}/`, `${id}#`, `${id}~`, truncated(id, KEY_CHARACTERS_MAX)])
 
 /** The name of the row for the reply to a question with this idempotency key. */
 export const replyNameOf = (key: string): string => createHash('sha256').update(key).digest('base64url')

@@ -8,15 +8,20 @@ import type {
   Operation,
 } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { readPages } from '../../core/rows/read-pages.ts'
 import { jobIdPrefix, tokenPrefix } from '../../core/rows/saga-runs.ts'
+import { decodeLocator } from '../../queue/find-job.ts'
+import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import { deleteRows } from './delete-rows.ts'
+import { lastPartOf } from './run-index.ts'
 import { type Failure, type JobsRecord, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
 
 // Storage for a fan-out (one call of `steps.jobs`): a state row that tracks which jobs have ended, and rows with their
 // outcomes. Any worker of the saga may write them without claiming the saga, by compare-and-set on the state row.
 
 const CANCELLATIONS_AT_ONCE = 32
+const LOCATORS_PER_PAGE = 1_000
 
 /** Identifies one call of `steps.jobs`. The token is never reused, even if the saga's id is. */
 export interface FanOutId {
@@ -188,10 +193,37 @@ export async function cancelOpenJobs(
   const open = Array.from({ length: added }, (_, index) => index).filter(
     (index) => collected?.has(index) === false,
   )
-  // Cancel in reverse order, so that waiting jobs are cancelled before running ones. Cancelling a running job first
-  // would free its worker to start the next waiting job.
-  while (open.length > 0)
-    await Promise.all(open.splice(-CANCELLATIONS_AT_ONCE).map((index) => cancel(jobIdOf(fanOut, index))))
+  await cancelFromLast(
+    open.map((index) => jobIdOf(fanOut, index)),
+    cancel,
+  )
+}
+
+/**
+ * Cancels the unfinished jobs whose ids have this prefix, and returns whether there were any. It needs no row of the saga,
+ * so it also finds replayed dead letters, and the jobs of steps that have left the journal.
+ */
+export async function cancelJobsByPrefix(
+  store: KeyValueStore,
+  { queue, prefix }: { readonly queue: string; readonly prefix: string },
+  cancel: (id: string) => Promise<unknown>,
+  call?: CallOptions,
+): Promise<boolean> {
+  const open: string[] = []
+  const locators = prefixRange(queueKey(queue, 'used', prefix))
+  for await (const page of readPages(store, locators, { ...call, limit: LOCATORS_PER_PAGE }))
+    for (const row of page) if (!decodeLocator(row).hasEnded) open.push(lastPartOf(row.key))
+  const indexOf = (id: string): number => Number(id.slice(id.lastIndexOf('-') + 1))
+  await cancelFromLast(
+    open.toSorted((left, right) => indexOf(left) - indexOf(right)),
+    cancel,
+  )
+  return open.length > 0
+}
+
+/** The last jobs are the waiting ones. Cancelling a running job first would free its worker to start the next. */
+async function cancelFromLast(ids: string[], cancel: (id: string) => Promise<unknown>): Promise<void> {
+  while (ids.length > 0) await Promise.all(ids.splice(-CANCELLATIONS_AT_ONCE).map((id) => cancel(id)))
 }
 
 /**

@@ -8,27 +8,23 @@ import { logOf } from '../../core/monitor.ts'
 import { jobHandleOf } from '../../queue/inspect.ts'
 import { logUnreceived } from '../unreceived.ts'
 import { isStep, readStep } from './decode-rows.ts'
-import { cancelOpenJobs, fanOutId } from './fan-out.ts'
-import { readRuns } from './find-runs.ts'
+import { cancelJobsByPrefix, jobIdPrefix, tokenPrefix } from './fan-out.ts'
+import { type FoundRun, readRuns } from './find-runs.ts'
 import { idOfInbox } from './inbox.ts'
 import { isStopped, logRange, NEVER, type RunRecord, type StepRecord, stepOf } from './saga-rows.ts'
 import { putStopRequest, readStopRequest, stopKey, stoppedRows, stoppedState } from './stop-request.ts'
-import { isChildOf } from './tombstone.ts'
+import { queuesOf, scanChildren } from './tombstone.ts'
 import { type RunCall, updateSaga } from './update-saga.ts'
 import { withKeyTargets } from './used-id.ts'
 
-interface Run {
-  readonly saga: string
-  readonly id: string
-  readonly run: RunRecord
-}
+type Run = Omit<FoundRun, 'version'>
 
 interface Found {
   readonly run: RunRecord
   readonly hadEnded?: true
 }
 
-/** Implements `run.stop`. Returns false if the saga does not exist or has ended. */
+/** Implements `run.stop`. Returns false if the saga does not exist, or it and all its descendants have ended. */
 export async function stopSaga(
   context: BlockContext,
   saga: string,
@@ -37,7 +33,8 @@ export async function stopSaga(
   { identity, ...call }: RunCall,
 ): Promise<boolean> {
   const found = await endOrAsk(context, { saga, id, reason }, { ...call, identity })
-  if (found === undefined || found.hadEnded) return false
+  if (found === undefined) return false
+  if (found.hadEnded) return stopBelowEnded(context, { saga, id, run: found.run }, reason, call)
   try {
     if (isStopped(found.run)) await stopDescendants(context, { saga, id, run: found.run }, call)
   } catch (error) {
@@ -45,6 +42,23 @@ export async function stopSaga(
     if (!hasCode(error, 'forbidden')) throw error
   }
   return true
+}
+
+/** A run that has ended keeps its state, so a request is stored only if its workers have to do the work. */
+async function stopBelowEnded(
+  context: BlockContext,
+  ended: Run,
+  reason: string,
+  call: CallOptions,
+): Promise<boolean> {
+  try {
+    return await stopDescendants(context, ended, call)
+  } catch (error) {
+    if (!hasCode(error, 'forbidden') || ended.isTombstone) throw error
+    const request = putStopRequest(ended.saga, ended.id, { identity: ended.run.runId, reason })
+    await context.store.commit({ operations: [request] }, call)
+    return false
+  }
 }
 
 /** Ends the run, or asks the live worker that has claimed it to do so, because its handlers may be running. */
@@ -74,34 +88,53 @@ function endOrAsk(
 }
 
 /**
- * Stops the children and cancels the jobs, and returns the run's steps. The run has ended before, so it cannot take that
- * for a failure.
+ * Stops the descendants and cancels the jobs of a run or a tombstone, in all its generations. Returns whether any had not
+ * ended. The run must have ended, or it would take that for a failure.
  */
-async function stopDescendants(
+export async function stopDescendants(
   context: BlockContext,
   parent: Run,
   call: CallOptions,
-): Promise<Map<string, StepRecord>> {
+): Promise<boolean> {
   const { store } = context
+  const { saga, run } = parent
+  const token = tokenPrefix(run)
+  // A run records its `childSagas` when a worker releases it, and the worker of a stopped run may have died.
+  const steps = isStopped(run) || token === '' ? [...(await readSteps(context, parent, call)).values()] : []
+  const fanOuts =
+    token === ''
+      ? steps.flatMap(({ jobs }) => jobs ?? [])
+      : (await queuesOf(store, saga, call)).map((queue) => ({ queue, token }))
+  let hasStopped = false
+  for (const { queue, token } of fanOuts) {
+    const cancel = (job: string) => jobHandleOf(context, queue, job).cancel('its saga was stopped', call)
+    if (await cancelJobsByPrefix(store, { queue, prefix: jobIdPrefix(token) }, cancel, call))
+      hasStopped = true
+  }
+  const sagas = new Set([...(run.childSagas ?? []), ...steps.flatMap(({ child }) => child?.saga ?? [])])
+  const reason = 'its parent saga was stopped'
+  for await (const child of scanChildren(store, parent, sagas, call)) {
+    const stopping =
+      child.isTombstone || child.run.endedAt !== undefined
+        ? stopBelowEnded(context, child, reason, call)
+        : stopSaga(context, child.saga, child.id, reason, { ...call, identity: child.run.runId })
+    if (await stopping) hasStopped = true
+  }
+  return hasStopped
+}
+
+async function readSteps(
+  { store }: BlockContext,
+  { saga, id }: Run,
+  call: CallOptions,
+): Promise<Map<string, StepRecord>> {
   const steps = new Map<string, StepRecord>()
-  for await (const row of store.range(logRange(parent.saga, parent.id), call)) {
+  for await (const row of store.range(logRange(saga, id), call)) {
     try {
       const name = stepOf(row.key)
       if (isStep(name)) steps.set(name, readStep(row, name))
     } catch {
       // A malformed step, which `run.state()` shows, must not keep the others' children running.
-    }
-  }
-  for (const { child, jobs } of steps.values()) {
-    if (jobs !== undefined)
-      await cancelOpenJobs(store, fanOutId(parent, jobs), jobs.added, (job) =>
-        jobHandleOf(context, jobs.queue, job).cancel('its saga was stopped', call),
-      )
-    if (child === undefined) continue
-    for await (const { run } of readRuns(store, child.saga, [child.id], call)) {
-      if (run.endedAt !== undefined || !isChildOf(parent, run)) continue
-      const reason = 'its parent saga was stopped'
-      await stopSaga(context, child.saga, child.id, reason, { ...call, identity: run.runId })
     }
   }
   return steps
@@ -144,9 +177,13 @@ async function finishStop(
   await endOrAsk(context, { saga, id, reason }, { ...call, identity })
   // Whatever the request says, a stopped run with this id depends on it.
   const { run } = (await readRuns(context.store, saga, [id], call).next()).value ?? {}
-  if (run !== undefined && run.endedAt === undefined && (identity ?? run.runId) === run.runId) return false
-  if (run !== undefined && isStopped(run) && run.dueAt === NEVER) {
-    const steps = await stopDescendants(context, { saga, id, run }, call)
+  const isRequested = run !== undefined && (identity ?? run.runId) === run.runId
+  if (isRequested && run.endedAt === undefined) return false
+  const isUnfinished = run !== undefined && isStopped(run) && run.dueAt === NEVER
+  const hasStopped =
+    (isRequested || isUnfinished) && (await stopDescendants(context, { saga, id, run }, call))
+  if (isUnfinished) {
+    const steps = await readSteps(context, { saga, id, run }, call)
     const target = { ...call, identity: run.runId }
     const inbox = await updateSaga(context, saga, id, target, ({ run, inbox, isClaimed }) => {
       // A child is due at once, so that its parent is notified.
@@ -162,7 +199,7 @@ async function finishStop(
   const { key, version } = row
   const removal = { comparisons: [{ key, version }], operations: [{ kind: 'delete', key } as const] }
   const { committed } = await context.store.commit(removal, call)
-  if (committed && (run === undefined || !isStopped(run))) {
+  if (committed && !hasStopped && (run === undefined || !isStopped(run))) {
     const where = `saga ${saga}/${id}`
     logOf(context).warn(
       { event: 'message-dropped', where },

@@ -6,6 +6,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { readPage, readPages } from '../../core/rows/read-pages.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { jobKey, rowKey as queueKey } from '../../queue/job-rows.ts'
+import { childIdPrefixes } from './derived-ids.ts'
 import { jobIdPrefix, sourceKey, tokenPrefix } from './fan-out.ts'
 import { type FoundRun, foundRun, scanRuns } from './find-runs.ts'
 import { lastPartOf } from './run-index.ts'
@@ -13,7 +14,7 @@ import { usedIdQueueOf } from './saga-queues.ts'
 import { isRunOf, type RunRecord, rowKey } from './saga-rows.ts'
 
 // Children and jobs can outlive the retention of their run. For that long, a tombstone keeps
-// what `purge` needs to find them.
+// what `stop` and `purge` need to find them.
 
 /** Most children are removed right after their parent, so the checks begin early and back off. */
 const CHECK_DELAY_MS = { min: 60_000, max: 24 * 60 * 60_000 } as const
@@ -53,8 +54,8 @@ export async function* scanChildren(
   call?: CallOptions,
 ): AsyncGenerator<FoundRun> {
   for (const saga of sagas)
-    for (const separator of '/#~')
-      for await (const child of scanWithTombstones(store, saga, parent.id + separator, call))
+    for (const prefix of childIdPrefixes(parent.id))
+      for await (const child of scanWithTombstones(store, saga, prefix, call))
         if (isChildOf(parent, child.run)) yield child
 }
 
